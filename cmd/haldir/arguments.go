@@ -11,12 +11,14 @@ import (
 )
 
 // explain makes a command and its subcommands accept the arguments in their usage lines, and no others. Those in
-// brackets are optional. A command that only has subcommands prints its help.
+// brackets are optional. A command that only has subcommands prints its help. Errors without an exit status get that of a problem.
 func explain(cmd *cobra.Command) {
 	words := strings.Fields(cmd.Use)[1:]
 	if cmd.RunE == nil {
 		words, cmd.RunE = nil, func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 	}
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error { return problem(run(cmd, args)) }
 	optional := slices.IndexFunc(words, func(word string) bool { return strings.HasPrefix(word, "[") })
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		switch {

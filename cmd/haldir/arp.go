@@ -92,10 +92,7 @@ func (o owners) names() string {
 	for _, a := range o.Answers {
 		list = append(list, a.named())
 	}
-	if len(list) == 0 {
-		return "no station"
-	}
-	return strings.Join(list, " and ")
+	return cmp.Or(strings.Join(list, " and "), "no station")
 }
 
 func (s station) named() string { return s.MAC + inParentheses(s.Name) }
@@ -105,18 +102,15 @@ func (s *settings) arp(cmd *cobra.Command, text string, f arpFlags) error {
 	if prefix, wrong := netip.ParsePrefix(text); wrong == nil {
 		addr, err = prefix.Addr(), nil // as written in the configuration
 	}
-	if err != nil {
-		return usage(fmt.Errorf("%q is not an IP address", text))
+	switch {
+	case err != nil:
+		return usagef("%q is not an IP address", text)
+	case f.count < 1 || f.count > 100:
+		return usagef("--count %d: must be between 1 and 100", f.count)
+	case f.wait < 10*time.Millisecond || f.wait > time.Minute:
+		return usagef("--timeout %s: must be between 10ms and 1m", f.wait)
 	}
-	if f.count < 1 || f.count > 100 {
-		return usage(fmt.Errorf("--count %d: must be between 1 and 100", f.count))
-	}
-	if f.wait < 10*time.Millisecond || f.wait > time.Minute {
-		return usage(fmt.Errorf("--timeout %s: must be between 10ms and 1m", f.wait))
-	}
-	if f.ifname == "" {
-		f.ifname = addr.Zone()
-	}
+	ifname := cmp.Or(f.ifname, addr.Zone())
 	addr = addr.WithZone("").Unmap()
 	ctx, stop := interruptible(cmd.Context())
 	defer stop()
@@ -124,14 +118,13 @@ func (s *settings) arp(cmd *cobra.Command, text string, f arpFlags) error {
 	if err != nil {
 		return usage(err)
 	}
-	a := ownerQuery{flags: f, host: in.Host, directory: doctor.NewDirectory(in)}
-	a.question = arp.Question{Address: addr, Wait: f.wait, Count: f.count}
-	if a.question.Interface, err = segmentOf(in.Host, addr, f.ifname); err != nil {
+	a := ownerQuery{directory: doctor.NewDirectory(in), question: arp.Question{Address: addr, Wait: f.wait, Count: f.count}}
+	if a.question.Interface, err = segmentOf(in.Host, addr, ifname); err != nil {
 		return usage(err)
 	}
 	if f.own {
 		if a.question.From = ownAddress(in.Host, a.question.Interface, addr); !a.question.From.IsValid() {
-			return usage(fmt.Errorf("%s has no address to use as source for %s", a.question.Interface, addr))
+			return usagef("%s has no address to use as source for %s", a.question.Interface, addr)
 		}
 	}
 	if f.watch {
@@ -139,7 +132,7 @@ func (s *settings) arp(cmd *cobra.Command, text string, f arpFlags) error {
 	}
 	found, err := a.probe(ctx)
 	if err != nil {
-		return problem(err)
+		return err
 	}
 	return s.print(found, renderOwners(found, s.paint()), found.count() == 1)
 }
@@ -184,30 +177,22 @@ func ownAddress(h *facts.Host, ifname string, wanted netip.Addr) netip.Addr {
 
 // ownerQuery finds the stations that have the given address, and their names.
 type ownerQuery struct {
-	flags     arpFlags
-	host      *facts.Host
 	question  arp.Question
 	directory *doctor.Directory
-	named     bool // findMachines has run
+	named     sync.Once // runs findMachines
 }
 
 func (a *ownerQuery) probe(ctx context.Context) (owners, error) {
 	var wait sync.WaitGroup
-	if !a.named {
-		a.named = true
-		wait.Go(func() { a.findMachines(ctx) })
-	}
+	wait.Go(func() { a.named.Do(func() { a.findMachines(ctx) }) })
 	found := owners{At: time.Now(), Address: a.question.Address, Interface: a.question.Interface, Answers: []station{}}
 	answers, err := arp.Ask(ctx, a.question)
 	wait.Wait()
-	if err != nil {
-		return found, err
-	}
 	found.Here = slices.ContainsFunc(addressesOf(found.Interface), func(p netip.Prefix) bool { return p.Addr().Unmap() == found.Address })
 	for _, answer := range answers {
 		found.Answers = append(found.Answers, station{answer.MAC.String(), a.directory.Name(answer.MAC), answer.Own, control.Of(answer.After)})
 	}
-	return found, nil
+	return found, err
 }
 
 // mostMachines limits how many machines findMachines looks for.
@@ -246,28 +231,25 @@ func (s *settings) watchOwners(ctx context.Context, a *ownerQuery) error {
 			break
 		}
 		if err != nil {
-			return problem(err)
+			return err
 		}
 		conflict = conflict || found.count() > 1
 		if found.names() == last {
 			continue
 		}
 		if err := s.printItem(found, renderChange(found, last, s.paint())); err != nil {
-			return problem(err)
+			return err
 		}
 		last = found.names()
 	}
 	if conflict {
-		return problem(errors.New("more than one station had the address at the same time"))
+		return errors.New("more than one station had the address at the same time")
 	}
 	return nil
 }
 
 func renderChange(o owners, last string, p paint) string {
-	line := fmt.Sprintf("%s  %s: %s", o.At.Format("15:04:05.000"), o.Address, o.names())
-	if last != "" {
-		line += ", previously " + last
-	}
+	line := fmt.Sprintf("%s  %s: %s%s", o.At.Format("15:04:05.000"), o.Address, o.names(), ifSet(", previously %s", last))
 	if o.count() != 1 {
 		line = p.bad(line)
 	}

@@ -124,7 +124,7 @@ func (s *settings) check(ctx context.Context, probe bool) error {
 	var pools []desired.Candidate
 	if probe {
 		if pools, err = s.probe(ctx, cfg); err != nil {
-			return problem(fmt.Errorf("running the health checks: %w", err))
+			return fmt.Errorf("running the health checks: %w", err)
 		}
 	}
 	cfg.Warnings = append(cfg.Warnings, s.checkTrackers(ctx, cfg, probe)...)
@@ -132,10 +132,10 @@ func (s *settings) check(ctx context.Context, probe bool) error {
 	refused := daemon != nil && !daemon.Accepts
 	well := !refused && !slices.ContainsFunc(pools, func(c desired.Candidate) bool { return !c.In() })
 	if s.json {
-		return s.printOutcome(checkReport{
+		return s.print(checkReport{
 			Right: true, Errors: config.Diagnostics{}, Warnings: append(config.Diagnostics{}, cfg.Warnings...), Digest: cfg.Digest(),
 			Timers: elections, Pools: pools, Running: daemon,
-		}, well)
+		}, "", well)
 	}
 	printCheck(s.stdout, cfg, elections)
 	printPools(s.stdout, pools, s.paint())
@@ -150,7 +150,7 @@ func (s *settings) invalidConfig(list config.Diagnostics) error {
 	if !s.json {
 		fmt.Fprintf(s.stderr, "%v\n%s\n", list, count(len(list), "error"))
 	} else if err := printJSON(s.stdout, checkReport{Errors: list, Warnings: config.Diagnostics{}}); err != nil {
-		return problem(err)
+		return err
 	}
 	return &statusError{code: exitUsage}
 }
@@ -209,9 +209,9 @@ func printPriorityRanges(w io.Writer, p simulate.Outcome) {
 	fmt.Fprintln(table, "  node\tbase\twith trackers\tif down")
 	for _, n := range p.Nodes {
 		s := n.PriorityRange
-		reach := fmt.Sprintf("%d..%d", s.Low, s.High)
-		if s.Low == s.High {
-			reach = fmt.Sprint(s.Low)
+		reach := fmt.Sprint(s.Low)
+		if s.Low != s.High {
+			reach += fmt.Sprintf("..%d", s.High)
 		}
 		if s.Out {
 			reach += ", or out"
@@ -228,13 +228,6 @@ func printPriorityRanges(w io.Writer, p simulate.Outcome) {
 // milliseconds rounds up, so that the result is never shorter than the timers.
 func milliseconds(d time.Duration) time.Duration {
 	return (d + time.Millisecond - 1).Truncate(time.Millisecond)
-}
-
-func count(n int, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return fmt.Sprintf("%d %ss", n, what)
 }
 
 // reloadVerdict is whether the running daemon would accept the checked files.

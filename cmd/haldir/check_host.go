@@ -25,24 +25,24 @@ func lacksIPVS(cfg *config.Config, module func(string) (netif.ModuleState, error
 		return nil, nil
 	}
 	found := config.Diagnostic{File: cfg.Files[0], Path: fmt.Sprintf("service %q", cfg.Services[0].Name)}
-	switch state, err := module("ip_vs"); {
+	state, err := module("ip_vs")
+	if err == nil && state == netif.ModuleUnknown {
+		err = errors.New("ip_vs is not loaded, and the list of kernel modules is missing")
+	}
+	switch {
 	case err != nil:
 		found.Message = "cannot tell whether this host supports services: " + err.Error()
-	case state == netif.ModuleUnknown:
-		found.Message = "cannot tell whether this host supports services: ip_vs is not loaded, and the list of kernel modules is missing"
+		return nil, config.Diagnostics{found}
 	case state == netif.ModuleAbsent:
 		found.Message, found.Legal = "this host cannot be a director of services: its kernel has no ip_vs module", "a kernel with CONFIG_IP_VS, and its modules"
 		return config.Diagnostics{found}, nil
-	default:
-		if state == netif.ModuleAvailable {
-			supports = func(ipvsctl.Tunnel) (bool, error) {
-				return false, errors.New("ip_vs is not loaded (remedy: modprobe ip_vs)")
-			}
+	case state == netif.ModuleAvailable:
+		supports = func(ipvsctl.Tunnel) (bool, error) {
+			return false, errors.New("ip_vs is not loaded (remedy: modprobe ip_vs)")
 		}
-		wrong, doubts = lacksTunnels(cfg, supports)
-		return append(lacksSchedulers(cfg, module), wrong...), doubts
 	}
-	return nil, config.Diagnostics{found}
+	wrong, doubts = lacksTunnels(cfg, supports)
+	return append(lacksSchedulers(cfg, module), wrong...), doubts
 }
 
 // lacksSchedulers returns an error for each service whose scheduler this kernel does not have.
@@ -126,7 +126,7 @@ func warnSegment(ctx context.Context, cfg *config.Config) config.Diagnostics {
 func usedRouterIDs(cfg *config.Config, heard []facts.Advert) (found config.Diagnostics) {
 	for _, v := range cfg.VRRP {
 		i := slices.IndexFunc(heard, func(a facts.Advert) bool {
-			return a.Interface == v.Interface && a.VRID == v.RouterID && !slices.ContainsFunc(v.Peers, func(p netip.Addr) bool { return p == a.Source }) &&
+			return a.Interface == v.Interface && a.VRID == v.RouterID && !slices.Contains(v.Peers, a.Source) &&
 				slices.ContainsFunc(v.VIPs(), func(own netip.Addr) bool { return own.Is4() == a.Source.Is4() }) &&
 				!slices.ContainsFunc(a.Addresses, func(address netip.Addr) bool { return slices.Contains(v.VIPs(), address) })
 		})

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -64,19 +65,12 @@ func (t *tally) add(failed bool, now time.Time) {
 
 // printPools prints the pool of each listener as a table.
 func printPools(w io.Writer, candidates []desired.Candidate, p paint) {
-	var table *tabwriter.Writer
+	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	head := ""
-	flush := func() {
-		if table != nil {
-			_ = table.Flush()
-		}
-	}
 	for _, c := range candidates {
 		if title := fmt.Sprintf("service %q at %s", c.Service, c.Listen); title != head {
-			flush()
 			head = title
-			fmt.Fprintf(w, "\n%s\n", title)
-			table = tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+			fmt.Fprintf(table, "\n%s\n", title) // a line without tabs starts new columns
 		}
 		verdict := p.good("in")
 		switch {
@@ -85,19 +79,16 @@ func printPools(w io.Writer, candidates []desired.Candidate, p paint) {
 		case !c.In():
 			verdict = p.middle("unknown")
 		}
-		fmt.Fprintf(table, "  %s\t%s\tweight %d\t%s\n", c.Real, verdict, c.Weight, strings.Join(reasons(c), "; "))
+		fmt.Fprintf(table, "  %s\t%s\tweight %d\t%s\n", c.Real, verdict, c.Weight, reasons(c))
 	}
-	flush()
+	_ = table.Flush()
 }
 
 // reasons returns the result of each check of a candidate.
-func reasons(c desired.Candidate) []string {
-	if len(c.Checks) == 0 {
-		return []string{"not checked"}
-	}
+func reasons(c desired.Candidate) string {
 	var out []string
 	for _, check := range c.Checks {
-		text := sentence(string(check.Reason), check.Detail)
+		text := listed(string(check.Reason), check.Detail)
 		if check.Duration > 0 {
 			text += fmt.Sprintf(" in %s", check.Duration.Round(10*time.Microsecond))
 		}
@@ -109,5 +100,5 @@ func reasons(c desired.Candidate) []string {
 		}
 		out = append(out, text)
 	}
-	return out
+	return cmp.Or(strings.Join(out, "; "), "not checked")
 }

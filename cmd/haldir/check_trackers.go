@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -71,9 +70,6 @@ func tryTrackers(ctx context.Context, cfg *config.Config, wanted func(config.Tra
 	return failed
 }
 
-// runsProgram reports whether a tracker runs a program of the user.
-func runsProgram(t config.Tracker) bool { return t.Check != nil && t.Check.Type == "exec" }
-
 // describeFailure returns a line about a tracker that failed.
 func describeFailure(t config.Tracker, r healthcheck.Result, servers []facts.Server) string {
 	reason, remedy := explainFailure(t, r, servers)
@@ -82,22 +78,25 @@ func describeFailure(t config.Tracker, r healthcheck.Result, servers []facts.Ser
 	if t.Kind == config.TrackProcess && strings.HasPrefix(r.Detail, "0 of ") && !strings.Contains(t.Subject, " ") {
 		text = fmt.Sprintf("no process %q runs here", t.Subject)
 	}
-	if remedy != "" {
-		text += ": " + remedy
-	}
-	return text
+	return text + ifSet(": %s", remedy)
 }
 
 // explainFailure returns why a tracker failed, as far as the servers of this host show it, and the remedy.
 func explainFailure(t config.Tracker, r healthcheck.Result, servers []facts.Server) (reason, remedy string) {
-	reason = listed([]string{string(r.Reason), r.Detail})
+	reason = listed(string(r.Reason), r.Detail)
 	switch {
 	case t.Kind == config.TrackProcess && strings.Contains(r.Detail, track.OnlyContainer):
 		remedy = track.OnlyContainer
 	case t.Kind == config.TrackProcess:
-		names := slices.Sorted(maps.Keys(programs(servers)))
-		if near := config.Nearest(t.Subject, names); near != "" && near != t.Subject {
-			remedy = fmt.Sprintf("did you mean %q?", near)
+		var names []string
+		for _, s := range servers {
+			if s.Program != "" {
+				names = append(names, s.Program)
+			}
+		}
+		slices.Sort(names)
+		if near := config.Nearest(t.Subject, slices.Compact(names)); near != t.Subject {
+			remedy = ifSet("did you mean %q?", near)
 		}
 	case t.Kind != config.TrackCheck || !t.Address.IsLoopback():
 	case r.Reason == healthcheck.ReasonRefused:
@@ -127,10 +126,7 @@ func findServer(t config.Tracker, servers []facts.Server) (where, how string) {
 		}
 	}
 	elsewhere = slices.Compact(elsewhere)
-	if len(elsewhere) == 0 {
-		return fmt.Sprintf("; nothing listens on port %d", port), ""
-	}
-	return fmt.Sprintf("; nothing listens on port %d, but %s", port, strings.Join(elsewhere[:min(len(elsewhere), 3)], ", ")), ""
+	return fmt.Sprintf("; nothing listens on port %d%s", port, ifSet(", but %s", listed(elsewhere[:min(len(elsewhere), 3)]...))), ""
 }
 
 // listenEverywhere returns the setting that makes a server listen on all addresses.
@@ -151,15 +147,6 @@ var usualServers = map[string]bool{
 	"haproxy": true, "nginx": true, "apache2": true, "httpd": true, "envoy": true, "traefik": true, "caddy": true, "varnishd": true, "squid": true,
 	"lighttpd": true, "kube-apiserver": true, "postgres": true, "pgbouncer": true, "mysqld": true, "mariadbd": true, "proxysql": true,
 	"redis-server": true, "valkey-server": true, "mongod": true, "vault": true,
-}
-
-func programs(servers []facts.Server) map[string]bool {
-	names := make(map[string]bool)
-	for _, s := range servers {
-		names[s.Program] = true
-	}
-	delete(names, "")
-	return names
 }
 
 // proposeTrackers returns a warning for each virtual router with a server on this host that neither a tracker
@@ -206,22 +193,21 @@ var loopback = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 // checkTrackers returns warnings about the trackers of this host if it is a director. Programs of the user run only on
 // request.
 func (s *settings) checkTrackers(ctx context.Context, cfg *config.Config, withPrograms bool) (warnings config.Diagnostics) {
-	if !slices.ContainsFunc(cfg.VRRP, func(v config.VRRP) bool { return v.Priority != 0 && exists(v.Interface) }) {
+	runsHere := func(v config.VRRP) bool {
+		_, err := net.InterfaceByName(v.Interface)
+		return v.Priority != 0 && err == nil
+	}
+	if !slices.ContainsFunc(cfg.VRRP, runsHere) {
 		return nil
 	}
 	servers, err := facts.Servers()
 	if err != nil {
 		fmt.Fprintf(s.stderr, "haldir: listing the servers of this host: %v\n", err)
 	}
-	for _, f := range tryTrackers(ctx, cfg, func(t config.Tracker) bool { return withPrograms || !runsProgram(t) }, servers) {
+	for _, f := range tryTrackers(ctx, cfg, func(t config.Tracker) bool { return withPrograms || t.Check.Type != "exec" }, servers) {
 		warnings = append(warnings, cfg.AboutVRRP(f.router, f.text, ""))
 	}
 	return append(warnings, proposeTrackers(cfg, servers)...)
-}
-
-func exists(ifname string) bool {
-	_, err := net.InterfaceByName(ifname)
-	return err == nil
 }
 
 // tryNewTrackers tries the trackers of the daemon's file that are new or have changed, before a reload. If the file is
@@ -239,9 +225,8 @@ func (s *settings) tryNewTrackers(ctx context.Context) (trackers []string, warni
 	}
 	known, master := make(map[string]bool), make(map[string]bool)
 	for _, r := range status.Routers {
-		if r.State == vrrp.Master.String() {
-			master[config.Block(r.Name)] = true
-		}
+		block := config.Block(r.Name)
+		master[block] = master[block] || r.State == vrrp.Master.String()
 		for _, t := range r.Trackers {
 			known[cmp.Or(t.Target, t.Name)] = true // older daemons report only the name
 		}

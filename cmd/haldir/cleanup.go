@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"log/slog"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -41,18 +42,13 @@ const (
 // directorRuns reports whether a director process is running and continues to run. A director process whose
 // supervisor has died hands over, undoes its changes and exits, so directorRuns waits up to orphanBound for its end.
 func (s *settings) directorRuns(ctx context.Context) bool {
-	over := time.After(orphanBound)
 	client := control.NewSoleClient(s.socketPath())
-	for {
+	for over := time.Now().Add(orphanBound); time.Now().Before(over); time.Sleep(orphanPoll) {
 		if _, err := client.Status(ctx); err != nil {
 			return false
 		}
-		select {
-		case <-over:
-			return true
-		case <-time.After(orphanPoll):
-		}
 	}
+	return true
 }
 
 func (s *settings) cleanup(ctx context.Context) error {
@@ -68,13 +64,18 @@ func (s *settings) cleanup(ctx context.Context) error {
 		log.Info("haldir is running; nothing to clean up")
 		return nil
 	case !errors.Is(err, fs.ErrNotExist):
-		return problem(err)
+		return err
 	}
 	if s.directorRuns(ctx) {
 		log.Info("haldir is running with a different run directory; nothing to clean up")
 		return nil
 	}
+	return s.cleanHost(ctx, log)
+}
+
+// cleanHost removes what a director that has died left on the host.
+func (s *settings) cleanHost(ctx context.Context, log *slog.Logger) error {
 	host := apply.NewKernel(s.runDir, log)
 	defer host.Close()
-	return problem(apply.Cleanup(ctx, s.runDir, host, vrrpsock.Network{}, units.Systemd{Run: script.RunSafe}.Stop, log))
+	return apply.Cleanup(ctx, s.runDir, host, vrrpsock.Network{}, units.Systemd{Run: script.RunSafe}.Stop, log)
 }

@@ -35,7 +35,7 @@ with a name needs the running daemon.`,
 			if err := s.resolveService(cmd.Context(), service, &f); err != nil {
 				return err
 			}
-			return problem(printConnections(cmd.Context(), s.stdout, ipvsnl.Connections, f, s.json))
+			return printConnections(cmd.Context(), s.stdout, ipvsnl.Connections, f, s.json)
 		},
 	}
 	cmd.Flags().StringVar(&service, "service", "", "show only this service: its name, or an address and port such as 192.0.2.100:80")
@@ -51,23 +51,14 @@ type connectionFilter struct {
 	client  netip.Prefix            // the zero value matches any
 }
 
-func (f *connectionFilter) parse(real, client string) error {
-	if real != "" {
-		var err error
-		if f.real, err = parseEndpoint(real); err != nil {
-			return fmt.Errorf("--real %w", err)
-		}
+func (f *connectionFilter) parse(real, client string) (err error) {
+	if f.real, err = parseEndpoint(real); err != nil && real != "" {
+		return fmt.Errorf("--real %w", err)
 	}
-	if client != "" {
-		prefix, err := netip.ParsePrefix(client)
-		if err != nil {
-			addr, addrErr := netip.ParseAddr(client)
-			if addrErr != nil {
-				return fmt.Errorf("--client %q is neither an address nor a network", client)
-			}
-			prefix = netip.PrefixFrom(addr, addr.BitLen())
-		}
-		f.client = prefix.Masked()
+	if addr, err := netip.ParseAddr(client); err == nil {
+		f.client = netip.PrefixFrom(addr, addr.BitLen())
+	} else if f.client, err = netip.ParsePrefix(client); err != nil && client != "" {
+		return fmt.Errorf("--client %q is neither an address nor a network", client)
 	}
 	return nil
 }
@@ -83,10 +74,10 @@ func (s *settings) resolveService(ctx context.Context, service string, f *connec
 	}
 	status, err := s.client().Status(ctx)
 	if err != nil {
-		return problem(fmt.Errorf("looking up service %q: %w", service, err))
+		return fmt.Errorf("looking up service %q: %w", service, err)
 	}
 	if f.virtual = listeners(status, service); len(f.virtual) == 0 {
-		return usage(fmt.Errorf("no service is called %q", service))
+		return usagef("no service is called %q", service)
 	}
 	return nil
 }
@@ -102,14 +93,9 @@ func listeners(status control.Status, service string) map[netip.AddrPort]bool {
 }
 
 func (f connectionFilter) matches(c ipvsctl.Connection) bool {
-	switch {
-	case f.virtual != nil && !f.virtual[c.Virtual]:
-	case f.real.IsValid() && (f.real.Addr() != c.Dest.Addr() || f.real.Port() != 0 && f.real.Port() != c.Dest.Port()):
-	case f.client.IsValid() && !f.client.Contains(c.Client.Addr()):
-	default:
-		return true
-	}
-	return false
+	return (f.virtual == nil || f.virtual[c.Virtual]) &&
+		(!f.real.IsValid() || f.real == c.Dest || f.real.Port() == 0 && f.real.Addr() == c.Dest.Addr()) &&
+		(!f.client.IsValid() || f.client.Contains(c.Client.Addr()))
 }
 
 // connectionLine is a connection in JSON.
@@ -125,14 +111,10 @@ type connectionLine struct {
 }
 
 func lineOf(c ipvsctl.Connection) connectionLine {
-	line := connectionLine{
-		Client: c.Client, Virtual: c.Virtual, Real: c.Dest, State: c.State, Expires: int(c.Expires / time.Second),
-		Template: c.Template(), Learned: c.Learned,
+	return connectionLine{
+		Protocol: ifSet("%s", c.Protocol), Client: c.Client, Virtual: c.Virtual, Real: c.Dest, State: c.State,
+		Expires: int(c.Expires / time.Second), Template: c.Template(), Learned: c.Learned,
 	}
-	if c.Protocol != 0 {
-		line.Protocol = c.Protocol.String()
-	}
-	return line
 }
 
 // connectionReader calls a function for each connection until that returns false.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -120,10 +121,7 @@ func realServers(cfg *config.Config) []netip.Addr {
 // renderExamination formats the findings.
 func renderExamination(e examination, p paint) string {
 	var b strings.Builder
-	role := "neither a director nor a real server in the configuration"
-	if len(e.Roles) > 0 {
-		role = strings.Join(e.Roles, ", ")
-	}
+	role := cmp.Or(strings.Join(e.Roles, ", "), "neither a director nor a real server in the configuration")
 	if e.Node != "" {
 		fmt.Fprintf(&b, "%s  %s\n", p.head(e.Node), p.faint(role))
 	}

@@ -92,17 +92,15 @@ func (s *settings) newFault(f drill.Fault) *cobra.Command {
 
 func (s *settings) drill(ctx context.Context, f drill.Fault, target []string, flags drillFlags) error {
 	window, err := drill.ParseWindow(flags.between, flags.notOn)
-	if err != nil {
+	switch {
+	case err != nil:
 		return usage(err)
-	}
-	if flags.given("for") && (flags.lasts < time.Second || flags.lasts > drill.LongestFault) {
-		return usage(fmt.Errorf("--for %v: must be between 1s and %v", flags.lasts, drill.LongestFault))
-	}
-	if flags.rate < 1 || flags.rate > probe.MaxRate {
-		return usage(fmt.Errorf("--rate %d: must be between 1 and %d", flags.rate, probe.MaxRate))
-	}
-	if flags.maxOutage < 0 {
-		return usage(fmt.Errorf("--max-outage %v: must not be negative", flags.maxOutage))
+	case flags.given("for") && (flags.lasts < time.Second || flags.lasts > drill.LongestFault):
+		return usagef("--for %v: must be between 1s and %v", flags.lasts, drill.LongestFault)
+	case flags.rate < 1 || flags.rate > probe.MaxRate:
+		return usagef("--rate %d: must be between 1 and %d", flags.rate, probe.MaxRate)
+	case flags.maxOutage < 0:
+		return usagef("--max-outage %v: must not be negative", flags.maxOutage)
 	}
 	if err := privileged(); err != nil {
 		return usage(err)
@@ -118,7 +116,7 @@ func (s *settings) drill(ctx context.Context, f drill.Fault, target []string, fl
 		return refusedDrill(err)
 	}
 	if flags.dryRun && s.json {
-		return s.printOutcome(d.Plan, true)
+		return printJSON(s.stdout, d.Plan)
 	}
 	fmt.Fprint(s.stderr, describePlan(d.Plan, d.Budget, !flags.noProbe))
 	if flags.dryRun {
@@ -149,13 +147,12 @@ func (s *settings) drill(ctx context.Context, f drill.Fault, target []string, fl
 	return s.runDrill(ctx, now.Drill)
 }
 
-func refusedDrill(err error) error { return usage(fmt.Errorf("no drill: %w", err)) }
+func refusedDrill(err error) error { return usagef("no drill: %w", err) }
 
 // runDrill runs a drill, then saves and prints its report.
 func (s *settings) runDrill(ctx context.Context, d drill.Drill) error {
 	d.Keep = func(r report.Report) error { return history.Keep(s.stateDir, r) }
-	d.Say = func(format string, args ...any) { fmt.Fprintf(s.stderr, format+"\n", args...) }
-	d.Guard = s.startGuard
+	d.Say, d.Guard = s.say, s.startGuard
 	before, err := history.Load(s.stateDir)
 	if err != nil {
 		return refusedDrill(err)

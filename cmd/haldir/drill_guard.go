@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,7 +38,7 @@ func newDrillGuard(s *settings) *cobra.Command {
 				_, _ = io.Copy(io.Discard, os.Stdin)
 				stop()
 			}()
-			return problem(s.drillNode().Guard(ctx.Done(), process.Attach(1)))
+			return s.drillNode().Guard(ctx.Done(), process.Attach(1))
 		},
 	}, s.addSocket, s.addStateDir)
 }
@@ -58,7 +59,7 @@ Nothing happens if there is no such fault. haldir does the same whenever it star
 			left, err := s.drillNode().Recover(cmd.Context())
 			switch {
 			case err != nil:
-				return problem(err)
+				return err
 			case left.Fault == "":
 				fmt.Fprintln(s.stdout, "no fault of a drill is left")
 			default:
@@ -116,18 +117,15 @@ func (s *settings) awaitProbe(ctx context.Context, status control.Status, bounde
 	if err != nil {
 		return nil, errors.Join(err, listener.Close())
 	}
-	address := "ADDRESS"
+	address := ""
 	for _, r := range status.Routers {
-		if r.Source != "" {
-			address = r.Source
-			break
-		}
+		address = cmp.Or(address, r.Source)
 	}
 	runDir := "" // the probe needs it on the other director, to ask the daemon which addresses it may take over
 	if s.runDir != defaultRunDir {
 		runDir = " --run-dir " + s.runDir
 	}
-	fmt.Fprintf(s.stderr, "\nStart the probe on a client machine, or on the other director if you have none:\n\n    haldir drill probe %s --key %s%s\n\n", address, key, runDir)
+	fmt.Fprintf(s.stderr, "\nStart the probe on a client machine, or on the other director if you have none:\n\n    haldir drill probe %s --key %s%s\n\n", cmp.Or(address, "ADDRESS"), key, runDir)
 	if bounded {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, arrivalBound, fmt.Errorf("no probe connected within %v", arrivalBound))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"net/url"
 	"strconv"
@@ -15,6 +16,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/drill/probe"
 	"github.com/haldir-lb/haldir/internal/drill/report"
 	"github.com/haldir-lb/haldir/internal/statefile"
+	"github.com/haldir-lb/haldir/internal/wake"
 )
 
 // probeFlags are the flags of haldir drill probe.
@@ -52,7 +54,7 @@ answered, a connection broke, or nothing could be measured. 2: wrong usage.`,
 			if f.key != "" || f.keyFile != "" {
 				for _, name := range []string{"rate", "for", "lasting", "send", "expect", "host", "who"} {
 					if cmd.Flags().Changed(name) {
-						return usage(fmt.Errorf("--%s cannot be used with a key, because the drill decides what to send", name))
+						return usagef("--%s cannot be used with a key, because the drill decides what to send", name)
 					}
 				}
 				return s.visitDrill(ctx, args[0], f)
@@ -102,10 +104,10 @@ func (s *settings) visitDrill(ctx context.Context, where string, f probeFlags) e
 	if err != nil {
 		return usage(err)
 	}
-	visit := probe.Visit{Drill: at, Key: key, Standby: s.standby(ctx), Say: func(format string, args ...any) { fmt.Fprintf(s.stderr, format+"\n", args...) }}
+	visit := probe.Visit{Drill: at, Key: key, Standby: s.standby(ctx), Say: s.say}
 	clients, err := visit.Run(ctx)
 	if errors.Is(err, context.Canceled) {
-		return problem(errors.New("interrupted: the drill gets no results from this probe"))
+		return errors.New("interrupted: the drill gets no results from this probe")
 	}
 	return s.probed(clients, err)
 }
@@ -143,12 +145,9 @@ func (s *settings) probeService(ctx context.Context, where string, f probeFlags)
 	}
 	p := probe.On(s.standby(ctx))
 	if err := p.Start(ctx, options); err != nil {
-		return problem(err)
+		return err
 	}
-	select {
-	case <-time.After(f.lasts):
-	case <-ctx.Done():
-	}
+	_ = wake.After(ctx, f.lasts) // an interrupt only ends the measurement early
 	clients, _, err := p.Stop(context.WithoutCancel(ctx))
 	return s.probed(clients, err)
 }
@@ -171,11 +170,7 @@ func (f probeFlags) service(text string) (probe.Target, error) {
 	if port == "" && u.Scheme == "http" {
 		port = "80"
 	}
-	host := u.Hostname()
-	if strings.Contains(host, ":") {
-		host = "[" + host + "]"
-	}
-	if t.Address, err = netip.ParseAddrPort(host + ":" + port); err != nil {
+	if t.Address, err = netip.ParseAddrPort(net.JoinHostPort(u.Hostname(), port)); err != nil {
 		return t, bad
 	}
 	if t.Protocol = u.Scheme; t.Protocol == "http" {
@@ -202,7 +197,7 @@ func unescape(text string) ([]byte, error) {
 // probed prints the measurements of a probe.
 func (s *settings) probed(c report.Clients, err error) error {
 	if err != nil {
-		return problem(err)
+		return err
 	}
 	return s.print(c, c.Text(), c.Lost() == 0 && len(c.Blind) == 0 && c.Broken() == 0)
 }

@@ -28,21 +28,19 @@ func newDrillReport(s *settings) *cobra.Command {
 			}
 			awaited, err := history.Awaited(s.runDir, r)
 			if err != nil {
-				return problem(err)
+				return err
 			}
 			if awaited {
 				return usage(errors.New("a drill is running; it writes its report at the end"))
 			}
 			if page != "" {
-				return problem(writePage(page, r))
+				return writePage(page, r)
 			}
 			return s.print(r, r.Text(), true)
 		},
 	}
 	cmd.Flags().StringVar(&page, "html", "", "write the report to this file as a web page")
-	s.addRunDir(cmd)
-	s.addStateDir(cmd)
-	s.addJSON(cmd)
+	withFlags(cmd, s.addRunDir, s.addStateDir, s.addJSON)
 	cmd.MarkFlagsMutuallyExclusive("html", "json")
 	return cmd
 }
@@ -66,7 +64,7 @@ lists the failure as a problem. haldir events shows who acknowledged it.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			h, err := history.Load(s.stateDir)
 			if err != nil {
-				return problem(err)
+				return err
 			}
 			failed := h.Failed()
 			if failed == nil {
@@ -74,14 +72,14 @@ lists the failure as a problem. haldir events shows who acknowledged it.`,
 				return nil
 			}
 			if err := history.Accept(s.stateDir, operator(), time.Now()); err != nil {
-				return problem(err)
+				return err
 			}
 			fmt.Fprintf(s.stdout, "accepted: the drill %s of %s\n", failed.Fault, failed.At.Local().Format(time.DateTime))
 			err = s.client().NoteDrill(cmd.Context(), control.DrillNote{Fault: failed.Fault, What: "accepted"})
 			if errors.Is(err, control.ErrNotRunning) {
 				return nil // without a daemon there is no journal
 			}
-			return problem(err)
+			return err
 		},
 	}, s.addSocket, s.addStateDir)
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -69,24 +70,18 @@ func (s *settings) events(ctx context.Context, request control.EventsRequest) er
 	if control.Missing(err) {
 		return s.storedEvents(request.Since, err)
 	}
-	if err != nil {
-		return problem(err)
-	}
-	return s.printEvents(result.Events)
+	return cmp.Or(err, s.printEvents(result.Events))
 }
 
 // storedEvents prints the events on disk. The error silent says why the daemon did not answer.
 func (s *settings) storedEvents(since time.Time, silent error) error {
 	events, err := journal.Read(journal.Path(s.stateDir))
 	if len(events) == 0 {
-		return problem(errors.Join(silent, err))
+		return errors.Join(silent, err)
 	}
 	fmt.Fprintf(s.stderr, "%v. It has stored these events:\n", silent)
 	events = slices.DeleteFunc(events, func(e journal.Event) bool { return e.At.Before(since) })
-	if printed := s.printEvents(events); printed != nil {
-		return printed
-	}
-	return problem(err)
+	return cmp.Or(s.printEvents(events), err)
 }
 
 // follow prints events until it is interrupted. It survives restarts of the daemon, because the IDs of
@@ -110,7 +105,7 @@ func (s *settings) follow(ctx context.Context, request control.EventsRequest) er
 				request.After = result.Events[n-1].ID
 			}
 		case !reached || !control.Missing(err):
-			return problem(err)
+			return err
 		default:
 			_ = wake.After(ctx, followRetry)
 		}
@@ -123,7 +118,7 @@ func (s *settings) printEvents(events []journal.Event) error {
 	byTime := slices.SortedStableFunc(slices.Values(events), func(a, b journal.Event) int { return a.At.Compare(b.At) })
 	for _, e := range byTime {
 		if err := s.printItem(e, fmt.Sprintf("%s  %s\n", e.At.Local().Format("2006-01-02 15:04:05.000"), e)); err != nil {
-			return problem(err)
+			return err
 		}
 	}
 	return nil

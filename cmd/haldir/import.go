@@ -66,10 +66,9 @@ func (s *settings) importIPVS(args []string) error {
 	}
 	data, err := io.ReadAll(from)
 	if err != nil {
-		return usage(fmt.Errorf("reading %s: %w", name, err))
+		return usagef("reading %s: %w", name, err)
 	}
-	result, err := keepalived.ImportIPVS(name, data)
-	return s.printImport(result, err)
+	return s.printImport(keepalived.ImportIPVS(name, data))
 }
 
 func (s *settings) importKeepalived(args []string) error {
@@ -80,7 +79,7 @@ func (s *settings) importKeepalived(args []string) error {
 			node, file = "", arg
 		}
 		if node == "" && len(args) > 1 {
-			return usage(fmt.Errorf("%s: which node does this file belong to? With several files use NODE=FILE, as in lvs1=%s", arg, arg))
+			return usagef("%s: which node does this file belong to? With several files use NODE=FILE, as in lvs1=%s", arg, arg)
 		}
 		if n, err := strconv.ParseUint(file, 10, 8); err == nil && n > 0 && node != "" {
 			sources[i] = keepalived.Source{Node: node, Priority: int(n)}
@@ -92,8 +91,7 @@ func (s *settings) importKeepalived(args []string) error {
 		}
 		sources[i] = keepalived.Source{Node: node, Path: path, Name: file, Here: addressesOf, Refused: script.SafeCommand}
 	}
-	result, err := keepalived.Import(os.DirFS("/"), sources)
-	return s.printImport(result, err)
+	return s.printImport(keepalived.Import(os.DirFS("/"), sources))
 }
 
 // addressesOf returns the addresses of an interface in the kernel's order, or none if it does not exist.
@@ -111,14 +109,11 @@ func (s *settings) printImport(result *keepalived.Result, err error) error {
 	if result != nil {
 		printNotes(s.stderr, result.Notes)
 		if _, broken := io.WriteString(s.stdout, result.Text); broken != nil {
-			return problem(broken)
+			return broken
 		}
 	}
-	switch {
-	case err == nil:
-		return nil
-	case errors.Is(err, keepalived.ErrSample), errors.Is(err, keepalived.ErrNothing):
-		return problem(err)
+	if errors.Is(err, keepalived.ErrSample) || errors.Is(err, keepalived.ErrNothing) {
+		return err
 	}
 	return usage(err)
 }
@@ -126,11 +121,10 @@ func (s *settings) printImport(result *keepalived.Result, err error) error {
 // printNotes prints the notes, with a heading for each kind.
 func printNotes(w io.Writer, notes []keepalived.Note) {
 	for i, n := range notes {
-		if i > 0 && notes[i-1].Kind != n.Kind {
-			fmt.Fprintln(w)
-		}
-		if i == 0 || notes[i-1].Kind != n.Kind {
+		if i == 0 {
 			fmt.Fprintf(w, "%v:\n", n.Kind)
+		} else if notes[i-1].Kind != n.Kind {
+			fmt.Fprintf(w, "\n%v:\n", n.Kind)
 		}
 		fmt.Fprintln(w, n)
 	}

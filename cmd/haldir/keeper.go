@@ -37,7 +37,7 @@ leaves the host unchanged, and the next run continues from there.`,
 		Example: "  haldir realserver run\n  haldir realserver run --drain 5m",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if drain < 0 {
-				return usage(fmt.Errorf("--drain %s: must not be negative", drain))
+				return usagef("--drain %s: must not be negative", drain)
 			}
 			return s.keep(cmd.Context(), leave, drain)
 		},
@@ -97,7 +97,7 @@ func (s *settings) keep(ctx context.Context, leave bool, drain time.Duration) er
 			notify(fmt.Sprintf("%s\nEXTEND_TIMEOUT_USEC=%d", daemon.SdNotifyStopping, (drain + stopMargin).Microseconds()))
 		},
 	}
-	return problem(keeper.Run(ctx, reload))
+	return keeper.Run(ctx, reload)
 }
 
 func newKeeperStatus(s *settings) *cobra.Command {
@@ -139,23 +139,21 @@ func (s *settings) realserverStatus(ctx context.Context) error {
 	runner := s.realserverRunner()
 	status := serverStatus{Version: 1, At: time.Now(), Services: state.Services()}
 	if status.Findings, err = runner.Verify(ctx, state); err != nil {
-		return problem(err)
+		return err
 	}
-	if all, err := runner.Kernel.Connections(ctx); err != nil {
-		status.Unknown = append(status.Unknown, err.Error())
-	} else {
-		open := state.Connections(all)
-		status.Connections = &open
+	known := func(err error) bool {
+		if err != nil {
+			status.Unknown = append(status.Unknown, err.Error())
+		}
+		return err == nil
 	}
-	if running, err := process.Locked(s.runDir, realserverLock); err != nil {
-		status.Unknown = append(status.Unknown, err.Error())
-	} else {
+	if all, err := runner.Kernel.Connections(ctx); known(err) {
+		status.Connections = new(state.Connections(all))
+	}
+	if running, err := process.Locked(s.runDir, realserverLock); known(err) {
 		status.Running = &running
 	}
-	switch record, err := realserver.LoadRecord(s.runDir); {
-	case err != nil:
-		status.Unknown = append(status.Unknown, err.Error())
-	case record.PID != 0:
+	if record, err := realserver.LoadRecord(s.runDir); known(err) && record.PID != 0 {
 		status.Keeper = &record
 	}
 	status.judge()
@@ -173,10 +171,11 @@ func (s *serverStatus) judge() {
 	if wrong > 0 {
 		s.Problems = append(s.Problems, count(wrong, "item")+" not as desired")
 	}
-	if s.Running != nil && !*s.Running && s.Keeper != nil {
-		s.Problems = append(s.Problems, fmt.Sprintf("the keeper (pid %d) ended without undoing its changes, so changes by other programs are not repaired", s.Keeper.PID))
+	if s.Running == nil || s.Keeper == nil {
+		return
 	}
-	if s.Running == nil || !*s.Running || s.Keeper == nil {
+	if !*s.Running {
+		s.Problems = append(s.Problems, fmt.Sprintf("the keeper (pid %d) ended without undoing its changes, so changes by other programs are not repaired", s.Keeper.PID))
 		return
 	}
 	if s.Keeper.Problem != "" {
@@ -197,18 +196,12 @@ func renderServer(s serverStatus, p paint) string {
 		fmt.Fprintf(&b, "connections  %d\n", *s.Connections)
 	}
 	fmt.Fprintf(&b, "keeper       %s\n\n", keeperLine(s, p))
-	for _, f := range s.Findings {
-		b.WriteString(renderFinding(f, p))
-	}
+	b.WriteString(renderFindings(s.Findings, p))
 	if len(s.Problems)+len(s.Unknown) > 0 {
 		b.WriteByte('\n')
 	}
-	for _, line := range s.Unknown {
-		fmt.Fprintf(&b, "%s %s\n", p.middle("unknown"), line)
-	}
-	for _, line := range s.Problems {
-		fmt.Fprintf(&b, "%s %s\n", p.bad("problem"), line)
-	}
+	printLines(&b, p.middle("unknown")+" ", s.Unknown...)
+	printLines(&b, p.bad("problem")+" ", s.Problems...)
 	return b.String()
 }
 
@@ -230,17 +223,18 @@ func keeperLine(s serverStatus, p paint) string {
 	return line
 }
 
-// renderFinding formats a finding as one line.
-func renderFinding(f realserver.Finding, p paint) string {
-	mark, wrong := p.good("ok   "), ""
-	if !f.OK {
-		mark, wrong = p.bad("WRONG"), fmt.Sprintf(", want %s: %s", f.Want, f.Remedy)
+// renderFindings formats each finding as one line.
+func renderFindings(findings []realserver.Finding, p paint) string {
+	var b strings.Builder
+	for _, f := range findings {
+		mark, wrong := p.good("ok   "), ""
+		if !f.OK {
+			mark, wrong = p.bad("WRONG"), fmt.Sprintf(", want %s: %s", f.Want, f.Remedy)
+		}
+		by := p.faint(ifSet("(%s)", strings.Join(f.Services, ", ")))
+		fmt.Fprintf(&b, "%s  %s = %s%s%s\n", mark, f.Item, f.Got, wrong, ifSet("  %s", by))
 	}
-	by := ""
-	if len(f.Services) > 0 {
-		by = "  " + p.faint("("+strings.Join(f.Services, ", ")+")")
-	}
-	return fmt.Sprintf("%s  %s = %s%s%s\n", mark, f.Item, f.Got, wrong, by)
+	return b.String()
 }
 
 // oneLine joins the lines of a text.

@@ -5,13 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/lab"
 	"github.com/haldir-lb/haldir/lab/guest"
@@ -39,14 +37,6 @@ func labRunsHere(ctx context.Context, spec lab.Spec) bool {
 	return inside || spec.Lab.Forward == lab.ForwardNone || !guest.Needed(ctx)
 }
 
-// inLab runs f, which builds a lab on this kernel.
-func inLab(ctx context.Context, f func(context.Context) error) error {
-	if err := privileged(); err != nil {
-		return usage(err)
-	}
-	return problem(f(ctx))
-}
-
 // guestLab is a lab in a guest kernel.
 type guestLab struct {
 	args     []string // of this program in the guest
@@ -60,20 +50,18 @@ type guestLab struct {
 func (l guestLab) run(ctx context.Context) error {
 	self, err := os.Executable()
 	if err != nil {
-		return problem(fmt.Errorf("finding this program: %w", err))
+		return fmt.Errorf("finding this program: %w", err)
 	}
-	files := guest.Files{}
-	maps.Copy(files, l.files)
 	steps := []guest.Step{{Args: append([]string{guest.Self(self)}, l.args...)}}
 	if l.report != nil {
-		if err := files.AddProgram("cat"); err != nil {
-			return problem(err)
+		if err := l.files.AddProgram("cat"); err != nil {
+			return err
 		}
 		steps = append(steps, guest.Step{Name: labReport, Args: []string{"cat", labReport}})
 	}
 	out, errOut := &struct{ io.Writer }{os.Stdout}, &struct{ io.Writer }{os.Stderr}
 	results, err := guest.RunAll(ctx, guest.Options{
-		Env: guest.Environment(), Files: files, Begin: l.begin,
+		Env: guest.Environment(), Files: l.files, Begin: l.begin,
 		Stdout: out, Stderr: errOut, Progress: l.progress, Timeout: labBound,
 		OnStart: func(step guest.Step) {
 			if step.Name == labReport { // a failed demonstration writes none
@@ -87,7 +75,7 @@ func (l guestLab) run(ctx context.Context) error {
 	case errors.Is(err, context.Canceled):
 		return &statusError{code: exitProblem}
 	case err != nil:
-		return problem(err)
+		return err
 	case results[0].ExitStatus() != 0:
 		return &statusError{code: results[0].ExitStatus()}
 	}
@@ -109,16 +97,4 @@ func labArguments(file string) []string {
 		}
 	}
 	return args
-}
-
-func kernelRelease() string {
-	var name unix.Utsname
-	if err := unix.Uname(&name); err != nil {
-		return "unknown"
-	}
-	release := unix.ByteSliceToString(name.Release[:])
-	if _, inside := guest.Inside(); inside {
-		return release + " (guest)"
-	}
-	return release
 }

@@ -4,7 +4,6 @@ package main
 
 import (
 	"errors"
-	"fmt"
 
 	"github.com/spf13/cobra"
 )
@@ -14,7 +13,7 @@ func newLab(*settings) *cobra.Command {
 		Use:   "lab [COMMAND...]",
 		Short: "Run a whole cluster on this machine (Linux only)",
 		RunE: func(*cobra.Command, []string) error {
-			return usage(fmt.Errorf("running a lab: %w", errors.ErrUnsupported))
+			return usagef("running a lab: %w", errors.ErrUnsupported)
 		},
 	}
 }

@@ -2,9 +2,9 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -50,14 +50,13 @@ With --forward, show only that mode.`,
 				specs = append(specs, spec)
 			}
 			if _, err := os.Stat(filepath.Dir(page)); err != nil {
-				return usage(fmt.Errorf("writing the report: %w", err))
+				return usagef("writing the report: %w", err)
 			}
 			reports, shown := s.labDemo(cmd.Context(), specs, page != "")
-			if page == "" || len(reports) == 0 {
-				return shown
-			}
-			if err := s.writeDemo(page, reports); err != nil {
-				return errors.Join(shown, problem(fmt.Errorf("writing the report: %w", err)))
+			if page != "" && len(reports) > 0 {
+				if err := s.writeDemo(page, reports); err != nil && shown == nil {
+					return fmt.Errorf("writing the report: %w", err)
+				}
 			}
 			return shown
 		},
@@ -99,11 +98,17 @@ func (s *settings) labDemo(ctx context.Context, parts []lab.Spec, reported bool)
 		parts = parts[:last]
 	}
 	for _, spec := range parts {
+		if err := privileged(); err != nil {
+			return nil, usage(err)
+		}
 		options := lab.DemoOptions{Spec: spec, Out: os.Stdout, Kernel: kernelRelease()}
+		if _, inside := guest.Inside(); inside {
+			options.Kernel += " (guest)"
+		}
 		if reported {
 			options.Report = new(report.Report)
 		}
-		err := inLab(ctx, func(ctx context.Context) error { return lab.Demo(ctx, options) })
+		err := lab.Demo(ctx, options)
 		if reported && options.Report.Result != "" {
 			reports = append(reports, *options.Report)
 		}
@@ -118,7 +123,7 @@ func (s *settings) labDemo(ctx context.Context, parts []lab.Spec, reported bool)
 	if err != nil && len(parts) > 0 && !second.started.Load() && ctx.Err() == nil {
 		reason, _, _ := strings.Cut(err.Error(), "\n")
 		fmt.Fprintf(s.stdout, "\n  Not shown: balancing, because this kernel has no ip_vs and no guest started (%s). To try again: %s lab demo --forward %s\n",
-			strings.TrimPrefix(reason, "haldir: "), os.Args[0], lab.ForwardDR)
+			reason, os.Args[0], lab.ForwardDR)
 		return reports, nil
 	}
 	return append(reports, more...), err
@@ -141,6 +146,7 @@ func bootDemo(ctx context.Context, spec lab.Spec, reported, background bool) *gu
 	ctx, cancel := context.WithCancel(ctx)
 	inGuest := guestLab{
 		args:    []string{"lab", "demo", "--forward", spec.Lab.Forward, "--interval", spec.Lab.Interval.String()},
+		files:   guest.Files{},
 		onStart: func() { d.started.Store(true) },
 		progress: func(step string) {
 			if d.shown.Load() {
@@ -170,10 +176,8 @@ func (d *guestDemo) show() (reports []report.Report, err error) {
 	close(d.begin)
 	err = <-d.ended
 	close(d.ended) // end waits for ended
-	if d.report.Len() > 0 {
-		if broken := json.Unmarshal(d.report.Bytes(), &reports); broken != nil {
-			err = errors.Join(err, problem(fmt.Errorf("reading the report of the guest: %w", broken)))
-		}
+	if broken := json.Unmarshal(d.report.Bytes(), &reports); broken != nil && d.report.Len() > 0 {
+		err = cmp.Or(err, fmt.Errorf("reading the report of the guest: %w", broken))
 	}
 	return reports, err
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"os"
 
 	"github.com/spf13/cobra"
@@ -33,9 +32,10 @@ Exit status 0: every step was done. 1: a step failed. 2: the file is invalid.`,
 				inGuest := guestLab{args: labArguments(args[0]), files: guest.Files{labFile: args[0]}, progress: guest.ShowProgress}
 				return inGuest.run(ctx)
 			}
-			return inLab(ctx, func(ctx context.Context) error {
-				return lab.Play(ctx, lab.PlayOptions{Spec: spec, Out: os.Stdout, JSON: s.json, HTML: page})
-			})
+			if err := privileged(); err != nil {
+				return usage(err)
+			}
+			return lab.Play(ctx, lab.PlayOptions{Spec: spec, Out: os.Stdout, JSON: s.json, HTML: page})
 		},
 	}
 	s.addJSON(cmd)

@@ -74,12 +74,12 @@ func (e *statusError) Error() string {
 
 func (e *statusError) Unwrap() error { return e.err }
 
-// problem ends a command with status 1, or successfully if err is nil. A missing permission is a usage
-// error, because it reveals nothing about the host.
+// problem ends a command with status 1, unless err is nil or has a status already. It is applied to the result of every
+// command. A missing permission is a usage error, because it reveals nothing about the host.
 func problem(err error) error {
-	switch {
-	case err == nil:
-		return nil
+	switch _, decided := errors.AsType[*statusError](err); {
+	case err == nil, decided:
+		return err
 	case errors.Is(err, fs.ErrPermission):
 		return usage(err)
 	}
@@ -93,6 +93,8 @@ func usage(err error) error {
 	}
 	return &statusError{exitUsage, prefixed(err)}
 }
+
+func usagef(format string, args ...any) error { return usage(fmt.Errorf(format, args...)) }
 
 // outcome ends a command that has printed its result, with status 1 unless all is well.
 func outcome(well bool) error {
@@ -110,8 +112,7 @@ func interruptible(ctx context.Context) (context.Context, context.CancelFunc) {
 // prefixed adds the name of the program to an error. Errors in a configuration follow their count, because a log is read
 // from its end.
 func prefixed(err error) error {
-	var wrong config.Diagnostics
-	if errors.As(err, &wrong) {
+	if wrong, ok := errors.AsType[config.Diagnostics](err); ok {
 		return fmt.Errorf("haldir: %s in the configuration:\n%w", count(len(wrong), "error"), err)
 	}
 	return fmt.Errorf("haldir: %w", err)
@@ -153,10 +154,9 @@ func newRoot(stdout, stderr io.Writer) *cobra.Command {
 	root.AddCommand(
 		newRun(s), newCheck(s), newReload(s), newRollback(s), newConfirm(s), newUpgrade(s), newStatus(s), newFailover(s), newFailback(s), newMaintenance(s), newPairing(s), newEvents(s), newDrill(s),
 		newRealserver(s), newDoctor(s), newARP(s), newTrace(s), newCleanup(s), newImport(s), newLab(s), newVersion(s),
-		newSpeaker(s), newDirector(s), newChecker(s), newSuccessor(s),
+		newConnections(s), newZero(s), newSpeaker(s), newDirector(s), newChecker(s), newSuccessor(s),
 	)
 	root.AddCommand(newOrders(s)...)
-	root.AddCommand(newConnections(s), newZero(s))
 	explain(root)
 	root.SetFlagErrorFunc(explainFlag)
 	return root

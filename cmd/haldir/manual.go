@@ -3,6 +3,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -33,33 +34,19 @@ func writeManual(folder, reference, readme string) error {
 	epoch, _ := strconv.ParseInt(os.Getenv("SOURCE_DATE_EPOCH"), 10, 64)
 	date := time.Unix(epoch, 0).UTC()
 	header := &doc.GenManHeader{Section: "8", Source: "haldir", Manual: "Haldir", Date: &date}
-	if err := doc.GenManTree(root, header, folder); err != nil {
+	intro, noIntro := os.ReadFile(readme)
+	text, noText := os.ReadFile(reference)
+	if err := errors.Join(noIntro, noText); err != nil {
 		return err
 	}
-	intro, err := os.ReadFile(readme)
-	if err != nil {
-		return err
-	}
-	if err := os.WriteFile(filepath.Join(folder, "haldir.8"), firstPage(root, string(intro), date), 0o644); err != nil {
-		return err
-	}
-	text, err := os.ReadFile(reference)
-	if err != nil {
-		return err
-	}
-	if err := os.WriteFile(filepath.Join(folder, "haldir.toml.5"), []byte(referencePage(string(text), date)), 0o644); err != nil {
-		return err
-	}
-	for name, write := range map[string]func(string) error{
-		"haldir.bash": func(f string) error { return root.GenBashCompletionFileV2(f, true) },
-		"_haldir":     root.GenZshCompletionFile,
-		"haldir.fish": func(f string) error { return root.GenFishCompletionFile(f, true) },
-	} {
-		if err := write(filepath.Join(folder, name)); err != nil {
-			return err
-		}
-	}
-	return nil
+	return errors.Join(
+		doc.GenManTree(root, header, folder),
+		os.WriteFile(filepath.Join(folder, "haldir.8"), firstPage(root, string(intro), date), 0o644), // replaces the page of GenManTree
+		os.WriteFile(filepath.Join(folder, "haldir.toml.5"), []byte(referencePage(string(text), date)), 0o644),
+		root.GenBashCompletionFileV2(filepath.Join(folder, "haldir.bash"), true),
+		root.GenZshCompletionFile(filepath.Join(folder, "_haldir")),
+		root.GenFishCompletionFile(filepath.Join(folder, "haldir.fish"), true),
+	)
 }
 
 // Links to other pages of the documentation. The text of a pathLink is the path.

@@ -30,9 +30,7 @@ Exit status 0: the successor is master and this node has removed the addresses.
 1: not handed over; the message has the reason. 2: no such virtual router.`,
 		Example: "  haldir failover\n  haldir failover edge --json",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return s.failover(cmd.Context(), func(ctx context.Context) (control.FailoverResult, error) {
-				return s.client().Failover(ctx, control.FailoverRequest{Routers: args})
-			})
+			return s.printFailover(s.client().Failover(cmd.Context(), control.FailoverRequest{Routers: args}))
 		},
 	}, s.addSocket, s.addJSON)
 }
@@ -50,29 +48,16 @@ over.
 Exit status 0: each virtual router is on its preferred node. 1: some are not, or
 there was nothing to do; the message has the reason.`,
 		Example: "  haldir failback",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return s.failover(cmd.Context(), s.client().Failback)
-		},
+		RunE:    func(cmd *cobra.Command, _ []string) error { return s.printFailover(s.client().Failback(cmd.Context())) },
 	}, s.addSocket, s.addJSON)
 }
 
-// failover sends a request that moves virtual routers, and prints the result.
-func (s *settings) failover(ctx context.Context, send func(context.Context) (control.FailoverResult, error)) error {
-	result, err := send(ctx)
+// printFailover prints the result of a request that moves virtual routers.
+func (s *settings) printFailover(result control.FailoverResult, err error) error {
 	if err != nil {
 		return requestError(err)
 	}
-	if s.json {
-		return s.printOutcome(result, result.Done)
-	}
-	fmt.Fprint(s.stdout, handovers(result.Handovers))
-	switch {
-	case result.Refused != "":
-		return problem(errors.New(result.Refused))
-	case !result.Done:
-		return problem(errors.New("some virtual routers were not handed over"))
-	}
-	return nil
+	return s.printResult(result, handovers(result.Handovers), result.Done, cmp.Or(result.Refused, "some virtual routers were not handed over"))
 }
 
 func newMaintenance(s *settings) *cobra.Command {
@@ -95,29 +80,16 @@ reason.`,
 	}
 	var request control.MaintenanceRequest
 	var lasts time.Duration
-	on := &cobra.Command{
-		Use: "on [NODE]", Short: "Hand over and leave the election",
-		Example: "  haldir maintenance on --reason \"new kernel\"",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			request.On, request.For, request.Node = true, control.Of(lasts), strings.Join(args, "")
-			return s.maintenance(cmd.Context(), request)
-		},
+	run := func(cmd *cobra.Command, args []string) error {
+		request.On, request.For, request.Node = cmd.Name() == "on", control.Of(lasts), strings.Join(args, "")
+		return s.maintenance(cmd.Context(), request)
 	}
+	on := &cobra.Command{Use: "on [NODE]", Short: "Hand over and leave the election", Example: `  haldir maintenance on --reason "new kernel"`, RunE: run}
 	on.Flags().StringVar(&request.Reason, "reason", "", "reason to show in haldir status")
 	on.Flags().DurationVar(&lasts, "for", 0, "end the maintenance after this time, such as 2h")
 	on.Flags().BoolVar(&request.Force, "force", false, "continue even if no other node takes over, which stops the service")
-	off := &cobra.Command{
-		Use: "off [NODE]", Short: "Rejoin the election", Example: "  haldir maintenance off",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			request.Node = strings.Join(args, "")
-			return s.maintenance(cmd.Context(), request)
-		},
-	}
-	for _, sub := range []*cobra.Command{on, off} {
-		s.addSocket(sub)
-		s.addJSON(sub)
-		cmd.AddCommand(sub)
-	}
+	off := &cobra.Command{Use: "off [NODE]", Short: "Rejoin the election", Example: "  haldir maintenance off", RunE: run}
+	cmd.AddCommand(withFlags(on, s.addSocket, s.addJSON), withFlags(off, s.addSocket, s.addJSON))
 	return cmd
 }
 
@@ -127,19 +99,19 @@ func (s *settings) maintenance(ctx context.Context, request control.MaintenanceR
 		return requestError(err)
 	}
 	if s.json {
-		return s.printOutcome(result, result.Done)
+		return s.print(result, "", result.Done)
 	}
 	fmt.Fprint(s.stdout, handovers(result.Handovers))
 	node := cmp.Or(request.Node, "this node")
 	switch {
 	case result.Later != "":
-		return problem(fmt.Errorf("%s will follow when it can be reached: %s; %s replaces this order", node, result.Later, control.MaintenanceCommand(!request.On, node)))
+		return fmt.Errorf("%s will follow when it can be reached: %s; %s replaces this order", node, result.Later, control.MaintenanceCommand(!request.On, node))
 	case result.Refused != "" && request.Node != "":
-		return problem(fmt.Errorf("%s refuses: %s", node, result.Refused))
+		return fmt.Errorf("%s refuses: %s", node, result.Refused)
 	case result.Refused != "":
-		return problem(fmt.Errorf("not in maintenance: %s (--force ignores that, and stops the service)", result.Refused))
+		return fmt.Errorf("not in maintenance: %s (--force ignores that, and stops the service)", result.Refused)
 	case !result.Done:
-		return problem(errors.New("maintenance was switched, but some virtual routers have not followed yet: see haldir status"))
+		return errors.New("maintenance was switched, but some virtual routers have not followed yet: see haldir status")
 	case request.On:
 		until := control.MaintenanceCommand(false, request.Node)
 		if m := result.Maintenance; m != nil && !m.Until.IsZero() {
@@ -159,7 +131,7 @@ func requestError(err error) error {
 	if errors.Is(err, control.ErrInvalid) {
 		return usage(err)
 	}
-	return problem(explainNotRunning(err))
+	return explainNotRunning(err)
 }
 
 // explainNotRunning adds how to find out why no daemon runs, if that is the error.
@@ -174,16 +146,15 @@ func explainNotRunning(err error) error {
 func handovers(all []control.Handover) string {
 	var b strings.Builder
 	for _, h := range all {
-		if h.Problem != "" {
+		switch took := h.Took.Duration().Round(time.Millisecond); {
+		case h.Problem != "":
 			fmt.Fprintf(&b, "%s: %s\n", h.Router, h.Problem)
-			continue
+		case h.Taken:
+			fmt.Fprintf(&b, "%s: taken back in %s\n", h.Router, took)
+		default:
+			fmt.Fprintf(&b, "%s: handed over to %s (priority %d) in %s; its last advert is %s old, and this node has removed the addresses\n",
+				h.Router, h.To, h.Priority, took, short(h.Age.Duration()))
 		}
-		if h.Taken {
-			fmt.Fprintf(&b, "%s: taken back in %s\n", h.Router, h.Took.Duration().Round(time.Millisecond))
-			continue
-		}
-		fmt.Fprintf(&b, "%s: handed over to %s (priority %d) in %s; its last advert is %s old, and this node has removed the addresses\n",
-			h.Router, h.To, h.Priority, h.Took.Duration().Round(time.Millisecond), short(h.Age.Duration()))
 	}
 	return b.String()
 }
@@ -222,14 +193,5 @@ func (s *settings) zero(ctx context.Context, request control.ZeroRequest) error 
 			fmt.Fprintf(&text, "0, after %d connections, %d packets in and %d out\n", z.Before.Connections, z.Before.InPackets, z.Before.OutPackets)
 		}
 	}
-	if s.json {
-		return s.printOutcome(result, done)
-	}
-	if _, err := fmt.Fprint(s.stdout, text.String()); err != nil {
-		return problem(err)
-	}
-	if !done {
-		return problem(errors.New("not all counters were set to 0"))
-	}
-	return nil
+	return s.printResult(result, text.String(), done, "not all counters were set to 0")
 }

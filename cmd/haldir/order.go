@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -11,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/wake"
 )
 
 // drainPoll is how often haldir drain reads the connections that are left.
@@ -22,12 +24,7 @@ func newOrders(s *settings) []*cobra.Command {
 		cmd := &cobra.Command{
 			Use: action + " SERVICE REAL", Short: short, Long: long, Example: "  haldir " + action + " web 192.0.2.11",
 		}
-		order := s.addOrder(cmd)
-		cmd.RunE = func(cmd *cobra.Command, args []string) error {
-			order.Action, order.Service, order.Real = action, args[0], args[1]
-			return s.order(cmd.Context(), *order)
-		}
-		return cmd
+		return s.newOrder(cmd, func(ctx context.Context, order control.Order, _ []string) error { return s.order(ctx, order) })
 	}
 	return []*cobra.Command{
 		newDrain(s),
@@ -40,14 +37,17 @@ use `+"`haldir drain`"+`. The server stays disabled across restarts and reloads,
 	}
 }
 
-// addOrder adds the flags that these commands share, and returns the order that they fill.
-func (s *settings) addOrder(cmd *cobra.Command) *control.Order {
-	s.addSocket(cmd)
-	s.addJSON(cmd)
-	order := &control.Order{}
+// newOrder completes a command whose name is the action of an order, and whose first arguments are SERVICE and REAL.
+// send gets the other arguments.
+func (s *settings) newOrder(cmd *cobra.Command, send func(context.Context, control.Order, []string) error) *cobra.Command {
+	order := control.Order{Action: cmd.Name()}
 	cmd.Flags().StringVar(&order.Reason, "reason", "", "reason to show in haldir status")
 	cmd.Flags().BoolVar(&order.Here, "here", false, "limit the order to this node, even if the pair has a key")
-	return order
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		order.Service, order.Real = args[0], args[1]
+		return send(cmd.Context(), order, args[2:])
+	}
+	return withFlags(cmd, s.addSocket, s.addJSON)
 }
 
 func newWeight(s *settings) *cobra.Command {
@@ -59,26 +59,23 @@ override lasts across restarts and reloads. To return to the configured weight, 
 the word "configured" instead of a number.`,
 		Example: "  haldir weight web 192.0.2.11 5 --reason 'one disk less'\n  haldir weight web 192.0.2.11 configured",
 	}
-	order := s.addOrder(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		order.Action, order.Service, order.Real = "configured", args[0], args[1]
-		if args[2] != "configured" {
-			weight, err := strconv.ParseUint(args[2], 10, 16)
-			if err != nil {
-				return usage(fmt.Errorf("weight %q is neither a number from 0 to 65535 nor \"configured\"", args[2]))
-			}
-			order.Action, order.Weight = "weight", uint32(weight)
+	return s.newOrder(cmd, func(ctx context.Context, order control.Order, args []string) error {
+		if weight, err := strconv.ParseUint(args[0], 10, 16); err == nil {
+			order.Weight = uint32(weight)
+		} else if args[0] == "configured" {
+			order.Action = "configured"
+		} else {
+			return usagef("weight %q is neither a number from 0 to 65535 nor \"configured\"", args[0])
 		}
-		return s.order(cmd.Context(), *order)
-	}
-	return cmd
+		return s.order(ctx, order)
+	})
 }
 
 // order sends an order and prints the state of the server.
 func (s *settings) order(ctx context.Context, order control.Order) error {
 	server, err := s.client().Order(ctx, order)
 	if err != nil {
-		return problem(err)
+		return err
 	}
 	return s.print(server, describeServer(server)+"\n", true)
 }
@@ -89,10 +86,7 @@ func describeServer(server control.Server) string {
 	for _, o := range server.Overrides {
 		parts = append(parts, o.String())
 	}
-	if len(parts) == 0 {
-		parts = append(parts, "as configured")
-	}
-	text := fmt.Sprintf("%s %s: %s", server.Service, server.Real, strings.Join(parts, ", "))
+	text := fmt.Sprintf("%s %s: %s", server.Service, server.Real, cmp.Or(listed(parts...), "as configured"))
 	if !server.Changed {
 		text += ", unchanged"
 	}
@@ -137,20 +131,17 @@ Exit status 0: the server was removed, and no connection was cut. 1: connections
 were cut at the deadline, or another user ended the drain.`,
 		Example: "  haldir drain web 192.0.2.11 --reason 'new kernel'\n  haldir drain web 192.0.2.11 --timeout 1h --no-wait",
 	}
-	order := s.addOrder(cmd)
 	cmd.Flags().DurationVar(&timeout, "timeout", 0, "cut the remaining connections after this time (default: the drain time of the service; negative: never)")
 	cmd.Flags().BoolVar(&noWait, "no-wait", false, "start the drain and return")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		order.Action, order.Service, order.Real, order.Timeout = "drain", args[0], args[1], control.Of(timeout)
-		if timeout == 0 && cmd.Flags().Changed("timeout") {
+	return s.newOrder(cmd, func(ctx context.Context, order control.Order, _ []string) error {
+		if order.Timeout = control.Of(timeout); timeout == 0 && cmd.Flags().Changed("timeout") {
 			order.Timeout = control.Of(time.Microsecond) // zero would mean the drain time of the service
 		}
 		if noWait {
-			return s.order(cmd.Context(), *order)
+			return s.order(ctx, order)
 		}
-		return s.drain(cmd.Context(), *order)
-	}
-	return cmd
+		return s.drain(ctx, order)
+	})
 }
 
 // drain starts a drain and shows its progress until it ends.
@@ -159,16 +150,15 @@ func (s *settings) drain(ctx context.Context, order control.Order) error {
 	defer stop()
 	server, err := s.client().Order(ctx, order)
 	if err != nil {
-		return problem(err)
+		return err
 	}
-	others := server.Others
 	screen := newProgress(s.stderr)
-	most := server.Active + server.Inactive
+	defer screen.end()
+	others, most := server.Others, uint32(0)
 	for {
 		d := server.Draining()
 		if d == nil {
-			screen.end()
-			return problem(fmt.Errorf("another user ended the drain of %s %s", server.Service, server.Real))
+			return fmt.Errorf("another user ended the drain of %s %s", server.Service, server.Real)
 		}
 		if !server.Master || !d.Ended.IsZero() {
 			screen.end()
@@ -177,19 +167,13 @@ func (s *settings) drain(ctx context.Context, order control.Order) error {
 		}
 		most = max(most, server.Active+server.Inactive)
 		screen.show(describeDrain(server, *d, most))
-		select {
-		case <-ctx.Done():
-			screen.end()
-			return problem(fmt.Errorf("interrupted; %s %s is still draining (haldir undrain stops that)", server.Service, server.Real))
-		case <-time.After(drainPoll):
+		if wake.After(ctx, drainPoll) != nil {
+			return fmt.Errorf("interrupted; %s %s is still draining (haldir undrain stops that)", server.Service, server.Real)
 		}
-		next, err := s.client().Server(ctx, order.Service, order.Real)
-		switch {
-		case err == nil:
+		if next, err := s.client().Server(ctx, order.Service, order.Real); err == nil {
 			server = next
-		case ctx.Err() == nil:
-			screen.end()
-			return problem(fmt.Errorf("%w (the drain continues once haldir runs)", err))
+		} else if ctx.Err() == nil {
+			return fmt.Errorf("%w (the drain continues once haldir runs)", err)
 		}
 	}
 }
@@ -214,10 +198,7 @@ func describeDrain(server control.Server, d control.Override, most uint32) strin
 	if most > 0 {
 		done = int(uint64(width) * uint64(most-now) / uint64(most))
 	}
-	left := "no deadline"
-	if !d.Until.IsZero() {
-		left = short(max(0, d.Until.Sub(server.At))) + " left"
-	}
+	left := cmp.Or(ifSet("%s left", elapsed(server.At, d.Until)), "no deadline")
 	return fmt.Sprintf("draining %s %s [%s%s] %d active, %d inactive, %s", server.Service, server.Real,
 		strings.Repeat("=", done), strings.Repeat(" ", width-done), server.Active, server.Inactive, left)
 }
@@ -252,8 +233,8 @@ func (p *progress) end() {
 // renderOverride returns an override with its author, age and reason.
 func renderOverride(o control.Override, now time.Time) string {
 	text := fmt.Sprintf("%s by %s %s ago", o, o.By, age(o.At, now))
-	if o.What == control.OverrideDrain && o.Ended.IsZero() && !o.Until.IsZero() {
-		text += ", at most " + short(max(0, o.Until.Sub(now))) + " longer"
+	if o.What == control.OverrideDrain && o.Ended.IsZero() {
+		text += ifSet(", at most %s longer", elapsed(now, o.Until))
 	}
 	if o.Left > 0 {
 		text += fmt.Sprintf(", %s cut", count(int(o.Left), "connection"))
@@ -264,6 +245,6 @@ func renderOverride(o control.Override, now time.Time) string {
 func renderLeaving(b *strings.Builder, leaving []control.LeavingStatus, now time.Time, p paint) {
 	for _, l := range leaving {
 		fmt.Fprintf(b, "  %-21s %s active %-6d inactive %-6d %s\n", l.Address, p.middle(fmt.Sprintf("%-9s", "leaving")), l.Active, l.Inactive,
-			p.faint(fmt.Sprintf("for %s, cut in %s", age(l.Since, now), short(max(0, l.Until.Sub(now))))))
+			p.faint(fmt.Sprintf("for %s, cut in %s", age(l.Since, now), short(l.Until.Sub(now)))))
 	}
 }

@@ -1,7 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"os"
@@ -18,23 +21,26 @@ func printJSON(w io.Writer, v any) error {
 }
 
 // print prints v as JSON if --json is set, and the text otherwise. The exit status is 1 unless all is well.
-func (s *settings) print(v any, text string, well bool) error {
+func (s *settings) print(v any, text string, well bool) (err error) {
 	if s.json {
-		return s.printOutcome(v, well)
+		err = printJSON(s.stdout, v)
+	} else {
+		_, err = io.WriteString(s.stdout, text)
 	}
-	if _, err := io.WriteString(s.stdout, text); err != nil {
-		return problem(err)
-	}
-	return outcome(well)
+	return cmp.Or(err, outcome(well))
 }
 
-// printOutcome prints a result as JSON. The exit status is 1 unless it is done.
-func (s *settings) printOutcome(result any, done bool) error {
-	if err := printJSON(s.stdout, result); err != nil {
-		return problem(err)
+// printResult is like print for the result of a request. If that is not done, the reason follows the text as an error.
+func (s *settings) printResult(v any, text string, done bool, reason string) error {
+	err := s.print(v, text, done)
+	if done || s.json {
+		return err
 	}
-	return outcome(done)
+	return errors.New(reason)
 }
+
+// say prints a line about the progress of a command.
+func (s *settings) say(format string, args ...any) { fmt.Fprintf(s.stderr, format+"\n", args...) }
 
 // printItem prints one value of a stream, as one line of JSON or as text.
 func (s *settings) printItem(v any, text string) error {

@@ -27,31 +27,23 @@ For NAT, ignore ICMP redirects, and verify that replies leave through the direct
 	}
 	apply := s.realserverCommand("apply", "Set up this host, and verify the result",
 		`Set up this host. The previous state is saved first, so that "remove" can restore it
-exactly. If you run it again, it changes only what differs.`, (*settings).realserverApply)
+exactly. If you run it again, it changes only what differs.`, s.realserverApply, s.addConfig)
 	verify := s.realserverCommand("verify", "Compare this host with the configuration",
 		`Read every setting from the kernel. If one is wrong, the exit status is 1, and the line
-of the setting has the remedy.`, (*settings).realserverVerify)
+of the setting has the remedy.`, s.realserverVerify, s.addConfig, s.addJSON)
 	remove := s.realserverCommand("remove", "Undo apply",
 		`Undo the changes of "apply" in reverse order, and restore the previous values. Nothing
-else is changed.`, (*settings).realserverRemove)
+else is changed.`, s.realserverRemove)
 	cmd.AddCommand(apply, verify, remove, newKeeper(s), newKeeperStatus(s))
 	return cmd
 }
 
-func (s *settings) realserverCommand(name, short, long string, run func(*settings, context.Context) error) *cobra.Command {
-	cmd := &cobra.Command{
+func (s *settings) realserverCommand(name, short, long string, run func(context.Context) error, flags ...func(*cobra.Command)) *cobra.Command {
+	return withFlags(&cobra.Command{
 		Use: name, Short: short, Long: long,
 		Example: "  haldir realserver " + name,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return run(s, cmd.Context()) },
-	}
-	if name != "remove" {
-		s.addConfig(cmd)
-	}
-	s.addRunDir(cmd)
-	if name == "verify" {
-		s.addJSON(cmd)
-	}
-	return cmd
+		RunE:    func(cmd *cobra.Command, _ []string) error { return run(cmd.Context()) },
+	}, append(flags, s.addRunDir)...)
 }
 
 // realserverState returns the settings that this host needs.
@@ -62,7 +54,7 @@ func (s *settings) realserverState(ctx context.Context) (realserver.State, error
 	}
 	host, err := realserver.ReadHost()
 	if err != nil {
-		return realserver.State{}, problem(err)
+		return realserver.State{}, err
 	}
 	state, err := realserver.Desired(realserverCluster(cfg), host)
 	if errors.Is(err, realserver.ErrNoService) {
@@ -71,10 +63,7 @@ func (s *settings) realserverState(ctx context.Context) (realserver.State, error
 		}
 		return state, usage(err)
 	}
-	if err != nil {
-		return state, problem(err)
-	}
-	return state, nil
+	return state, err
 }
 
 // realserverCluster returns what a real server needs to know about the configuration.
@@ -112,7 +101,7 @@ func (s *settings) realserverApply(ctx context.Context) error {
 	}
 	defer unlock()
 	if err := s.realserverRunner().Apply(ctx, state); err != nil {
-		return problem(err)
+		return err
 	}
 	return s.verifyState(ctx, state)
 }
@@ -131,7 +120,7 @@ func (s *settings) realserverRemove(ctx context.Context) error {
 		return err
 	}
 	defer unlock()
-	return problem(s.realserverRunner().Remove(ctx))
+	return s.realserverRunner().Remove(ctx)
 }
 
 // realserverLock is the file in the run directory that a command locks while it changes or keeps the
@@ -144,7 +133,7 @@ func (s *settings) ownRealserver() (unlock func(), err error) {
 		return nil, usage(err)
 	}
 	if err := os.MkdirAll(s.runDir, 0o755); err != nil {
-		return nil, problem(fmt.Errorf("creating the run directory: %w", err))
+		return nil, fmt.Errorf("creating the run directory: %w", err)
 	}
 	lock, err := process.LockAs(s.runDir, realserverLock)
 	if errors.Is(err, process.ErrLocked) {
@@ -152,7 +141,7 @@ func (s *settings) ownRealserver() (unlock func(), err error) {
 			"(remedy: systemctl reload or stop haldir-realserver)"))
 	}
 	if err != nil {
-		return nil, problem(err)
+		return nil, err
 	}
 	return func() { _ = lock.Close() }, nil
 }
@@ -161,12 +150,8 @@ func (s *settings) ownRealserver() (unlock func(), err error) {
 func (s *settings) verifyState(ctx context.Context, state realserver.State) error {
 	findings, err := s.realserverRunner().Verify(ctx, state)
 	if err != nil {
-		return problem(err)
+		return err
 	}
 	well := !slices.ContainsFunc(findings, func(f realserver.Finding) bool { return !f.OK })
-	text := ""
-	for _, f := range findings {
-		text += renderFinding(f, s.paint())
-	}
-	return s.print(findings, text, well)
+	return s.print(findings, renderFindings(findings, s.paint()), well)
 }

@@ -45,7 +45,7 @@ process crashes. 2: refused, nothing was changed.`,
 		Example: "  haldir reload --dry-run\n  haldir reload\n  haldir reload --confirm 2m",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("confirm") && (confirm < control.MinConfirm || confirm > control.MaxConfirm) {
-				return usage(fmt.Errorf("--confirm %v: must be between %v and %v", confirm, control.MinConfirm, control.MaxConfirm))
+				return usagef("--confirm %v: must be between %v and %v", confirm, control.MinConfirm, control.MaxConfirm)
 			}
 			if file = cmp.Or(file, strings.Join(args, "")); file != "" {
 				if err := s.runsWith(cmd.Context(), file); err != nil {
@@ -60,9 +60,7 @@ process crashes. 2: refused, nothing was changed.`,
 	cmd.Flags().DurationVar(&confirm, "confirm", 0, "undo the change after this time unless you run haldir confirm")
 	cmd.Flags().StringVarP(&file, "config", "c", "", "the same as FILE")
 	cmd.MarkFlagsMutuallyExclusive("dry-run", "confirm")
-	s.addSocket(cmd)
-	s.addJSON(cmd)
-	return cmd
+	return withFlags(cmd, s.addSocket, s.addJSON)
 }
 
 // runsWith returns an error unless the running daemon uses the file.
@@ -72,7 +70,7 @@ func (s *settings) runsWith(ctx context.Context, file string) error {
 		return requestError(err)
 	}
 	if !sameFile(status.Config.Path, file) {
-		return usage(fmt.Errorf("a reload reads %s, the file that haldir was started with: copy %s there", status.Config.Path, file))
+		return usagef("a reload reads %s, the file that haldir was started with: copy %s there", status.Config.Path, file)
 	}
 	return nil
 }
@@ -164,7 +162,7 @@ func (s *settings) reload(ctx context.Context, request control.ReconfigureReques
 	switch {
 	case s.json:
 		if err := printJSON(s.stdout, result); err != nil {
-			return problem(err)
+			return err
 		}
 	case refused:
 		last := "haldir: refused; nothing was changed"
@@ -174,33 +172,22 @@ func (s *settings) reload(ctx context.Context, request control.ReconfigureReques
 		fmt.Fprintln(s.stderr, strings.Join(append(result.Errors, last), "\n"))
 	default:
 		fmt.Fprint(s.stdout, describeReload(request, result.ReloadResult))
-		for _, line := range result.Trackers {
-			fmt.Fprintln(s.stdout, line)
-		}
+		printLines(s.stdout, "", result.Trackers...)
 		printWarnings(s.stdout, result.Warnings)
-		if result.Problem != "" {
-			fmt.Fprintln(s.stderr, "haldir: applied, but "+result.Problem)
-		}
+		printLines(s.stderr, "haldir: applied, but ", result.Problem)
 	}
 	if refused {
 		return &statusError{code: exitUsage}
 	}
-	if result.Problem != "" {
-		return &statusError{code: exitProblem}
-	}
-	return nil
+	return outcome(result.Problem == "")
 }
 
 // listChanges returns a line for each change of a configuration, and for each effect on
 // clients.
 func listChanges(result control.ReloadResult) string {
 	var b strings.Builder
-	for _, line := range result.Changes {
-		fmt.Fprintln(&b, line)
-	}
-	for _, line := range result.Losses {
-		fmt.Fprintln(&b, "clients: "+line)
-	}
+	printLines(&b, "", result.Changes...)
+	printLines(&b, "clients: ", result.Losses...)
 	return b.String()
 }
 

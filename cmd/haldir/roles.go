@@ -2,8 +2,8 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -42,14 +42,10 @@ func newRole(role process.Role, run func(context.Context, *process.Inherited) er
 			defer stop()
 			inherited, err := process.Inherit(role, newLogger(s.stderr, string(role)))
 			if err != nil {
-				return problem(err)
+				return err
 			}
 			defer inherited.Close()
-			err = run(ctx, inherited)
-			if _, final := errors.AsType[*statusError](err); err != nil && !final {
-				err = problem(err)
-			}
-			return err
+			return run(ctx, inherited)
 		},
 	}
 }
@@ -68,11 +64,8 @@ func newChecker(s *settings) *cobra.Command {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		go func() {
-			select {
-			case <-in.Orphaned:
-				cancel()
-			case <-ctx.Done():
-			}
+			<-in.Orphaned
+			cancel()
 		}()
 		return checker.Run(ctx, in.Links[process.Director], in.Pulse, newLogger(s.stderr, "checker"))
 	}, s)
@@ -89,23 +82,8 @@ func newDirector(s *settings) *cobra.Command {
 		defer host.Close()
 		d := director.New(director.Options{
 			Path: s.config,
-			Load: func(before *config.Config, files []config.Text) (c *config.Config, err error) {
-				if files == nil {
-					c, err = config.Load(s.config, s.directorOptions(before))
-				} else if files, err = config.Placed(s.config, files); err == nil {
-					c, err = config.LoadTexts(files, s.directorOptions(before))
-				}
-				if err == nil {
-					doubts := slices.Concat(c.Faults, c.Warnings)
-					for _, doubt := range doubts[:min(len(doubts), config.MostShown)] {
-						log.Warn(doubt.Error())
-					}
-				}
-				if err == nil && before != nil {
-					if wrong := worsened(before, c); len(wrong) > 0 {
-						return nil, wrong
-					}
-				}
+			Load: func(before *config.Config, files []config.Text) (*config.Config, error) {
+				c, err := s.loadForDirector(before, files, log)
 				if before != nil || process.Restarted() {
 					return c, err
 				}
@@ -152,6 +130,29 @@ func newDirector(s *settings) *cobra.Command {
 	}, s)
 	cmd.Flags().StringVar(&next, "next-program", "", "program to run after an upgrade")
 	return withFlags(cmd, s.addConfig, s.addRunDir, s.addStateDir)
+}
+
+// loadForDirector reads the configuration of a director that starts (before is nil) or reloads, and logs the warnings.
+// If there are files, it uses them instead of those on the disk.
+func (s *settings) loadForDirector(before *config.Config, files []config.Text, log *slog.Logger) (c *config.Config, err error) {
+	if files == nil {
+		c, err = config.Load(s.config, s.directorOptions(before))
+	} else if files, err = config.Placed(s.config, files); err == nil {
+		c, err = config.LoadTexts(files, s.directorOptions(before))
+	}
+	if err != nil {
+		return c, err
+	}
+	doubts := slices.Concat(c.Faults, c.Warnings)
+	for _, doubt := range doubts[:min(len(doubts), config.MostShown)] {
+		log.Warn(doubt.Error())
+	}
+	if before != nil {
+		if wrong := worsened(before, c); len(wrong) > 0 {
+			return nil, wrong
+		}
+	}
+	return c, nil
 }
 
 // unitDir returns systemd's folder for settings until the next reboot, or an empty string if systemd did not start haldir.

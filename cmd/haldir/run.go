@@ -19,9 +19,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/process"
-	"github.com/haldir-lb/haldir/internal/script"
-	"github.com/haldir-lb/haldir/internal/units"
-	"github.com/haldir-lb/haldir/vrrp/vrrpsock"
 )
 
 // answerBound is how long a running haldir may take to answer at its API socket.
@@ -100,11 +97,7 @@ func (s *settings) run(ctx context.Context, uptime time.Duration) error {
 			defer setWatchdog(watchdog)
 			return signals.Exec(next, os.Args, append(os.Environ(), variable))
 		},
-		Cleanup: func(ctx context.Context) error {
-			host := apply.NewKernel(s.runDir, log)
-			defer host.Close()
-			return apply.Cleanup(ctx, s.runDir, host, vrrpsock.Network{}, units.Systemd{Run: script.RunSafe}.Stop, log)
-		},
+		Cleanup:    func(ctx context.Context) error { return s.cleanHost(ctx, log) },
 		Alive:      func() { tellSystemd(log, daemon.SdNotifyWatchdog) },
 		AliveEvery: watchdog / 3,
 
@@ -119,7 +112,7 @@ func (s *settings) run(ctx context.Context, uptime time.Duration) error {
 	case errors.Is(err, process.ErrLocked):
 		return usage(cmp.Or(notRunning(ctx, filepath.Join(s.runDir, control.SocketName)), err))
 	}
-	return problem(err)
+	return err
 }
 
 // makeRunDir creates the run directory if it is missing. undo removes it again, for a node that does not start.
@@ -198,14 +191,12 @@ const running = "/proc/self/exe"
 // program returns a path to the program that this process runs, even if a different version was installed in its
 // place. So a process that is restarted after a crash has the same version as the others.
 func program(installed string) string {
-	there, err := os.Stat(installed)
-	if err != nil {
-		return running
+	there, _ := os.Stat(installed)
+	here, _ := os.Stat(running)
+	if os.SameFile(there, here) { // false if one is missing
+		return installed
 	}
-	if here, err := os.Stat(running); err != nil || !os.SameFile(there, here) {
-		return running
-	}
-	return installed
+	return running
 }
 
 // installed returns the path by which this program was started, where the next version will be installed. Call it at
@@ -219,8 +210,6 @@ func installed() string {
 	if err == nil && program(path) == path {
 		return path
 	}
-	if path, err = os.Executable(); err != nil {
-		return running
-	}
-	return path
+	path, _ = os.Executable()
+	return cmp.Or(path, running)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/plain"
 	"github.com/haldir-lb/haldir/internal/verdict"
+	"github.com/haldir-lb/haldir/internal/wake"
 )
 
 // watchEvery is how often status --watch redraws.
@@ -47,24 +48,19 @@ but something is wrong or unknown. 2: no node serves, or too few real servers an
 3: unknown, because haldir does not answer or hears no other node.`,
 		Example: "  haldir status\n  haldir status --watch\n  haldir status web edge\n  haldir status --json\n  haldir status --real 192.0.2.11",
 		RunE: func(cmd *cobra.Command, names []string) error {
-			if real != "" {
+			switch v := (view{all, names}); {
+			case real != "":
 				return s.checks(cmd.Context(), real)
-			}
-			if check {
+			case check:
 				return s.monitor(cmd.Context())
+			case watch:
+				return s.watch(cmd.Context(), v)
+			default:
+				return s.status(cmd.Context(), v)
 			}
-			show := overview
-			if all || len(names) > 0 {
-				show = details(names)
-			}
-			if watch {
-				return s.watch(cmd.Context(), show)
-			}
-			return s.status(cmd.Context(), show)
 		},
 	}
-	s.addSocket(cmd)
-	s.addJSON(cmd)
+	withFlags(cmd, s.addSocket, s.addJSON)
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "redraw every second until interrupted")
 	cmd.Flags().BoolVarP(&all, "all", "a", false, "show every detail")
 	cmd.Flags().StringVar(&real, "real", "", "show the checks of one real server (address with or without port) and their recent results")
@@ -78,23 +74,23 @@ but something is wrong or unknown. 2: no node serves, or too few real servers an
 	return cmd
 }
 
-// renderer formats a status as text. It fails if it does not know a name on the command line.
-type renderer func(control.Status, paint) (string, error)
+// view selects what a status shows: every detail of all objects or of the named ones, or else an overview.
+type view struct {
+	all   bool
+	names []string
+}
 
-func overview(s control.Status, p paint) (string, error) { return renderOverview(s, p), nil }
-
-// details returns a renderer of every detail of the named objects. Without names it shows all of them.
-func details(names []string) renderer {
-	return func(s control.Status, p paint) (string, error) {
-		if len(names) == 0 {
-			return renderStatus(s, p), nil
+// render formats a status as text. It fails if the status lacks one of the names.
+func (v view) render(s control.Status, p paint) (string, error) {
+	if len(v.names) > 0 {
+		var unknown []string
+		if s, unknown = only(s, v.names); len(unknown) > 0 {
+			return "", usagef("no virtual router, service, sync group or director is called %q", unknown[0])
 		}
-		some, unknown := only(s, names)
-		if len(unknown) > 0 {
-			return "", usage(fmt.Errorf("no virtual router, service, sync group or director is called %q", unknown[0]))
-		}
-		return renderStatus(some, p), nil
+	} else if !v.all {
+		return renderOverview(s, p), nil
 	}
+	return renderStatus(s, p), nil
 }
 
 // fetchStatus asks the director for its status. If the director does not answer, the error names the
@@ -105,11 +101,9 @@ func (s *settings) fetchStatus(ctx context.Context) (control.Status, error) {
 	status, err := s.client().Status(bounded)
 	if errors.Is(err, control.ErrNotRunning) {
 		if ours, _ := s.heldAddresses(ctx); len(ours) > 0 {
-			err = fmt.Errorf("%w, but this host still has %s (remedy: start haldir, or run haldir cleanup)", err, plain.List(ours))
-		} else {
-			err = explainNotRunning(err)
+			return status, fmt.Errorf("%w, but this host still has %s (remedy: start haldir, or run haldir cleanup)", err, plain.List(ours))
 		}
-		return status, err
+		return status, explainNotRunning(err)
 	}
 	silent := errors.Is(err, control.ErrNoDirector)
 	if err == nil || ctx.Err() != nil || bounded.Err() == nil && !silent {
@@ -136,27 +130,22 @@ func (s *settings) heldAddresses(ctx context.Context) (ours []string, err error)
 	host := apply.NewKernel(s.runDir, slog.New(slog.DiscardHandler))
 	defer host.Close()
 	present, err := host.Addresses(bounded)
-	if err != nil {
-		return nil, err
-	}
 	for _, a := range present {
 		if a.Ours && a.Interface != "lo" { // lo has the addresses of a real server
 			ours = append(ours, fmt.Sprintf("%s on %s", a.Prefix, a.Interface))
 		}
 	}
-	return ours, nil
+	return ours, err
 }
 
-func (s *settings) status(ctx context.Context, show renderer) error {
+func (s *settings) status(ctx context.Context, v view) error {
 	status, err := s.fetchStatus(ctx)
 	if err != nil {
-		return problem(err)
+		return err
 	}
-	text := ""
-	if !s.json {
-		if text, err = show(status, s.paint()); err != nil {
-			return err
-		}
+	text, err := v.render(status, s.paint())
+	if err != nil && !s.json {
+		return err
 	}
 	return s.print(status, text+outdated(status.Release), len(status.Problems)+len(status.Unknown) == 0)
 }
@@ -202,30 +191,25 @@ func outdated(running string) string {
 	return fmt.Sprintf("\nthis program is haldir %s: run haldir upgrade to switch the daemon to it\n", release())
 }
 
-func (s *settings) watch(ctx context.Context, show renderer) error {
+func (s *settings) watch(ctx context.Context, v view) error {
 	ctx, stop := interruptible(ctx)
 	defer stop()
-	ticker := time.NewTicker(watchEvery)
-	defer ticker.Stop()
-	paint := s.paint()
-	for {
+	for ctx.Err() == nil {
+		next := time.Now().Add(watchEvery)
 		status, err := s.fetchStatus(ctx)
 		text := ""
 		if err == nil {
-			text, err = show(status, paint)
+			text, err = v.render(status, s.paint())
 		}
 		if err != nil {
-			text = paint.bad(err.Error()) + "\n"
+			text = s.paint().bad(err.Error()) + "\n"
 		}
 		if _, err := io.WriteString(s.stdout, redraw(text, lines(s.stdout))); err != nil {
-			return problem(err)
+			return err
 		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
-		}
+		_ = wake.After(ctx, time.Until(next))
 	}
+	return nil
 }
 
 // redraw returns the text with the control sequences that draw it over the previous one without
@@ -241,33 +225,6 @@ func redraw(text string, lines int) string {
 	return "\x1b[H" + strings.Join(all, "\x1b[K\n") + "\x1b[K\n\x1b[J"
 }
 
-// paint colours text if it is true.
-type paint bool
-
-func (p paint) with(code, text string) string {
-	if !p {
-		return text
-	}
-	return "\x1b[" + code + "m" + text + "\x1b[0m"
-}
-
-func (p paint) good(text string) string   { return p.with("32", text) }
-func (p paint) bad(text string) string    { return p.with("31;1", text) }
-func (p paint) middle(text string) string { return p.with("33", text) }
-func (p paint) head(text string) string   { return p.with("1", text) }
-func (p paint) faint(text string) string  { return p.with("2", text) }
-
-// health returns the text in the colour of a health status: green, yellow or red.
-func (p paint) health(health, text string) string {
-	switch health {
-	case "up":
-		return p.good(text)
-	case "down":
-		return p.bad(text)
-	}
-	return p.middle(text)
-}
-
 // renderStatus shows every detail of a status.
 func renderStatus(s control.Status, p paint) string {
 	var b strings.Builder
@@ -275,8 +232,7 @@ func renderStatus(s control.Status, p paint) string {
 	fmt.Fprintf(&b, "%s  %s\n", p.head(s.Node), p.faint(fmt.Sprintf("haldir %s, %s, configuration %.8s of %s",
 		s.Release, s.At.Format(time.RFC3339), s.Config.Digest, s.Config.Loaded.Format(time.RFC3339))))
 	if m := s.Maintenance; m != nil {
-		fmt.Fprintf(&b, "%s for %s, by %s%s: this node will not become master\n",
-			p.middle("MAINTENANCE"), age(m.Since, s.At), m.By, inParentheses(m.Reason)+ends(*m, s.At))
+		fmt.Fprintf(&b, "%s %s: this node will not become master\n", p.middle("MAINTENANCE"), describeMaintenance(*m, s.At))
 	}
 	for _, r := range s.Routers {
 		renderRouter(&b, r, s.At, p)
@@ -313,8 +269,8 @@ func renderStatus(s control.Status, p paint) string {
 // renderVerdict shows the verdict on the pair, then the problems.
 func renderVerdict(b *strings.Builder, s control.Status, p paint) {
 	for i, line := range s.Pair.Lines {
-		if i == 0 && s.Pair.Remedy != "" {
-			line += " Remedy: " + s.Pair.Remedy
+		if i == 0 {
+			line += ifSet(" Remedy: %s", s.Pair.Remedy)
 		}
 		switch {
 		case s.Pair.Well():
@@ -331,29 +287,10 @@ func renderVerdict(b *strings.Builder, s control.Status, p paint) {
 			fmt.Fprintf(b, "%s %s\n", p.bad("problem"), line)
 		}
 	}
-	for _, line := range s.Unknown {
-		fmt.Fprintf(b, "%s %s\n", p.middle("unknown"), line)
-	}
+	printLines(b, p.middle("unknown")+" ", s.Unknown...)
 	if b.Len() > 0 {
 		b.WriteByte('\n')
 	}
-}
-
-func renderVirtualMAC(b *strings.Builder, m *control.VirtualMAC, p paint) {
-	if m == nil {
-		return
-	}
-	state := p.middle("unknown")
-	switch {
-	case m.Up == nil:
-	case m.MAC == "":
-		state = p.bad("missing")
-	case *m.Up:
-		state = p.good("up")
-	default:
-		state = p.faint("down, silent")
-	}
-	fmt.Fprintf(b, "  virtual MAC %s on %s %s\n", cmp.Or(m.MAC, "-"), m.Interface, state)
 }
 
 func renderRouter(b *strings.Builder, r control.RouterStatus, now time.Time, p paint) {
@@ -372,39 +309,38 @@ func renderRouter(b *strings.Builder, r control.RouterStatus, now time.Time, p p
 		fmt.Fprintf(b, "  %s\n", p.middle("handed over on request: takes over again only if the master fails or hands back"))
 	}
 	if peer := r.Peer; peer != nil {
-		checksum := ""
-		if peer.Checksum != "" {
-			checksum = ", checksum " + peer.Checksum
-		}
-		fmt.Fprintf(b, "  peer %s, priority %d, last advert %s ago%s\n", peer.Address, peer.Priority, short(peer.Age.Duration()), checksum)
+		fmt.Fprintf(b, "  peer %s, priority %d, last advert %s ago%s\n", peer.Address, peer.Priority, short(peer.Age.Duration()), ifSet(", checksum %s", peer.Checksum))
 	} else {
 		fmt.Fprintf(b, "  %s\n", p.faint("no advert from a peer yet"))
 	}
-	renderVirtualMAC(b, r.VirtualMAC, p)
-	for _, a := range r.Addresses {
-		where := p.faint("not here")
-		switch {
-		case a.Present == nil:
-			where = p.middle("unknown")
-		case *a.Present && a.Ours:
-			where = p.good("here")
-		case *a.Present:
-			where = p.middle("here, added by another program")
+	if m := r.VirtualMAC; m != nil {
+		state := describeFact(m.Up, p.good("up"), p.faint("down, silent"), p.middle("unknown"))
+		if m.Up != nil && m.MAC == "" {
+			state = p.bad("missing")
 		}
-		fmt.Fprintf(b, "  %-22s %s", a.Address, where)
+		fmt.Fprintf(b, "  virtual MAC %s on %s %s\n", cmp.Or(m.MAC, "-"), m.Interface, state)
+	}
+	for _, a := range r.Addresses {
+		here, elsewhere := p.good("here"), ""
+		if !a.Ours {
+			here = p.middle("here, added by another program")
+		}
 		switch {
 		case a.Extra:
-			fmt.Fprintf(b, "%s", p.faint(" on "+a.Interface+", not advertised"))
+			elsewhere = " on " + a.Interface + ", not advertised"
 		case a.Interface != r.Interface && r.VirtualMAC == nil:
-			fmt.Fprintf(b, "%s", p.faint(" on "+a.Interface))
+			elsewhere = " on " + a.Interface
 		}
-		if !a.Announced.IsZero() && a.Present != nil && *a.Present {
-			fmt.Fprintf(b, "%s", p.faint(", announced "+age(a.Announced, now)+" ago"))
+		fmt.Fprintf(b, "  %-22s %s%s", a.Address, describeFact(a.Present, here, p.faint("not here"), p.middle("unknown")), p.faint(elsewhere))
+		if a.Present != nil && *a.Present {
+			b.WriteString(p.faint(ifSet(", announced %s ago", elapsed(a.Announced, now))))
 		}
 		b.WriteByte('\n')
 	}
 	renderMoved(b, r.Moved, now, p)
-	renderUnits(b, r, p)
+	for _, u := range r.Units {
+		fmt.Fprintf(b, "  %-22s %s\n", u.Name, paintUnit(u, r, p)(cmp.Or(u.State, "unknown")))
+	}
 	for _, t := range r.Trackers {
 		renderTracker(b, t, now, p)
 	}
@@ -420,13 +356,7 @@ func priorityOf(r control.RouterStatus) string {
 }
 
 func renderService(b *strings.Builder, s control.ServiceStatus, now time.Time, p paint) {
-	loaded := p.faint("not loaded")
-	switch {
-	case s.Loaded == nil:
-		loaded = p.middle("unknown whether loaded")
-	case *s.Loaded:
-		loaded = p.good("loaded")
-	}
+	loaded := describeFact(s.Loaded, p.good("loaded"), p.faint("not loaded"), p.middle("unknown whether loaded"))
 	fmt.Fprintf(b, "\n%s %s %s %s, %s, %s", p.head(s.Name), s.Protocol, s.Listen, s.Forward, s.Scheduler, loaded)
 	if s.Stats != nil {
 		fmt.Fprintf(b, "%s", p.faint(fmt.Sprintf(", %d connections so far", s.Stats.Connections)))
@@ -459,25 +389,19 @@ func renderReal(b *strings.Builder, r control.RealStatus, now time.Time, p paint
 	for _, o := range r.Overrides {
 		notes = append(notes, renderOverride(o, now))
 	}
-	if r.Rising > 0 {
-		notes = append(notes, fmt.Sprintf("rising to weight %d", r.Rising))
-	}
-	if r.Checked != nil {
-		notes = append(notes, "checked "+short(r.Checked.Duration())+" ago")
-	}
+	notes = append(notes, ifSet("rising to weight %d", r.Rising), describeChecked(r.Checked))
 	if r.Health == "down" {
 		notes = append(notes, r.Reason, r.Detail, "since "+age(r.HealthSince, now))
-	}
-	if r.Warning && r.Health != "down" {
+	} else if r.Warning {
 		notes = append(notes, r.Reason, r.Detail)
 	}
 	if r.Stale {
 		notes = append(notes, "stale")
 	}
-	if r.Notified != nil && r.Notified.Problem != "" {
-		notes = append(notes, "notification failed: "+r.Notified.Problem)
+	if r.Notified != nil {
+		notes = append(notes, ifSet("notification failed: %s", r.Notified.Problem))
 	}
-	if text := listed(notes); text != "" {
+	if text := listed(notes...); text != "" {
 		fmt.Fprintf(b, "%-6d %s\n", r.Inactive, p.faint(text))
 	} else {
 		fmt.Fprintf(b, "%d\n", r.Inactive)
@@ -497,55 +421,16 @@ func renderProcess(b *strings.Builder, c control.ProcessStatus, now time.Time, p
 		}
 		b.WriteByte(')')
 	}
-	if c.Scheduling != "" && c.PID != 0 {
-		fmt.Fprintf(b, "  %s", p.faint(c.Scheduling))
+	if c.PID != 0 {
+		b.WriteString(ifSet("  %s", p.faint(c.Scheduling)))
 	}
 	b.WriteByte('\n')
 }
 
-// inParentheses returns the text in parentheses after a space, and nothing for an empty text.
-func inParentheses(text string) string {
-	if text == "" {
+// describeChecked returns how long ago the last check ended, and nothing before the first one.
+func describeChecked(ago *control.Milliseconds) string {
+	if ago == nil {
 		return ""
 	}
-	return " (" + text + ")"
-}
-
-func times(n int) string {
-	switch n {
-	case 0:
-		return "never"
-	case 1:
-		return "once"
-	}
-	return fmt.Sprintf("%d times", n)
-}
-
-// listed joins the notes that are not empty.
-func listed(notes []string) string {
-	return strings.Join(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), ", ")
-}
-
-// age returns how long ago a time was.
-func age(then, now time.Time) string {
-	if then.IsZero() {
-		return "an unknown time"
-	}
-	return short(now.Sub(then))
-}
-
-// short formats a duration with about two significant units.
-func short(d time.Duration) string {
-	const day = 24 * time.Hour
-	switch {
-	case d < 0:
-		return "0s"
-	case d < time.Second:
-		return d.Truncate(time.Millisecond).String()
-	case d < time.Minute:
-		return d.Truncate(100 * time.Millisecond).String()
-	case d < day:
-		return plain.Duration(d.Truncate(time.Second))
-	}
-	return fmt.Sprintf("%dd%dh", d/day, d%day/time.Hour)
+	return "checked " + short(ago.Duration()) + " ago"
 }

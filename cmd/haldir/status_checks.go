@@ -15,7 +15,7 @@ import (
 func (s *settings) checks(ctx context.Context, real string) error {
 	report, err := s.client().Checks(ctx, real)
 	if err != nil {
-		return problem(err)
+		return err
 	}
 	bad := func(c control.CheckReport) bool { return c.Health != "up" || c.Stale }
 	return s.print(report, renderChecks(report, s.paint()), report.Unknown == "" && !slices.ContainsFunc(report.Checks, bad))
@@ -29,35 +29,22 @@ func renderChecks(report control.ChecksReport, p paint) string {
 			b.WriteByte('\n')
 		}
 		fmt.Fprintf(&b, "%s %s for %s  %s\n", p.head(c.Target), p.health(c.Health, c.Health), age(c.Since, report.At), p.faint("used by "+strings.Join(c.Services, ", ")))
-		var notes []string
 		if c.Checked != nil {
-			notes = append(notes, fmt.Sprintf("checked %s ago in %s: %s", short(c.Checked.Duration()), c.Duration.Duration().Round(10*time.Microsecond), sentence(c.Reason, c.Detail)))
+			fmt.Fprintf(&b, "  %s in %s: %s\n", describeChecked(c.Checked), c.Duration.Duration().Round(10*time.Microsecond), listed(c.Reason, c.Detail))
 		}
 		if c.Stale {
-			notes = append(notes, p.middle("stale: not confirmed by a recent check"))
+			fmt.Fprintf(&b, "  %s\n", p.middle("stale: not confirmed by a recent check"))
 		}
-		if c.Rising > 0 {
-			notes = append(notes, fmt.Sprintf("%d successes in a row", c.Rising))
-		}
-		if c.Falling > 0 {
-			notes = append(notes, fmt.Sprintf("%d failures in a row", c.Falling))
-		}
-		if c.Flapping > 0 {
-			notes = append(notes, p.middle(fmt.Sprintf("flapping: needs %d successes in a row to return", c.Flapping)))
-		}
+		printLines(&b, "  ", ifSet("%d successes in a row", c.Rising), ifSet("%d failures in a row", c.Falling),
+			p.middle(ifSet("flapping: needs %d successes in a row to return", c.Flapping)))
 		if c.Share != nil {
-			notes = append(notes, fmt.Sprintf("requests %d%% of its weight", *c.Share))
-		}
-		for _, note := range notes {
-			fmt.Fprintf(&b, "  %s\n", note)
+			fmt.Fprintf(&b, "  requests %d%% of its weight\n", *c.Share)
 		}
 		for _, r := range slices.Backward(c.History) {
 			renderRecord(&b, r, report.At, p)
 		}
 	}
-	if report.Unknown != "" {
-		fmt.Fprintf(&b, "%s history: %s\n", p.middle("unknown"), report.Unknown)
-	}
+	printLines(&b, p.middle("unknown")+" history: ", report.Unknown)
 	return b.String()
 }
 
@@ -75,13 +62,9 @@ func renderRecord(b *strings.Builder, r control.CheckRecord, now time.Time, p pa
 	if r.Count > 1 {
 		when = fmt.Sprintf("%s to %s ago", age(r.First, now), age(r.Last, now))
 	}
-	fmt.Fprintf(b, "  %s %6d×  %-24s %s %s\n", outcome, r.Count, when, sentence(r.Reason, r.Detail),
+	fmt.Fprintf(b, "  %s %6d×  %-24s %s %s\n", outcome, r.Count, when, listed(r.Reason, r.Detail),
 		p.faint(fmt.Sprintf("(then %s, %s at most)", r.Health, r.Longest.Duration().Round(10*time.Microsecond))))
 	for line := range strings.Lines(r.Output) {
 		fmt.Fprintf(b, "    %s\n", p.faint("| "+strings.TrimRight(line, "\n")))
 	}
-}
-
-func sentence(reason, detail string) string {
-	return strings.TrimSuffix(reason+", "+detail, ", ")
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -26,9 +25,7 @@ func renderDirector(b *strings.Builder, d control.DirectorStatus, p paint) {
 	for _, r := range d.Routers {
 		routers = append(routers, fmt.Sprintf("%s %s (priority %d)", r.Name, r.State, r.Priority))
 	}
-	if len(routers) > 0 {
-		fmt.Fprintf(b, "  %s\n", strings.Join(routers, ", "))
-	}
+	printLines(b, "  ", listed(routers...))
 	for _, j := range d.Judgements {
 		fmt.Fprintf(b, "  %s\n", p.middle(fmt.Sprintf("finds %s %s, here it is %s", j.Target, j.Theirs, j.Ours)))
 	}
@@ -41,12 +38,8 @@ func renderDrift(b *strings.Builder, d *control.DriftStatus, p paint) {
 	}
 	fmt.Fprintf(b, "\n%s %s ago, %s since haldir started; undone by\n", p.middle("another program changed the IPVS table"),
 		short(d.Age.Duration()), times(d.Times))
-	for _, repair := range d.Repairs {
-		fmt.Fprintf(b, "  %s\n", repair)
-	}
-	if more := d.Operations - len(d.Repairs); more > 0 {
-		fmt.Fprintf(b, "  %s\n", p.faint(fmt.Sprintf("and %d more", more)))
-	}
+	printLines(b, "  ", d.Repairs...)
+	printLines(b, "  ", p.faint(ifSet("and %d more", d.Operations-len(d.Repairs))))
 }
 
 // strangersShown is how many unknown VRIDs of an interface are shown. There may be 255.
@@ -62,12 +55,11 @@ func renderInterface(b *strings.Builder, i control.InterfaceStatus, p paint) {
 		counts = append(counts, fmt.Sprintf("%s %d", reason, i.Dropped[reason]))
 	}
 	fmt.Fprintf(b, "\n%s over %s dropped VRRP packets: %s\n", p.head(i.Interface), i.Family, strings.Join(counts, ", "))
-	for _, s := range i.Strangers[:min(len(i.Strangers), strangersShown)] {
+	shown := min(len(i.Strangers), strangersShown)
+	for _, s := range i.Strangers[:shown] {
 		fmt.Fprintf(b, "  vrid %d from %s, %s ago: %s\n", s.VRID, s.Address, short(s.Age.Duration()), p.middle("not configured here"))
 	}
-	if more := len(i.Strangers) - strangersShown; more > 0 {
-		fmt.Fprintf(b, "  %s\n", p.faint(fmt.Sprintf("and %d more", more)))
-	}
+	printLines(b, "  ", p.faint(ifSet("and %d more", len(i.Strangers)-shown)))
 }
 
 // renderSync shows the synchronisation of connections.
@@ -75,17 +67,9 @@ func renderSync(b *strings.Builder, s *control.SyncStatus, p paint) {
 	if s == nil {
 		return
 	}
-	state := func(running *bool, yes, no string) string {
-		switch {
-		case running == nil:
-			return p.middle("unknown whether it " + yes)
-		case *running:
-			return p.good(yes)
-		}
-		return p.bad(no)
-	}
 	fmt.Fprintf(b, "\n%s on %s, id %d: %s, %s\n", p.head("connection sync"), s.Interface, s.ID,
-		state(s.Sends, "sends", "does not send"), state(s.Listens, "listens", "does not listen"))
+		describeFact(s.Sends, p.good("sends"), p.bad("does not send"), p.middle("unknown whether it sends")),
+		describeFact(s.Listens, p.good("listens"), p.bad("does not listen"), p.middle("unknown whether it listens")))
 	if c := s.Connections; c != nil {
 		more := ""
 		if c.More {
@@ -115,58 +99,38 @@ func renderSync(b *strings.Builder, s *control.SyncStatus, p paint) {
 }
 
 func renderTracker(b *strings.Builder, t control.TrackerStatus, now time.Time, p paint) {
-	fmt.Fprintf(b, "  %-22s %s", t.Name, p.health(t.State, fmt.Sprintf("%-7s", t.State)))
-	if t.Effect != "" {
-		fmt.Fprintf(b, " %s", p.middle(t.Effect))
-	}
-	var notes []string
-	if !t.Since.IsZero() {
-		notes = append(notes, "for "+age(t.Since, now))
-	}
-	if t.Checked != nil {
-		notes = append(notes, "checked "+short(t.Checked.Duration())+" ago")
-	}
-	if t.State != "up" || t.Warning {
-		notes = append(notes, t.Reason, t.Detail)
-	}
+	notes := listed(ifSet("for %s", elapsed(t.Since, now)), describeChecked(t.Checked), trackerProblem(t))
 	if t.Stale {
-		notes = append(notes, "stale")
+		notes = listed(notes, "stale")
 	}
-	switch text := listed(notes); {
-	case text != "" && t.Effect != "":
-		fmt.Fprintf(b, "%s", p.faint(", "+text))
-	case text != "":
-		fmt.Fprintf(b, " %s", p.faint(text))
+	if t.Effect != "" {
+		notes = ifSet(", %s", notes)
 	}
-	b.WriteByte('\n')
+	fmt.Fprintf(b, "  %-22s %s%s\n", t.Name, p.health(t.State, fmt.Sprintf("%-7s", t.State)), ifSet(" %s", p.middle(t.Effect)+p.faint(notes)))
+}
+
+// trackerProblem returns the result of the last check if that explains a problem.
+func trackerProblem(t control.TrackerStatus) string {
+	if t.State == "up" && !t.Warning {
+		return ""
+	}
+	return listed(t.Reason, t.Detail)
 }
 
 func renderNotified(b *strings.Builder, n *control.NotifyStatus, now time.Time, p paint) {
 	if n == nil {
 		return
 	}
-	how := p.good("done")
+	var how string
 	switch {
 	case n.Problem != "":
 		how = p.bad(n.Problem)
 	case n.Took == nil:
 		how = p.middle("running")
+	default:
+		how = p.good("done") + p.faint(" in "+short(n.Took.Duration()))
 	}
-	fmt.Fprintf(b, "  last notification: %s %s ago, %s", n.State, age(n.At, now), how)
-	if n.Took != nil && n.Problem == "" {
-		fmt.Fprintf(b, "%s", p.faint(" in "+short(n.Took.Duration())))
-	}
-	if !n.Again.IsZero() {
-		fmt.Fprintf(b, "%s", p.faint(", again in "+short(n.Again.Sub(now))))
-	}
-	b.WriteByte('\n')
-}
-
-// renderUnits shows the units that run only on the master.
-func renderUnits(b *strings.Builder, r control.RouterStatus, p paint) {
-	for _, u := range r.Units {
-		fmt.Fprintf(b, "  %-22s %s\n", u.Name, paintUnit(u, r, p)(cmp.Or(u.State, "unknown")))
-	}
+	fmt.Fprintf(b, "  last notification: %s %s ago, %s%s\n", n.State, age(n.At, now), how, p.faint(ifSet(", again in %s", elapsed(now, n.Again))))
 }
 
 // paintUnit returns the colour of the state of a unit.
@@ -191,12 +155,8 @@ func renderMoved(b *strings.Builder, m *control.MovedStatus, now time.Time, p pa
 	if m.Here {
 		where = p.good("sent here by the cloud") + p.faint(", taken "+age(m.Since, now)+" ago")
 	}
-	fmt.Fprintf(b, "  %-22s %s", strings.Join(m.Addresses, ", "), where)
 	if m.Problem != "" {
-		fmt.Fprintf(b, ", %s", p.bad(m.Problem))
-		if !m.Again.IsZero() {
-			fmt.Fprintf(b, "%s", p.faint(", again in "+short(m.Again.Sub(now))))
-		}
+		where += ", " + p.bad(m.Problem) + p.faint(ifSet(", again in %s", elapsed(now, m.Again)))
 	}
-	b.WriteByte('\n')
+	fmt.Fprintf(b, "  %-22s %s\n", strings.Join(m.Addresses, ", "), where)
 }

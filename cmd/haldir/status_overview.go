@@ -48,7 +48,7 @@ func renderOverview(s control.Status, p paint) string {
 	var b strings.Builder
 	renderVerdict(&b, s, p)
 	if m := s.Maintenance; m != nil {
-		fmt.Fprintf(&b, "%s of %s for %s, by %s%s\n\n", p.middle("MAINTENANCE"), s.Node, age(m.Since, s.At), m.By, inParentheses(m.Reason)+ends(*m, s.At))
+		fmt.Fprintf(&b, "%s of %s %s\n\n", p.middle("MAINTENANCE"), s.Node, describeMaintenance(*m, s.At))
 	}
 	heading := func(names ...string) (row []cell) {
 		for _, name := range names {
@@ -57,12 +57,10 @@ func renderOverview(s control.Status, p paint) string {
 		return row
 	}
 	routers := [][]cell{heading("ROUTER", "STATE", "FOR", "PRIORITY", "ADDRESSES")}
-	for _, r := range s.Routers {
-		routers = append(routers, routerRow(r, s.At, p))
-	}
 	units := [][]cell{heading("UNIT", "ROUTER", "STATE")}
 	trackers := [][]cell{heading("TRACKER", "ROUTER", "STATE", "FOR", "RESULT")}
 	for _, r := range s.Routers {
+		routers = append(routers, routerRow(r, s.At, p))
 		if four, _, six := strings.Cut(r.Name, "/"); six && slices.ContainsFunc(s.Routers, func(o control.RouterStatus) bool { return o.Name == four }) {
 			continue // both families have the same trackers and units
 		}
@@ -70,7 +68,8 @@ func renderOverview(s control.Status, p paint) string {
 			units = append(units, []cell{{u.Name, p.head}, {r.Name, nil}, {cmp.Or(u.State, "unknown"), paintUnit(u, r, p)}})
 		}
 		for _, t := range r.Trackers {
-			trackers = append(trackers, trackerRow(t, r.Name, s.At, p))
+			colour := func(text string) string { return p.health(t.State, text) }
+			trackers = append(trackers, []cell{{t.Name, p.head}, {r.Name, nil}, {t.State, colour}, {elapsed(t.Since, s.At), nil}, {trackerProblem(t), nil}})
 		}
 	}
 	services := [][]cell{heading("SERVICE", "LISTENS AT", "REAL SERVERS", "CONNECTIONS")}
@@ -108,31 +107,15 @@ func routerRow(r control.RouterStatus, now time.Time, p paint) []cell {
 		colour = nil
 	}
 	priority := fmt.Sprint(r.Priority)
-	if r.BasePriority != 0 && r.BasePriority != r.Priority {
-		priority += fmt.Sprintf(" of %d", r.BasePriority)
+	if r.BasePriority != r.Priority {
+		priority += ifSet(" of %d", r.BasePriority)
 	}
 	addresses := ""
-	for i, a := range r.Addresses {
-		if i == 1 {
-			addresses += fmt.Sprintf(" and %d more", len(r.Addresses)-1)
-			break
-		}
-		addresses, _, _ = strings.Cut(a.Address, "/")
+	if len(r.Addresses) > 0 {
+		first, _, _ := strings.Cut(r.Addresses[0].Address, "/")
+		addresses = first + ifSet(" and %d more", len(r.Addresses)-1)
 	}
 	return []cell{{r.Name, p.head}, {strings.ToUpper(r.State), colour}, {age(r.Since, now), nil}, {priority, nil}, {addresses, nil}}
-}
-
-// trackerRow returns the row of a tracker. It has the result of the last check only if that explains a
-// problem.
-func trackerRow(t control.TrackerStatus, router string, now time.Time, p paint) []cell {
-	since, result := "", ""
-	if !t.Since.IsZero() {
-		since = age(t.Since, now)
-	}
-	if t.State != "up" || t.Warning {
-		result = listed([]string{t.Reason, t.Detail})
-	}
-	return []cell{{t.Name, p.head}, {router, nil}, {t.State, func(text string) string { return p.health(t.State, text) }}, {since, nil}, {result, nil}}
 }
 
 func serviceRow(s control.ServiceStatus, p paint) []cell {
@@ -200,18 +183,15 @@ func only(s control.Status, names []string) (control.Status, []string) {
 	return s, slices.DeleteFunc(slices.Clone(names), func(n string) bool { return found[n] })
 }
 
-// ends returns when a maintenance ends by itself, and nothing if it does not.
-func ends(m control.Maintenance, now time.Time) string {
-	if m.Until.IsZero() {
-		return ""
-	}
-	return ", ends in " + short(m.Until.Sub(now))
+// describeMaintenance returns the age, the author and the reason of a maintenance, and when it ends by itself.
+func describeMaintenance(m control.Maintenance, now time.Time) string {
+	return fmt.Sprintf("for %s, by %s%s%s", age(m.Since, now), m.By, inParentheses(m.Reason), ifSet(", ends in %s", elapsed(now, m.Until)))
 }
 
 // describeDrills describes the running drill, or else the last one and when one last passed.
 func describeDrills(d control.DrillStatus, now time.Time) string {
 	if u := d.Underway; u != nil {
-		return fmt.Sprintf("drill %s by %s, ends in %s", u.Fault, u.By, short(max(0, u.Until.Sub(now))))
+		return fmt.Sprintf("drill %s by %s, ends in %s", u.Fault, u.By, short(u.Until.Sub(now)))
 	}
 	text := fmt.Sprintf("last drill: %s %s ago, %s", d.Last.Fault, age(d.Last.At, now), d.Last.Result)
 	switch {

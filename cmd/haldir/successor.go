@@ -29,8 +29,7 @@ func (s *settings) examineNext(ctx context.Context, path string) error {
 	cmd := exec.CommandContext(ctx, path, args...)
 	cmd.WaitDelay = outputWait
 	output, err := cmd.CombinedOutput()
-	var exit *exec.ExitError
-	if errors.As(err, &exit) && len(output) > 0 {
+	if _, exited := errors.AsType[*exec.ExitError](err); exited && len(output) > 0 {
 		return fmt.Errorf("%s refused:\n%s", path, strings.TrimSpace(string(output)))
 	}
 	if err != nil {

@@ -60,9 +60,8 @@ none were captured.`,
 }
 
 func (s *settings) trace(cmd *cobra.Command, client, target string, f traceFlags) error {
-	var in trace.Input
-	var err error
-	if in.Client, in.Target, in.Protocol, err = parseTrace(client, target, f); err != nil {
+	in, err := parseTrace(client, target, f)
+	if err != nil {
 		return usage(err)
 	}
 	ctx, stop := interruptible(cmd.Context())
@@ -74,11 +73,9 @@ func (s *settings) trace(cmd *cobra.Command, client, target string, f traceFlags
 	}
 	in.Directory = doctor.NewDirectory(in.Input)
 	unknown = append(unknown, lookForOwner(ctx, &in)...)
-	connections, err := connectionsOf(ctx, in)
-	if err != nil {
+	if in.Connections, err = connectionsOf(ctx, in); err != nil {
 		unknown = append(unknown, facts.Unknown{What: "the connection table", Reason: err.Error()})
 	}
-	in.Connections = connections
 	journey := trace.Predict(in)
 	for _, u := range slices.Concat(unknown, in.Host.Unknown) {
 		journey.Unknown = append(journey.Unknown, u.What+": "+u.Reason)
@@ -89,26 +86,23 @@ func (s *settings) trace(cmd *cobra.Command, client, target string, f traceFlags
 	return s.print(journey, renderJourney(journey, s.paint()), journey.Ends == "")
 }
 
-func parseTrace(client, target string, f traceFlags) (from, to netip.AddrPort, protocol ipvsctl.Protocol, err error) {
-	if protocol, err = ipvsctl.ParseProtocol(f.protocol); err != nil {
-		return from, to, 0, err
-	}
-	if from, err = parseEndpoint(client); err != nil {
-		return from, to, 0, err
-	}
-	if to, err = netip.ParseAddrPort(target); err != nil || to.Port() == 0 {
-		return from, to, 0, fmt.Errorf(`%q: expected an address and port, such as "192.0.2.100:80"`, target)
-	}
+func parseTrace(client, target string, f traceFlags) (in trace.Input, err error) {
+	protocol, badProtocol := ipvsctl.ParseProtocol(f.protocol)
+	from, badClient := parseEndpoint(client)
+	to, badTarget := netip.ParseAddrPort(target)
 	from, to = netip.AddrPortFrom(from.Addr().Unmap(), from.Port()), netip.AddrPortFrom(to.Addr().Unmap(), to.Port())
-	switch {
+	switch err = cmp.Or(badProtocol, badClient); {
+	case err != nil:
+	case badTarget != nil || to.Port() == 0:
+		err = fmt.Errorf(`%q: expected an address and port, such as "192.0.2.100:80"`, target)
 	case from.Addr().Is4() != to.Addr().Is4():
-		return from, to, 0, fmt.Errorf("%s and %s must both be IPv4 or both IPv6", from.Addr(), to.Addr())
+		err = fmt.Errorf("%s and %s must both be IPv4 or both IPv6", from.Addr(), to.Addr())
 	case f.count < 1 || f.count > 10000:
-		return from, to, 0, fmt.Errorf("--count %d: must be between 1 and 10000", f.count)
+		err = fmt.Errorf("--count %d: must be between 1 and 10000", f.count)
 	case f.wait < time.Second || f.wait > time.Hour:
-		return from, to, 0, fmt.Errorf("--timeout %s: must be between 1s and 1h", f.wait)
+		err = fmt.Errorf("--timeout %s: must be between 1s and 1h", f.wait)
 	}
-	return from, to, protocol, nil
+	return trace.Input{Client: from, Target: to, Protocol: protocol}, err
 }
 
 // lookForOwner looks for the station that has the virtual address, unless it is this host.
@@ -122,7 +116,7 @@ func lookForOwner(ctx context.Context, in *trace.Input) []facts.Unknown {
 	if err != nil {
 		return []facts.Unknown{{What: "the station that has " + in.Target.Addr().String(), Reason: err.Error()}}
 	}
-	a := ownerQuery{host: in.Host, directory: in.Directory, question: arp.Question{Interface: name, Address: in.Target.Addr(), Wait: ownerWait}}
+	a := ownerQuery{directory: in.Directory, question: arp.Question{Interface: name, Address: in.Target.Addr(), Wait: ownerWait}}
 	a.findMachines(ctx)
 	in.Segment = facts.LookAround(ctx, facts.Look{Ask: []facts.Question{{Interface: name, Address: in.Target.Addr()}}, For: ownerWait})
 	return in.Segment.Unknown
@@ -160,7 +154,7 @@ func (s *settings) traceLive(ctx context.Context, in trace.Input, journey trace.
 		}
 	}
 	if len(w.Interfaces) == 0 {
-		return problem(errors.New("this host has no interface to capture on"))
+		return errors.New("this host has no interface to capture on")
 	}
 	ctx, cancel := context.WithTimeout(ctx, f.wait)
 	defer cancel()
@@ -176,13 +170,10 @@ func (s *settings) traceLive(ctx context.Context, in trace.Input, journey trace.
 		failure = s.printItem(frame, renderFrame(frame, s.paint()))
 		return failure == nil && seen < f.count
 	})
-	if err = errors.Join(err, failure); err != nil {
-		return problem(err)
+	if err == nil && seen == 0 {
+		return fmt.Errorf("no frame from %s to %s was captured", in.Client.Addr(), in.Target)
 	}
-	if seen == 0 {
-		return problem(fmt.Errorf("no frame from %s to %s was captured", in.Client.Addr(), in.Target))
-	}
-	return nil
+	return errors.Join(err, failure)
 }
 
 // renderFrame formats a frame as one line.
@@ -196,10 +187,7 @@ func renderFrame(f trace.Frame, p paint) string {
 	if f.Outer != nil {
 		line += fmt.Sprintf("[%s %s -> %s] ", f.Outer.Type, f.Outer.Source, f.Outer.Destination)
 	}
-	line += p.head(fmt.Sprintf("%s -> %s", f.Source, f.Destination))
-	if f.Flags != "" {
-		line += "  " + f.Flags
-	}
+	line += p.head(fmt.Sprintf("%s -> %s", f.Source, f.Destination)) + ifSet("  %s", f.Flags)
 	return line + "  " + p.faint(fmt.Sprintf("%d bytes", f.Length)) + "\n"
 }
 
@@ -226,9 +214,8 @@ func endpoint(a netip.AddrPort) string {
 // renderJourney formats the predicted path.
 func renderJourney(j trace.Journey, p paint) string {
 	var b strings.Builder
-	line := func(head, format string, args ...any) {
-		fmt.Fprintf(&b, "%-12s %s\n", head, fmt.Sprintf(format, args...))
-	}
+	field := func(head string, lines ...string) { printLines(&b, fmt.Sprintf("%-12s ", head), lines...) }
+	line := func(head, format string, args ...any) { field(head, fmt.Sprintf(format, args...)) }
 	fmt.Fprintf(&b, "%s\n\n", p.head(fmt.Sprintf("%s %s -> %s", j.Protocol, endpoint(j.Client), j.Target)))
 	if j.Director != "" {
 		line("director", "%s answers for %s", j.Director, j.Target.Addr())
@@ -247,7 +234,7 @@ func renderJourney(j trace.Journey, p paint) string {
 			if candidate.Out != "" {
 				text = p.faint(text + "  excluded: " + candidate.Out)
 			}
-			line("", "%s", text)
+			field("", text)
 		}
 	}
 	if len(j.Hops) > 0 {
@@ -260,24 +247,17 @@ func renderJourney(j trace.Journey, p paint) string {
 			line("", "in %s, outer IP %s -> %s", hop.Outer.Type, hop.Outer.Source, hop.Outer.Destination)
 		}
 		line("", "IP %s -> %s", endpoint(hop.Source), endpoint(hop.Destination))
-		if hop.Note != "" {
-			line("", "%s", p.faint(hop.Note))
-		}
+		field("", p.faint(hop.Note))
 	}
 	if len(j.Hops) > 0 {
 		b.WriteByte('\n')
 	}
-	if j.Reply != "" {
-		line("reply", "%s", j.Reply)
+	field("reply", j.Reply)
+	if len(j.Needs) > 0 {
+		field("needs", j.Needs[0])
+		field("", j.Needs[1:]...)
 	}
-	for i, need := range j.Needs {
-		line([]string{"needs", ""}[min(i, 1)], "%s", need)
-	}
-	for _, u := range j.Unknown {
-		line(p.middle("unknown"), "%s", u)
-	}
-	if j.Ends != "" {
-		line(p.bad("ends"), "%s", j.Ends)
-	}
+	field(p.middle("unknown"), j.Unknown...)
+	field(p.bad("ends"), j.Ends)
 	return b.String()
 }

@@ -57,19 +57,12 @@ func (s *settings) upgrade(ctx context.Context) error {
 		return usage(refused)
 	}
 	if err != nil {
-		return problem(err)
+		return err
 	}
 	report := compare(before, after)
-	if s.json {
-		return s.printOutcome(report, len(report.Changed) == 0)
-	}
-	fmt.Fprintf(s.stdout, "now running haldir %s, previously %s\n", report.To, report.From)
-	fmt.Fprintf(s.stdout, "no speaker for %s; %s kept unchanged\n",
-		report.Silent.Duration().Round(time.Millisecond), count(report.Adopted, "IPVS object"))
-	if len(report.Changed) > 0 {
-		return problem(fmt.Errorf("changed in the meantime: %s", strings.Join(report.Changed, "; ")))
-	}
-	return nil
+	text := fmt.Sprintf("now running haldir %s, previously %s\nno speaker for %s; %s kept unchanged\n",
+		report.To, report.From, report.Silent.Duration().Round(time.Millisecond), count(report.Adopted, "IPVS object"))
+	return s.printResult(report, text, len(report.Changed) == 0, "changed in the meantime: "+strings.Join(report.Changed, "; "))
 }
 
 // compare reports what an upgrade changed, from the status before and after it.
@@ -88,8 +81,7 @@ func compare(before, after control.Status) upgradeReport {
 			r.Changed = append(r.Changed, fmt.Sprintf("%s was %s and is %s (%s)", was.Name, was.State, is.State, is.Reason))
 		}
 	}
-	now := counters(after)
-	was := counters(before)
+	was, now := counters(before), counters(after)
 	for _, entry := range slices.Sorted(maps.Keys(was)) {
 		// The counters of an entry that was deleted and added again would start at zero.
 		if n, there := now[entry]; !there || n < was[entry] {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"runtime"
@@ -51,10 +52,7 @@ func newVersion(s *settings) *cobra.Command {
 		Short:   "Print version, commit, Go version, kernel and ip_vs",
 		Example: "  haldir version --json",
 		RunE: func(*cobra.Command, []string) error {
-			v := versionInfo{Release: release(), Go: runtime.Version(), Kernel: "unknown", IPVS: "not loaded, or missing in this kernel"}
-			if data, err := os.ReadFile("/proc/sys/kernel/osrelease"); err == nil {
-				v.Kernel = strings.TrimSpace(string(data))
-			}
+			v := versionInfo{Release: release(), Go: runtime.Version(), Kernel: kernelRelease(), IPVS: "not loaded, or missing in this kernel"}
 			if data, err := os.ReadFile("/proc/net/ip_vs"); err == nil {
 				first, _, _ := strings.Cut(string(data), "\n")
 				v.IPVS = strings.TrimPrefix(first, "IP Virtual Server version ")
@@ -62,4 +60,9 @@ func newVersion(s *settings) *cobra.Command {
 			return s.print(v, fmt.Sprintf("haldir %s\n%s\nkernel %s\nip_vs  %s\n", v.Release, v.Go, v.Kernel, v.IPVS), true)
 		},
 	}, s.addJSON)
+}
+
+func kernelRelease() string {
+	data, _ := os.ReadFile("/proc/sys/kernel/osrelease")
+	return cmp.Or(strings.TrimSpace(string(data)), "unknown")
 }
