@@ -4,10 +4,12 @@ package metrics
 
 import (
 	"bufio"
+	"fmt"
 	"io"
+	"math"
 	"slices"
-	"strconv"
 	"strings"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/control"
 )
@@ -20,52 +22,33 @@ func Write(w io.Writer, s *control.Status) error {
 	out := bufio.NewWriter(w)
 	for _, f := range families {
 		headed := false
-		emit := func(suffix string, value float64, labels ...string) {
+		f.collect(s, func(suffix string, value float64, labels ...string) {
+			if math.IsNaN(value) {
+				return
+			}
 			if !headed {
 				headed = true
-				out.WriteString("# HELP " + f.name + " " + f.help + "\n# TYPE " + f.name + " " + string(f.kind) + "\n")
+				fmt.Fprintf(out, "# HELP %s %s\n# TYPE %[1]s %[3]s\n", f.name, f.help, f.kind)
 			}
-			sample(out, f.name+suffix, f.labels, labels, value)
-		}
-		f.collect(s, emit)
+			fmt.Fprintf(out, "%s%s%s %g\n", f.name, suffix, labelSet(f.labels, labels), value)
+		})
 	}
 	return out.Flush()
 }
 
-// sample writes one line. If there are more values than label names, the others are pairs of names and values,
-// such as the bounds of histogram buckets.
-func sample(out *bufio.Writer, name string, names, values []string, value float64) {
-	out.WriteString(name)
-	between := byte('{')
-	pair := func(name, value string) {
-		out.WriteByte(between)
-		between = ','
-		out.WriteString(name + `="` + escape.Replace(value) + `"`)
+// labelSet formats the labels of a sample.
+func labelSet(names, values []string) string {
+	if len(names) == 0 {
+		return ""
 	}
-	for i, label := range names {
-		pair(label, values[i])
+	pairs := make([]string, len(names))
+	for i, name := range names {
+		pairs[i] = name + `="` + escape.Replace(values[i]) + `"`
 	}
-	for rest := values[len(names):]; len(rest) >= 2; rest = rest[2:] {
-		pair(rest[0], rest[1])
-	}
-	if between == ',' {
-		out.WriteByte('}')
-	}
-	out.WriteByte(' ')
-	out.WriteString(strconv.FormatFloat(value, 'g', -1, 64))
-	out.WriteByte('\n')
+	return "{" + strings.Join(pairs, ",") + "}"
 }
 
 var escape = strings.NewReplacer(`\`, `\\`, "\n", `\n`, `"`, `\"`)
-
-// kind is the type of a metric.
-type kind string
-
-const (
-	gauge     kind = "gauge"
-	counter   kind = "counter"
-	histogram kind = "histogram"
-)
 
 // emit writes one sample, with a suffix for the name and the label values in their order.
 type emit func(suffix string, value float64, labels ...string)
@@ -73,7 +56,7 @@ type emit func(suffix string, value float64, labels ...string)
 // family is one metric. node.go, vrrp.go and service.go list them.
 type family struct {
 	name    string
-	kind    kind
+	kind    string // gauge, counter or histogram
 	help    string
 	labels  []string
 	collect func(*control.Status, emit)
@@ -81,6 +64,20 @@ type family struct {
 
 // families lists all metrics in the order of the output.
 var families = slices.Concat(nodeFamilies, vrrpFamilies, serviceFamilies)
+
+// absent is the value of a sample that is left out.
+var absent = math.NaN()
+
+func ifKnown(b *bool) float64 {
+	if b == nil {
+		return absent
+	}
+	return boolean(*b)
+}
+
+func number(n uint64) float64 { return float64(n) }
+
+func timestamp(t time.Time) float64 { return float64(t.UnixMilli()) / 1000 }
 
 func boolean(b bool) float64 {
 	if b {
