@@ -36,8 +36,7 @@ func Run(ctx context.Context, director process.Link, pulse *process.Pulse, log *
 
 	// The director answers a hello with the targets.
 	s.send(process.KindHello, "", process.NewHello())
-	beat, stop := pulse.Every(beatEvery)
-	defer stop()
+	beat := pulse.Every(beatEvery)
 	for {
 		select {
 		case err := <-ended:

@@ -31,14 +31,12 @@ func (b *backoff) died(life time.Duration) (delay time.Duration, looping bool) {
 	if life >= settledLife {
 		b.unsettledLives = 0
 	}
+	b.shortLives++
 	if life >= shortLife {
 		b.shortLives = 0
-		return 0, b.unsettledLives >= slowCrashLoop
 	}
-	b.shortLives++
-	if b.shortLives <= freeRestarts {
-		return 0, b.unsettledLives >= slowCrashLoop
+	if b.shortLives > freeRestarts {
+		delay = min(firstDelay<<min(b.shortLives-freeRestarts-1, 20), longestDelay)
 	}
-	shift := min(b.shortLives-freeRestarts-1, 20)
-	return min(firstDelay<<shift, longestDelay), b.shortLives >= crashLoop || b.unsettledLives >= slowCrashLoop
+	return delay, b.shortLives >= crashLoop || b.unsettledLives >= slowCrashLoop
 }

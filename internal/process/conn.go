@@ -2,13 +2,14 @@ package process
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"os"
 	"sync"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 )
 
 // Conn is a Link over an inherited SOCK_SEQPACKET socket.
@@ -63,12 +64,12 @@ func (c *Conn) Close() error {
 }
 
 // descriptor returns the descriptor of the socket, which is valid while the link is open.
-func (c *Conn) descriptor() (fd int, err error) {
+func (c *Conn) descriptor() (fd descriptor, err error) {
 	raw, err := c.socket.(syscall.Conn).SyscallConn() // a net.UnixConn
 	if err != nil {
 		return 0, err
 	}
-	err = raw.Control(func(open uintptr) { fd = int(open) })
+	err = raw.Control(func(open uintptr) { fd = descriptor(open) })
 	return fd, err
 }
 
@@ -135,28 +136,21 @@ func Pipe() (Link, Link) {
 	return newConn(a, make(chan Message), log), newConn(b, make(chan Message), log)
 }
 
-// linkEnd is one end of a link, which the supervisor holds for the processes of a role. It is a
-// bare descriptor, because the runtime polls an os.File: each message between other processes
-// would wake this one.
-type linkEnd int
+// descriptor is a file that the supervisor holds for its children, such as one end of a link. Zero means none. It is not
+// an os.File, because the runtime polls those: each message between other processes would wake this one.
+type descriptor int
 
 // file returns a duplicate for a process that is about to start.
-func (e linkEnd) file() (*os.File, error) {
-	syscall.ForkLock.RLock()
-	defer syscall.ForkLock.RUnlock()
-	fd, err := syscall.Dup(int(e))
+func (d descriptor) file() (*os.File, error) {
+	fd, err := unix.FcntlInt(uintptr(d), unix.F_DUPFD_CLOEXEC, 0)
 	if err != nil {
 		return nil, fmt.Errorf("duplicating the end of a link: %w", os.NewSyscallError("dup", err))
 	}
-	syscall.CloseOnExec(fd)
 	return os.NewFile(uintptr(fd), "link"), nil
 }
 
-// endsOf returns duplicates of the ends of a role, in the order of its peers.
-func (s *supervisor) endsOf(role Role) (files []*os.File, err error) {
-	for _, peer := range peers[role] {
-		f, failed := s.ends[role][peer].file()
-		files, err = append(files, f), errors.Join(err, failed)
+func (d descriptor) close() {
+	if d != 0 {
+		_ = syscall.Close(int(d))
 	}
-	return files, err
 }

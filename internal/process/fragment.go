@@ -46,13 +46,10 @@ func (a *assembler) add(record []byte) ([]byte, bool) {
 	number := binary.BigEndian.Uint32(record)
 	index := binary.BigEndian.Uint32(record[4:])
 	count := binary.BigEndian.Uint32(record[8:])
-	if count == 0 || count > maxRecords {
-		*a = assembler{}
-		return nil, false
-	}
 	if index == 0 {
 		*a = assembler{number: number, count: count}
-	} else if number != a.number || index != a.next || count != a.count {
+	}
+	if count == 0 || count > maxRecords || number != a.number || index != a.next || count != a.count {
 		*a = assembler{}
 		return nil, false
 	}

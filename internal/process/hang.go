@@ -101,7 +101,7 @@ func (s *supervisor) killHung() time.Duration {
 		return longestLook
 	}
 	now, next := s.pulse.clock(), longestLook
-	for _, role := range []Role{Speaker, Director, Checker} {
+	for _, role := range childRoles {
 		c, due := s.children[role], s.pulse.due(role)
 		if c.PID == 0 || c.replaced || c.hung || due == 0 {
 			continue

@@ -8,6 +8,8 @@ import (
 	"os/exec"
 	"slices"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 )
 
 // execStateVariable is the environment variable that passes an ExecState, in JSON, to the program
@@ -28,6 +30,11 @@ type ExecState struct {
 	Memory int `json:"memory,omitempty"`
 }
 
+// descriptors returns all descriptors that the next program inherits.
+func (e ExecState) descriptors() []int {
+	return slices.DeleteFunc(append([]int{e.Pulse, e.Deposit, e.Memory}, e.Files...), func(fd int) bool { return fd == 0 })
+}
+
 // Upgraded reports whether this process was already a supervisor before it executed this program.
 // Call it before Run.
 func Upgraded() bool { return os.Getenv(execStateVariable) != "" }
@@ -38,39 +45,26 @@ const withoutPulse = -1
 
 // become executes the new program in this process. It returns only if that fails.
 func (s *supervisor) become() error {
-	state := ExecState{Pulse: int(s.pulseEnd), Deposit: int(s.deposit)}
-	if s.memory != nil {
-		state.Memory = int(s.memory.Fd())
-	}
-	for _, f := range []*os.File{s.lock, s.lifeline, s.held} {
-		state.Files = append(state.Files, int(f.Fd()))
-	}
-	for _, role := range []Role{Speaker, Director, Checker} {
-		state.Children = append(state.Children, s.children[role].Child)
+	state := ExecState{
+		Children: s.childStates(), Files: []int{int(s.lock.Fd()), int(s.lifeline.Fd()), int(s.held.Fd())},
+		Pulse: int(s.pulseEnd), Deposit: int(s.deposit), Memory: int(s.memory),
 	}
 	own, err := s.director.descriptor()
 	for _, peer := range peers[Director] {
 		other := own
 		if peer != Supervisor {
-			other = int(s.ends[peer][Director])
+			other = s.ends[peer][Director]
 		}
-		state.Files = append(state.Files, int(s.ends[Director][peer]), other)
+		state.Files = append(state.Files, int(s.ends[Director][peer]), int(other))
 	}
-	inherited := slices.Clone(state.Files)
-	for _, fd := range []int{state.Pulse, state.Deposit, state.Memory} {
-		if fd != 0 {
-			inherited = append(inherited, fd)
-		}
-	}
-	for _, fd := range inherited {
-		err = errors.Join(err, keepOnExec(fd))
+	for _, fd := range state.descriptors() {
+		_, failed := unix.FcntlInt(uintptr(fd), unix.F_SETFD, 0) // keeps it open in the new program
+		err = errors.Join(err, os.NewSyscallError("fcntl", failed))
+		defer syscall.CloseOnExec(fd)
 	}
 	text, failed := json.Marshal(state)
 	if err = errors.Join(err, failed); err == nil {
 		err = s.Become(execStateVariable + "=" + string(text))
-	}
-	for _, fd := range inherited {
-		syscall.CloseOnExec(fd)
 	}
 	return fmt.Errorf("becoming the new program: %w", err)
 }
@@ -91,35 +85,22 @@ func (s *supervisor) adopt() (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("taking over from the previous program: %w", err)
 	}
-	next := func() int {
-		fd := state.Files[0]
-		state.Files = state.Files[1:]
+	for _, fd := range state.descriptors() {
 		syscall.CloseOnExec(fd)
-		return fd
 	}
-	file := func(name string) *os.File { return os.NewFile(uintptr(next()), name) }
-	s.lock, s.lifeline, s.held = file("lock"), file("lifeline"), file("lifeline")
-	for _, peer := range peers[Director] {
-		s.ends[Director][peer], s.ends[peer][Director] = linkEnd(next()), linkEnd(next())
+	file := func(i int, name string) *os.File { return os.NewFile(uintptr(state.Files[i]), name) }
+	s.lock, s.lifeline, s.held = file(0, "lock"), file(1, "lifeline"), file(2, "lifeline")
+	for i, peer := range peers[Director] {
+		ends := state.Files[3+2*i:]
+		s.ends[Director][peer], s.ends[peer][Director] = descriptor(ends[0]), descriptor(ends[1])
 	}
-	if state.Deposit != 0 {
-		syscall.CloseOnExec(state.Deposit)
-		s.deposit = linkEnd(state.Deposit)
-	}
-	if state.Memory != 0 {
-		syscall.CloseOnExec(state.Memory)
-		s.memory = os.NewFile(uintptr(state.Memory), "memory")
-	}
+	s.pulseEnd, s.deposit, s.memory = descriptor(state.Pulse), descriptor(state.Deposit), descriptor(state.Memory)
 	program := 0
 	if state.Pulse == 0 {
 		s.openPulse()
 		program = withoutPulse
-	} else {
-		syscall.CloseOnExec(state.Pulse)
-		if s.pulse, err = sharePulse(state.Pulse); err != nil {
-			return false, err
-		}
-		s.pulseEnd = linkEnd(state.Pulse)
+	} else if s.pulse, err = sharePulse(state.Pulse); err != nil {
+		return false, err
 	}
 	for _, c := range state.Children {
 		if s.children[c.Role] == nil || c.PID == 0 {
@@ -164,9 +145,7 @@ func (in *Inherited) Deposit(fd int) {
 }
 
 // replaceDeposit closes the deposit of the previous process, and keeps the one of the next.
-func (s *supervisor) replaceDeposit(next linkEnd) {
-	if previous := s.deposit; previous != 0 {
-		go func() { _ = syscall.Close(int(previous)) }()
-	}
+func (s *supervisor) replaceDeposit(next descriptor) {
+	go s.deposit.close()
 	s.deposit = next
 }

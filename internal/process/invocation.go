@@ -2,10 +2,10 @@ package process
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -24,28 +24,20 @@ type Invocation struct {
 // InvocationOf reads how a process was started from /proc.
 func InvocationOf(pid int) (Invocation, error) {
 	folder := fmt.Sprintf("/proc/%d", pid)
-	var i Invocation
-	args, err := os.ReadFile(filepath.Join(folder, "cmdline"))
-	if err != nil {
-		return i, fmt.Errorf("reading how process %d was started: %w", pid, err)
+	args, noArgs := os.ReadFile(folder + "/cmdline")
+	env, noEnv := os.ReadFile(folder + "/environ")
+	dir, noDir := os.Readlink(folder + "/cwd")
+	program, noProgram := os.Readlink(folder + "/exe")
+	if err := cmp.Or(noArgs, noEnv, noDir, noProgram); err != nil {
+		return Invocation{}, fmt.Errorf("reading how process %d was started: %w", pid, err)
 	}
-	env, err := os.ReadFile(filepath.Join(folder, "environ"))
-	if err == nil {
-		i.Dir, err = os.Readlink(filepath.Join(folder, "cwd"))
-	}
-	if err == nil {
-		i.Program, err = os.Readlink(filepath.Join(folder, "exe"))
-	}
-	if err != nil {
-		return i, fmt.Errorf("reading how process %d was started: %w", pid, err)
-	}
-	i.Program = strings.TrimSuffix(i.Program, " (deleted)") // an update has replaced the file
-	i.Args = texts(args)
+	// The name has this suffix if an update has replaced the file.
+	i := Invocation{Program: strings.TrimSuffix(program, " (deleted)"), Args: texts(args), Dir: dir}
 	// The state that an upgraded supervisor inherited is of no use to a new one.
 	i.Env = slices.DeleteFunc(texts(env), func(v string) bool { return strings.HasPrefix(v, execStateVariable+"=") })
 	// A pipe or a socket cannot be opened again.
-	if output, err := os.Stat(filepath.Join(folder, "fd", "2")); err == nil && output.Mode().IsRegular() {
-		i.Output, _ = os.Readlink(filepath.Join(folder, "fd", "2"))
+	if output, err := os.Stat(folder + "/fd/2"); err == nil && output.Mode().IsRegular() {
+		i.Output, _ = os.Readlink(folder + "/fd/2")
 	}
 	return i, nil
 }

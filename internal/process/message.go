@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"strconv"
 	"time"
 )
@@ -116,11 +115,12 @@ type Children struct {
 
 // Of returns the state of the process with a role.
 func (c Children) Of(role Role) Child {
-	i := slices.IndexFunc(c.Children, func(child Child) bool { return child.Role == role })
-	if i < 0 {
-		return Child{Role: role}
+	for _, child := range c.Children {
+		if child.Role == role {
+			return child
+		}
 	}
-	return c.Children[i]
+	return Child{Role: role}
 }
 
 // Child is the state of one process.

@@ -16,8 +16,7 @@ type outbox struct {
 	queue   *list.List             // of queued, in order of delivery; guarded by mu
 	waiting map[name]*list.Element // the elements of queue; guarded by mu
 	closed  bool                   // guarded by mu
-	wake    chan struct{}
-	done    chan struct{}
+	wake    chan struct{}          // closed with the outbox
 }
 
 // name identifies the messages that replace one another.
@@ -35,10 +34,7 @@ type outgoing struct {
 }
 
 func newOutbox() *outbox {
-	return &outbox{
-		queue: list.New(), waiting: make(map[name]*list.Element),
-		wake: make(chan struct{}, 1), done: make(chan struct{}),
-	}
+	return &outbox{queue: list.New(), waiting: make(map[name]*list.Element), wake: make(chan struct{}, 1)}
 }
 
 func (o *outbox) put(kind, key string, body any) error {
@@ -66,9 +62,7 @@ func (o *outbox) take() ([]byte, bool) {
 		if data, ok := o.next(); ok {
 			return data, true
 		}
-		select {
-		case <-o.wake:
-		case <-o.done:
+		if _, open := <-o.wake; !open {
 			return nil, false
 		}
 	}
@@ -91,6 +85,6 @@ func (o *outbox) close() {
 	defer o.mu.Unlock()
 	if !o.closed {
 		o.closed = true
-		close(o.done)
+		close(o.wake)
 	}
 }

@@ -17,17 +17,20 @@ func newMemory(name string) (fd int, err error) {
 }
 
 // newSharedPulse returns a Pulse and the descriptor that gives other processes access to it.
-func newSharedPulse() (*Pulse, linkEnd, error) {
+func newSharedPulse() (*Pulse, descriptor, error) {
 	fd, err := newMemory("haldir-pulse")
 	if err != nil {
 		return nil, 0, err
 	}
-	if err = unix.Ftruncate(fd, int64(unsafe.Sizeof(beats{}))); err != nil {
-		_ = unix.Close(fd)
-		return nil, 0, os.NewSyscallError("ftruncate", err)
+	var p *Pulse
+	if err = os.NewSyscallError("ftruncate", unix.Ftruncate(fd, int64(unsafe.Sizeof(beats{})))); err == nil {
+		p, err = sharePulse(fd)
 	}
-	p, err := sharePulse(fd)
-	return p, linkEnd(fd), err
+	if err != nil {
+		_ = unix.Close(fd)
+		return nil, 0, err
+	}
+	return p, descriptor(fd), nil
 }
 
 // sharePulse opens the Pulse behind a descriptor.

@@ -36,36 +36,36 @@ type exit struct {
 // scheduling.
 func (s *supervisor) launch(role Role, environment []string) (cmd *exec.Cmd, refused, err error) {
 	cmd = s.Command(role, s.program != 0)
-	ends, err := s.endsOf(role)
-	cmd.ExtraFiles = append([]*os.File{s.lifeline}, ends...)
+	cmd.ExtraFiles = []*os.File{s.lifeline}
 	cmd.Env = append(append(cmd.Environ(), roleVariable+"="+string(role)), environment...)
+	var passed []descriptor
+	for _, peer := range peers[role] {
+		passed = append(passed, s.ends[role][peer])
+	}
 	// These descriptors come last, so that an older program, which does not know them, finds all
 	// others where it expects them.
-	pass := func(variable string, f *os.File) {
-		cmd.Env = append(cmd.Env, variable+"="+strconv.Itoa(firstDescriptor+len(cmd.ExtraFiles)))
-		cmd.ExtraFiles = append(cmd.ExtraFiles, f)
+	pass := func(variable string, d descriptor) {
+		if d != 0 {
+			passed = append(passed, d)
+			cmd.Env = append(cmd.Env, variable+"="+strconv.Itoa(firstDescriptor+len(passed)))
+		}
 	}
-	if s.pulse != nil {
-		f, failed := s.pulseEnd.file()
-		ends, err = append(ends, f), errors.Join(err, failed)
-		pass(pulseVariable, f)
-	}
-	if role == Speaker {
+	pass(pulseVariable, s.pulseEnd)
+	switch role {
+	case Speaker:
 		if ours, theirs, failed := socketPair(); failed == nil {
-			f := os.NewFile(uintptr(theirs), "deposit")
-			ends = append(ends, f)
-			pass(depositVariable, f)
+			pass(depositVariable, theirs)
 			defer s.replaceDeposit(ours)
+			defer theirs.close()
 		}
+	case Director:
+		pass(memoryVariable, s.openMemory())
 	}
-	if role == Director && s.openMemory() {
-		pass(memoryVariable, s.memory)
+	for _, d := range passed {
+		f, failed := d.file()
+		cmd.ExtraFiles, err = append(cmd.ExtraFiles, f), errors.Join(err, failed)
+		defer f.Close() // does nothing if f is nil
 	}
-	defer func() {
-		for _, f := range ends {
-			_ = f.Close()
-		}
-	}()
 	// Ctrl-C in a terminal must reach only the supervisor, which stops the node in order.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	switch {
@@ -152,7 +152,10 @@ func (s *supervisor) handleExit(e exit) error {
 func (s *supervisor) recordExit(e exit) time.Duration {
 	c := s.children[e.role]
 	life := e.at.Sub(c.Since)
-	c.PID, c.Since, c.died, c.LastExit = 0, e.at, e.at, exitText(e.err)
+	c.PID, c.Since, c.died, c.LastExit = 0, e.at, e.at, "exit status 0"
+	if e.err != nil {
+		c.LastExit = e.err.Error()
+	}
 	if c.hung { // it has done nothing since its last heartbeat
 		c.died, c.LastExit, c.hung = e.at.Add(-s.pulse.silent(e.role)), "killed: it hung", false
 	}
@@ -195,11 +198,4 @@ func (s *supervisor) signal(role Role, sig syscall.Signal) {
 			s.Log.Warn("signalling a process failed", "role", role, "signal", sig, "error", err)
 		}
 	}
-}
-
-func exitText(err error) string {
-	if err == nil {
-		return "exit status 0"
-	}
-	return err.Error()
 }

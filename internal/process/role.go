@@ -20,6 +20,9 @@ const (
 	Checker    Role = "checker"
 )
 
+// childRoles are the roles that the supervisor starts.
+var childRoles = []Role{Speaker, Director, Checker}
+
 // firstDescriptor is the first descriptor that a child inherits: the lifeline. Its links follow,
 // in the order of peers.
 const firstDescriptor = 3

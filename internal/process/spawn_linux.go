@@ -15,18 +15,12 @@ import (
 const realtimePriority = 10
 
 // socketPair returns two connected SOCK_SEQPACKET sockets.
-func socketPair() (a, b linkEnd, err error) {
+func socketPair() (a, b descriptor, err error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return 0, 0, os.NewSyscallError("socketpair", err)
 	}
-	return linkEnd(fds[0]), linkEnd(fds[1]), nil
-}
-
-// keepOnExec keeps a descriptor open when this process executes another program.
-func keepOnExec(fd int) error {
-	_, err := unix.FcntlInt(uintptr(fd), unix.F_SETFD, 0)
-	return os.NewSyscallError("fcntl", err)
+	return descriptor(fds[0]), descriptor(fds[1]), nil
 }
 
 // startSpeaker starts cmd with few capabilities and, if the kernel permits it, under SCHED_RR;

@@ -11,11 +11,9 @@ import (
 	"time"
 )
 
-func socketPair() (a, b linkEnd, err error) {
+func socketPair() (a, b descriptor, err error) {
 	return 0, 0, fmt.Errorf("socket pairs between processes: %w", errors.ErrUnsupported)
 }
-
-func keepOnExec(int) error { return errors.ErrUnsupported }
 
 func startSpeaker(cmd *exec.Cmd) (refused, err error) { return nil, cmd.Start() }
 
@@ -39,7 +37,7 @@ func LockAs(dir, _ string) (*os.File, error) {
 
 func newMemory(string) (int, error) { return 0, errors.ErrUnsupported }
 
-func newSharedPulse() (*Pulse, linkEnd, error) {
+func newSharedPulse() (*Pulse, descriptor, error) {
 	return nil, 0, fmt.Errorf("memory shared by processes: %w", errors.ErrUnsupported)
 }
 

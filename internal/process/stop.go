@@ -83,7 +83,7 @@ func (s *supervisor) endOthers() {
 func (s *supervisor) recordStop(e exit) {
 	s.children[e.role].PID = 0
 	if e.err != nil {
-		s.Log.Warn("process did not stop properly", "role", e.role, "exit", exitText(e.err))
+		s.Log.Warn("process did not stop properly", "role", e.role, "exit", e.err)
 	}
 }
 

@@ -56,15 +56,15 @@ type supervisor struct {
 	othersStop   time.Duration
 	children     map[Role]*child
 	exits        chan exit
-	lock         *os.File                  // of the run directory
-	lifeline     *os.File                  // the end that children read
-	held         *os.File                  // the end that is closed by the death of the supervisor
-	ends         map[Role]map[Role]linkEnd // ends[a][b] is a's end of the link between a and b
-	director     *Conn                     // the supervisor's own link
+	lock         *os.File                     // of the run directory
+	lifeline     *os.File                     // the end that children read
+	held         *os.File                     // the end that is closed by the death of the supervisor
+	ends         map[Role]map[Role]descriptor // ends[a][b] is a's end of the link between a and b
+	director     *Conn                        // the supervisor's own link
 	pulse        *Pulse
-	pulseEnd     linkEnd          // the descriptor of pulse that children inherit
-	deposit      linkEnd          // of the speaker; 0 if there is none
-	memory       *os.File         // of the director, see Inherited.Memory; nil if there is none
+	pulseEnd     descriptor       // the descriptor of pulse that children inherit
+	deposit      descriptor       // of the speaker; 0 if there is none
+	memory       descriptor       // of the director, see Inherited.Memory; 0 if there is none
 	alive        <-chan time.Time // when to call Alive; nil for never
 	upgrade
 }
@@ -79,7 +79,7 @@ func newSupervisor(cfg Config) *supervisor {
 		},
 		upgrade: upgrade{provenAfter: provenAfter, upgradeBound: upgradeBound, silentBound: silentBound},
 		exits:   make(chan exit),
-		ends:    map[Role]map[Role]linkEnd{Supervisor: {}, Speaker: {}, Director: {}, Checker: {}},
+		ends:    map[Role]map[Role]descriptor{Supervisor: {}, Speaker: {}, Director: {}, Checker: {}},
 	}
 }
 
@@ -146,18 +146,18 @@ func (s *supervisor) openPulse() {
 	}
 }
 
-// openMemory creates the memory of the director, unless it exists. If the kernel refuses it, a new director
-// only reads files with secrets again.
-func (s *supervisor) openMemory() bool {
-	if s.memory == nil {
+// openMemory returns the memory of the director, and creates it unless it exists. If the kernel refuses it, a new
+// director only reads files with secrets again.
+func (s *supervisor) openMemory() descriptor {
+	if s.memory == 0 {
 		fd, err := newMemory("haldir-director")
 		if err != nil {
 			s.Log.Warn("secrets are read from their files again if the director dies", "error", err)
-			return false
+			return 0
 		}
-		s.memory = os.NewFile(uintptr(fd), "memory")
+		s.memory = descriptor(fd)
 	}
-	return true
+	return s.memory
 }
 
 // connect opens the supervisor's own link to the director.
@@ -174,26 +174,29 @@ func (s *supervisor) close() {
 		_ = s.director.Close()
 	}
 	s.pulse.close()
-	if s.pulseEnd != 0 {
-		_ = syscall.Close(int(s.pulseEnd))
-	}
+	s.pulseEnd.close()
+	s.memory.close()
 	s.replaceDeposit(0)
-	for _, f := range []*os.File{s.held, s.lifeline, s.lock, s.memory} {
+	for _, f := range []*os.File{s.held, s.lifeline, s.lock} {
 		_ = f.Close() // does nothing if f is nil
 	}
 	for _, ends := range s.ends {
 		for _, e := range ends {
-			_ = syscall.Close(int(e))
+			e.close()
 		}
 	}
 }
 
+func (s *supervisor) childStates() (all []Child) {
+	for _, role := range childRoles {
+		all = append(all, s.children[role].Child)
+	}
+	return all
+}
+
 // sendChildren sends the state of all children to the director.
 func (s *supervisor) sendChildren() {
-	state := Children{Supervisor: os.Getpid(), Since: s.began, Problem: s.problem}
-	for _, role := range []Role{Speaker, Director, Checker} {
-		state.Children = append(state.Children, s.children[role].Child)
-	}
+	state := Children{Supervisor: os.Getpid(), Since: s.began, Problem: s.problem, Children: s.childStates()}
 	if err := s.director.Send(KindChildren, "", state); err != nil {
 		s.Log.Warn("sending the state of the processes to the director failed", "error", err)
 	}
