@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"os"
 	"os/user"
 	"strconv"
+	"strings"
 )
 
 // Caller is the sender of a request on the Unix socket, as identified by the kernel.
@@ -43,13 +45,13 @@ func CallerOf(ctx context.Context) Caller {
 // withCaller adds the caller of a connection to the context of its requests. The credentials are those at
 // the time of the connection. Names are looked up only on demand.
 func withCaller(ctx context.Context, conn net.Conn) context.Context {
-	credentials, err := peerOf(conn)
-	if err != nil {
+	pid, uid, known := peerOf(conn)
+	if !known {
 		return ctx
 	}
 	return WithCaller(ctx, func() Caller {
-		caller := Caller{User: userName(credentials.uid)}
-		if login, ok := loginOf(credentials.pid); ok && login != credentials.uid {
+		caller := Caller{User: userName(uid)}
+		if login, ok := loginOf(pid); ok && login != uid {
 			caller.Login = userName(login)
 		}
 		return caller
@@ -61,16 +63,18 @@ func WithCaller(ctx context.Context, identify func() Caller) context.Context {
 	return context.WithValue(ctx, callerKey{}, identify)
 }
 
-// credentials identify the process at the other end of a Unix socket.
-type credentials struct {
-	pid int
-	uid uint32
-}
-
 func userName(uid uint32) string {
 	id := strconv.FormatUint(uint64(uid), 10)
 	if u, err := user.LookupId(id); err == nil {
 		return u.Username
 	}
 	return fmt.Sprintf("uid %s", id)
+}
+
+// loginOf returns the user whose login session a process belongs to. A daemon has none.
+func loginOf(pid int) (uint32, bool) {
+	data, _ := os.ReadFile(fmt.Sprintf("/proc/%d/loginuid", pid))
+	uid, err := strconv.ParseUint(strings.TrimSpace(string(data)), 10, 32)
+	const unset = 1<<32 - 1
+	return uint32(uid), err == nil && uid != unset
 }

@@ -3,10 +3,7 @@
 package control
 
 import (
-	"errors"
 	"net"
 )
 
-func peerOf(net.Conn) (credentials, error) { return credentials{}, errors.ErrUnsupported }
-
-func loginOf(int) (uint32, bool) { return 0, false }
+func peerOf(net.Conn) (pid int, uid uint32, known bool) { return 0, 0, false }

@@ -229,17 +229,12 @@ func (c *Client) send(ctx context.Context, method, path string, content []byte) 
 
 // explain replaces errors of a connection whose reason is known.
 func (c *Client) explain(err error) error {
-	if unanswered(err) {
-		err = c.whyUnanswered()
-	}
 	if errors.Is(err, fs.ErrPermission) {
-		err = fmt.Errorf("%w (remedy: run this as root%s)", fs.ErrPermission, orAsMember(c.path))
+		return fmt.Errorf("%w (remedy: run this as root%s)", fs.ErrPermission, orAsMember(c.path))
 	}
-	return err
-}
-
-// whyUnanswered returns the reason why no process listens on the socket.
-func (c *Client) whyUnanswered() error {
+	if !unanswered(err) {
+		return err
+	}
 	switch runs, err := c.runs(); {
 	case errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("%w, or replaces its director process: only root can see which", ErrNotRunning)
@@ -267,16 +262,14 @@ const unknownField = "json: unknown field"
 // refusal returns the error that an unsuccessful response stands for.
 func refusal(what string, response *http.Response, body []byte) error {
 	var f failure
-	if json.Unmarshal(body, &f) != nil || f.Error == "" {
+	switch {
+	case json.Unmarshal(body, &f) != nil || f.Error == "":
 		return fmt.Errorf("requesting %s: %s: %s", what, response.Status, excerpt(body))
-	}
-	if response.StatusCode == http.StatusNotFound || strings.Contains(f.Error, unknownField) {
+	case response.StatusCode == http.StatusNotFound || strings.Contains(f.Error, unknownField):
 		return fmt.Errorf("the running daemon is too old for this command (%s); nothing was changed (remedy: haldir upgrade)", what)
-	}
-	if response.StatusCode == http.StatusForbidden {
+	case response.StatusCode == http.StatusForbidden:
 		return fmt.Errorf("%w: %s", fs.ErrPermission, f.Error)
-	}
-	if response.StatusCode == http.StatusBadRequest {
+	case response.StatusCode == http.StatusBadRequest:
 		return invalidError(f.Error)
 	}
 	return errors.New(f.Error)

@@ -20,25 +20,10 @@ const (
 	readBound = 20 * time.Second
 )
 
-// Bound limits the clients of a server, so that none of them can block the others. It returns the listener
-// to serve on.
-func Bound(server *http.Server, listener net.Listener) net.Listener {
+// Bound limits the clients of a server, so that none of them can block the others.
+func Bound(server *http.Server) {
 	c := &clients{handler: server.Handler, connContext: server.ConnContext}
 	server.Handler, server.ConnContext, server.ConnState = c, c.context, c.stateChanged
-	return boundListener{listener, c}
-}
-
-type boundListener struct {
-	net.Listener
-	clients *clients
-}
-
-func (l boundListener) Accept() (net.Conn, error) {
-	conn, err := l.Listener.Accept()
-	if err == nil {
-		l.clients.add(conn)
-	}
-	return conn, err
 }
 
 // clients are the connected clients of one server.
@@ -60,27 +45,23 @@ func (c *clients) context(ctx context.Context, conn net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, conn)
 }
 
-// add records a new connection, and closes an idle one if there are too many.
-func (c *clients) add(conn net.Conn) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if len(c.idle) > 0 && len(c.idle)+len(c.active) >= maxClients {
-		_ = c.idle[0].Close()
-		c.idle = c.idle[1:]
-	}
-	c.idle = append(c.idle, conn)
-}
-
-// stateChanged records that a request has ended, or that a connection was closed.
+// stateChanged records that a connection is new or closed, or that its request has ended. If a new one is too many, it
+// closes an idle one.
 func (c *clients) stateChanged(conn net.Conn, state http.ConnState) {
-	if state != http.StateIdle && state != http.StateClosed {
-		return
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.remove(conn)
-	if state == http.StateIdle {
+	switch state {
+	case http.StateNew:
+		if len(c.idle) > 0 && len(c.idle)+len(c.active) >= maxClients {
+			_ = c.idle[0].Close()
+			c.idle = c.idle[1:]
+		}
 		c.idle = append(c.idle, conn)
+	case http.StateIdle:
+		c.remove(conn)
+		c.idle = append(c.idle, conn)
+	case http.StateClosed:
+		c.remove(conn)
 	}
 }
 

@@ -151,7 +151,7 @@ func serveOn(ctx context.Context, listener net.Listener, handler http.Handler, l
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 		ConnContext:       withCaller,
 	}
-	listener = Bound(server, listener)
+	Bound(server)
 	stopped := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
 		defer close(stopped)
@@ -178,21 +178,20 @@ type failure struct {
 }
 
 func respond(w http.ResponseWriter, log *slog.Logger, body any, err error) {
+	var data []byte
+	if err == nil {
+		if data, err = json.Marshal(body); err != nil {
+			log.Error("cannot encode an API response", "error", err)
+		}
+	}
 	switch {
 	case errors.Is(err, ErrInvalid):
 		refuse(w, http.StatusBadRequest, err.Error())
-		return
 	case err != nil:
 		refuse(w, http.StatusInternalServerError, err.Error())
-		return
+	default:
+		write(w, http.StatusOK, data)
 	}
-	data, err := json.Marshal(body)
-	if err != nil {
-		log.Error("cannot encode an API response", "error", err)
-		refuse(w, http.StatusInternalServerError, err.Error())
-		return
-	}
-	write(w, http.StatusOK, data)
 }
 
 func refuse(w http.ResponseWriter, status int, message string) {

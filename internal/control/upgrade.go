@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/process"
+	"github.com/haldir-lb/haldir/internal/wake"
 )
 
 // UpgradeResult has the reason why an upgrade was refused.
@@ -35,19 +36,10 @@ func (e RefusedError) Error() string { return "refused, nothing was changed: " +
 // GoOn switches the daemon to the program on disk and waits until that is done. It returns the status before
 // and after. If the upgrade is refused, the error is a RefusedError.
 func (c *Client) GoOn(ctx context.Context) (before, after Status, err error) {
-	before, err = c.Status(ctx)
-	if err != nil {
+	if before, err = c.Status(ctx); err != nil {
 		return before, before, err
 	}
-	after, err = before, errLost
-	for errors.Is(err, errLost) {
-		begun, refused := c.Upgrade(ctx)
-		if refused != nil {
-			return before, after, refused
-		}
-		if begun.Refused != "" {
-			return before, after, RefusedError(begun.Refused)
-		}
+	for after, err = before, errLost; errors.Is(err, errLost); {
 		after, err = c.upgraded(ctx, after)
 	}
 	return before, after, err
@@ -57,10 +49,15 @@ func (c *Client) GoOn(ctx context.Context) (before, after Status, err error) {
 // Repeating the request does no harm.
 var errLost = errors.New("the director died before the upgrade")
 
-// upgraded waits until the supervisor has been replaced, which is the last step.
+// upgraded requests an upgrade and waits until the supervisor has been replaced, which is the last step.
 func (c *Client) upgraded(ctx context.Context, before Status) (Status, error) {
-	ticker := time.NewTicker(upgradePoll)
-	defer ticker.Stop()
+	begun, err := c.Upgrade(ctx)
+	if err != nil {
+		return before, err
+	}
+	if begun.Refused != "" {
+		return before, RefusedError(begun.Refused)
+	}
 	for {
 		now, err := c.Status(ctx)
 		switch {
@@ -76,9 +73,7 @@ func (c *Client) upgraded(ctx context.Context, before Status) (Status, error) {
 				return now, errLost
 			}
 		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
+		if wake.After(ctx, upgradePoll) != nil {
 			return now, errors.Join(errors.New("the upgrade did not finish in time: see haldir status"), err)
 		}
 	}

@@ -77,5 +77,6 @@ func (d *Director) runWeb(ctx context.Context, listener net.Listener) error {
 		BaseContext:       func(net.Listener) context.Context { return ctx },
 	}
 	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
-	return server.Serve(control.Bound(server, listener))
+	control.Bound(server)
+	return server.Serve(listener)
 }

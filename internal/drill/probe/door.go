@@ -58,10 +58,10 @@ func Open(listener net.Listener, key Key) (*Door, error) {
 		Handler: mux, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: gone, WriteTimeout: gone, IdleTimeout: gone,
 		MaxHeaderBytes: 16 << 10, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug),
 	}
-	bound := control.Bound(d.server, tls.NewListener(listener, config))
+	control.Bound(d.server)
 	go func() {
 		defer close(d.served)
-		_ = d.server.Serve(bound) // ends with Close
+		_ = d.server.Serve(tls.NewListener(listener, config)) // ends with Close
 	}()
 	return d, nil
 }
