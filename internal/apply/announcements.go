@@ -23,12 +23,20 @@ func (n *announcements) silence(d desired.State) {
 		_, stays := d.Announce[target]
 		stops = stops || !stays
 	}
-	if !stops {
-		return
+	if stops {
+		n.host.Announce(n.continuing(d), false)
 	}
-	kept := maps.Clone(d.Announce)
-	maps.DeleteFunc(kept, func(t arp.Target, _ arp.Schedule) bool { _, announced := n.epochs[t]; return !announced })
-	n.host.Announce(kept, false)
+}
+
+// continuing returns the desired announcements that have started already.
+func (n *announcements) continuing(d desired.State) map[arp.Target]arp.Schedule {
+	kept := make(map[arp.Target]arp.Schedule, len(d.Announce))
+	for target := range n.epochs {
+		if schedule, stays := d.Announce[target]; stays {
+			kept[target] = schedule
+		}
+	}
+	return kept
 }
 
 // add announces addresses as soon as they were added, before they are read back: clients are
@@ -37,12 +45,7 @@ func (n *announcements) add(d desired.State, added []netif.Address) {
 	if len(d.Links) > 0 || !d.Routing.Empty() {
 		return
 	}
-	announced := make(map[arp.Target]arp.Schedule, len(d.Announce))
-	for target, schedule := range d.Announce {
-		if _, before := n.epochs[target]; before {
-			announced[target] = schedule
-		}
-	}
+	announced := n.continuing(d)
 	for _, address := range added {
 		target := arp.Target{Interface: address.Interface, Address: address.Prefix.Addr()}
 		if schedule, wanted := d.Announce[target]; wanted {
@@ -64,9 +67,8 @@ func (n *announcements) set(d desired.State, out *Outcome) {
 	}
 	again := false
 	for target, epoch := range epochs {
-		if before, known := n.epochs[target]; known && !before.Equal(epoch) {
-			again = true
-		}
+		before, known := n.epochs[target]
+		again = again || known && !before.Equal(epoch)
 	}
 	n.epochs = epochs
 	n.host.Announce(announced, again)

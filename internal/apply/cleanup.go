@@ -61,7 +61,11 @@ func Cleanup(ctx context.Context, runDir string, host Host, network vrrp.Network
 	var wait sync.WaitGroup
 	for _, router := range last.Routers {
 		if slices.ContainsFunc(router.Addresses, func(a netip.Addr) bool { return left[a] }) {
-			wait.Go(func() { resign(ctx, router, network, log) })
+			wait.Go(func() {
+				if err := resign(ctx, router, network, log); err != nil {
+					log.Warn("cannot resign for a crashed node", "router", router.Name, "error", err)
+				}
+			})
 		}
 	}
 	errs = append(errs, stopUnits(ctx, last.Units, stop))
@@ -125,17 +129,13 @@ func restoreHost(ctx context.Context, runDir string, host Host) error {
 }
 
 // resign sends an advert with priority 0 for a virtual router, and waits for a successor.
-func resign(ctx context.Context, router vrrp.RouterConfig, network vrrp.Network, log *slog.Logger) {
-	password, err := secret.Resolve(router.Authentication)
-	if err != nil {
-		log.Warn("cannot resign for a crashed node", "router", router.Name, "error", err)
-		return
+func resign(ctx context.Context, router vrrp.RouterConfig, network vrrp.Network, log *slog.Logger) (err error) {
+	if router.Authentication, err = secret.Resolve(router.Authentication); err != nil {
+		return err
 	}
-	router.Authentication = password
 	port, err := vrrp.Open(network, &router)
 	if err != nil {
-		log.Warn("cannot resign for a crashed node", "router", router.Name, "error", err)
-		return
+		return err
 	}
 	defer func() { _ = port.Close() }()
 	var vrids vrrp.VRIDs
@@ -148,24 +148,21 @@ func resign(ctx context.Context, router vrrp.RouterConfig, network vrrp.Network,
 		err = vrrp.Resign(port, &router, source)
 	}
 	if err != nil {
-		log.Warn("cannot resign for a crashed node", "router", router.Name, "error", err)
-		return
+		return err
 	}
 	bound, cancel := context.WithTimeout(ctx, vrrp.HandoverBound(router.Interval))
 	defer cancel()
 	stop := context.AfterFunc(bound, func() { _ = port.Close() })
 	defer stop()
 	log.Info("resigned for a crashed node", "router", router.Name, "successor_heard", successor(port, router, source))
+	return nil
 }
 
 // successor waits until another router advertises. It returns false if the port is closed first.
 func successor(port vrrp.Port, router vrrp.RouterConfig, source netip.Addr) bool {
 	datagrams := vrrp.Datagrams(16)
 	var advert vrrp.Packet
-	for {
-		if port.Wait() != nil {
-			return false
-		}
+	for port.Wait() == nil {
 		n, err := port.Receive(datagrams)
 		if err != nil {
 			return false
@@ -177,4 +174,5 @@ func successor(port vrrp.Port, router vrrp.RouterConfig, source netip.Addr) bool
 			}
 		}
 	}
+	return false
 }

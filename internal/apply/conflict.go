@@ -2,6 +2,7 @@ package apply
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -39,11 +40,7 @@ func (f *conflicts[T]) applied(now time.Time, added []T, held func(T) bool) []T 
 		}
 	}
 	f.held = held
-	for a := range f.removed {
-		if len(f.recent(now, a)) == 0 {
-			delete(f.removed, a)
-		}
-	}
+	maps.DeleteFunc(f.removed, func(a T, _ []time.Time) bool { return len(f.recent(now, a)) == 0 })
 	return back
 }
 
@@ -101,26 +98,24 @@ func (f *conflicts[T]) counts(now time.Time) map[T]int {
 // journal. It adds at most conflictMost events within a minute for each of them.
 func (a *Applier) noteConflicts(w Work, out *Outcome) {
 	now := time.Now()
+	record := func(kind journal.Kind, subject, from string, times int) {
+		if times <= conflictMost {
+			a.record(journal.Event{
+				Kind: kind, Subject: subject, To: "put back", Reason: "another program had removed it",
+				Detail: fmt.Sprintf("%s%d within a minute", from, times),
+			})
+		}
+	}
 	back := a.conflicts.applied(now, out.Addresses.Added, heldAddress(w.State.Addresses, out.Addresses))
 	out.PutBack = a.conflicts.counts(now)
 	for _, address := range back {
 		a.log.Warn("restored an address that another program had removed", "address", address.String())
-		if times := out.PutBack[address]; times <= conflictMost {
-			a.record(journal.Event{
-				Kind: journal.KindAddress, Subject: address.Prefix.String(), To: "put back", Reason: "another program had removed it",
-				Detail: fmt.Sprintf("from %s, %d within a minute", address.Interface, times),
-			})
-		}
+		record(journal.KindAddress, address.Prefix.String(), "from "+address.Interface+", ", out.PutBack[address])
 	}
 	restored := a.routeConflicts.applied(now, out.Routing.Added, heldRouting(w.State.Routing, out.Routing, out.RoutingErr))
 	out.RoutingPutBack = a.routeConflicts.counts(now)
 	for _, what := range restored {
 		a.log.Warn("restored a route or rule that another program had removed", "removed", what)
-		if times := out.RoutingPutBack[what]; times <= conflictMost {
-			a.record(journal.Event{
-				Kind: journal.KindRouting, Subject: what, To: "put back", Reason: "another program had removed it",
-				Detail: fmt.Sprintf("%d within a minute", times),
-			})
-		}
+		record(journal.KindRouting, what, "", out.RoutingPutBack[what])
 	}
 }

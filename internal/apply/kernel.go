@@ -144,9 +144,10 @@ func (h *Kernel) Claimants(ctx context.Context, ifname string, addresses []netip
 }
 
 func (h *Kernel) Run(ctx context.Context, sink func(netif.Event)) error {
+	var watchers sync.WaitGroup
+	defer watchers.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var watchers sync.WaitGroup
 	watch := func(what string, run func(context.Context) error) {
 		watchers.Go(func() { wake.Retry(ctx, h.log, what, run) })
 	}
@@ -161,8 +162,5 @@ func (h *Kernel) Run(ctx context.Context, sink func(netif.Event)) error {
 	watch("watching routes", func(ctx context.Context) error {
 		return netif.WatchRouting(ctx, func() { sink(netif.Event{Kind: netif.RoutingGone}) })
 	})
-	err := h.Announcer.Run(ctx)
-	cancel()
-	watchers.Wait()
-	return err
+	return h.Announcer.Run(ctx)
 }

@@ -51,15 +51,13 @@ func setTimeouts(ctx context.Context, runDir string, host ipvsctl.TimeoutHandle,
 		return ipvsctl.Timeouts{}, nil // the kernel need not have ip_vs
 	}
 	return ipvsctl.KeepTimeouts(ctx, host, held, desired, func(next ipvsctl.HeldTimeouts) error {
-		switch next {
-		case held:
+		if next == held {
 			return nil
-		case ipvsctl.HeldTimeouts{}:
-			held = next
+		}
+		if held = next; held == (ipvsctl.HeldTimeouts{}) {
 			return statefile.Remove(path)
 		}
-		held = next
-		return statefile.Save(path, next)
+		return statefile.Save(path, held)
 	})
 }
 

@@ -56,7 +56,9 @@ func (a *Applier) setTable(ctx context.Context, w Work, sweep bool) (ipvsctl.Res
 	}
 	// If this fails, continue: the record is for a later process, and clients need the table.
 	unrecorded := a.services.add(w.Configured)
-	a.setOwned(func(key ipvsctl.ServiceKey) bool { return w.Configured[key] || recorded[key] })
+	a.mu.Lock()
+	a.owned = func(key ipvsctl.ServiceKey) bool { return w.Configured[key] || recorded[key] }
+	a.mu.Unlock()
 
 	whole := sweep || t.suspect || !wasAsDesired ||
 		!maps.Equal(a.last.Configured, w.Configured) || !maps.Equal(a.last.State.Untouched, w.State.Untouched)
@@ -111,12 +113,6 @@ func (a *Applier) missingSchedulers(w Work) (missing []string) {
 		a.schedulers[name] = err == nil
 	}
 	return missing
-}
-
-func (a *Applier) setOwned(owned func(ipvsctl.ServiceKey) bool) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.owned = owned
 }
 
 // Owned returns a function that reports whether an IPVS service belongs to haldir, even if it is not

@@ -39,20 +39,17 @@ func (a *Applier) removeAddresses(ctx context.Context, w Work, out *Outcome) net
 
 // addAddresses adds new addresses, and announces each batch at once.
 func (a *Applier) addAddresses(ctx context.Context, w Work, change netif.AddressChange, out *Outcome) {
-	err := out.AddressErr
-	var all []netif.Address
-	for more := true; err == nil && more; {
-		var added []netif.Address
-		added, err = change.Add(ctx)
-		if more = len(added) > 0; more {
-			all = append(all, added...)
-			a.announcements.add(w.State, all)
+	var all, added []netif.Address
+	for out.AddressErr == nil {
+		if added, out.AddressErr = change.Add(ctx); len(added) == 0 {
+			break
 		}
+		all = append(all, added...)
+		a.announcements.add(w.State, all)
 	}
-	if err == nil {
-		out.Addresses, err = change.Finish(ctx)
+	if out.AddressErr == nil {
+		out.Addresses, out.AddressErr = change.Finish(ctx)
 	}
-	out.AddressErr = err
 }
 
 func (a *Applier) setRouting(ctx context.Context, w Work, out *Outcome) {
