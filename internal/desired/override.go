@@ -114,14 +114,11 @@ func (all Overrides) Obey(c *config.Config, order control.Order, by string, now 
 		Service: s.Name, Real: real.String(), Override: control.Override{By: by, At: now.Round(0), Reason: order.Reason},
 		Stamp: order.Stamp, Here: order.Here,
 	}
-	same := func(what string) func(Override) bool {
-		return func(e Override) bool { return e.Service == o.Service && e.Real == o.Real && e.What == what }
-	}
-	without := func(what string) Overrides { return slices.DeleteFunc(slices.Clone(all), same(what)) }
+	same := func(e Override) bool { return e.Service == o.Service && e.Real == o.Real && e.What == o.What }
 	switch order.Action {
 	case "drain":
 		o.What = control.OverrideDrain
-		if i := slices.IndexFunc(all, same(o.What)); i >= 0 && !all[i].Ended.IsZero() {
+		if i := slices.IndexFunc(all, same); i >= 0 && !all[i].Ended.IsZero() {
 			return all, false, nil // this drain has already ended
 		}
 		bound := s.Pool.Drain
@@ -141,13 +138,13 @@ func (all Overrides) Obey(c *config.Config, order control.Order, by string, now 
 	case "undrain", "enable", "configured":
 		ends := map[string]string{"undrain": control.OverrideDrain, "enable": control.OverrideDisable, "configured": control.OverrideWeight}
 		o.What, o.Revoked = ends[order.Action], true
-		if !slices.ContainsFunc(all, same(o.What)) {
+		if !slices.ContainsFunc(all, same) {
 			return all, false, nil
 		}
 	default:
 		return all, false, fmt.Errorf("unknown action %q: drain, undrain, disable, enable, weight, configured", order.Action)
 	}
-	return append(without(o.What), o), true, nil
+	return append(slices.DeleteFunc(slices.Clone(all), same), o), true, nil
 }
 
 // DropUnconfigured returns the overrides of configured real servers, and a message for each removed one.

@@ -90,27 +90,25 @@ func ownedElsewhere(v config.VRRP) bool {
 // servers to checks through the virtual address, unless they come back by NAT, and the adverts of a
 // node that owns the address.
 func pathSysctls(cfg *config.Config) []netif.Sysctl {
-	interfaces := make(map[string]bool)
+	checked := make(map[string]bool) // the virtual routers with such checks
 	for _, s := range cfg.Services {
-		through := func(c config.Check) bool { return c.ThroughVIP }
-		if s.Forward == "nat" || !slices.ContainsFunc(s.Real, func(r config.Real) bool { return slices.ContainsFunc(s.ChecksOf(r), through) }) {
-			continue
+		through := func(r config.Real) bool {
+			return slices.ContainsFunc(s.ChecksOf(r), func(c config.Check) bool { return c.ThroughVIP })
 		}
-		for _, v := range cfg.VRRP {
-			if v.Priority != 0 && v.Name == s.VRRP {
-				for _, name := range v.Interfaces() {
-					interfaces[name] = true
-				}
-			}
-		}
+		checked[s.VRRP] = checked[s.VRRP] || s.Forward != "nat" && slices.ContainsFunc(s.Real, through)
 	}
+	var interfaces []string
 	for _, v := range cfg.VRRP {
+		if v.Priority != 0 && checked[v.Name] {
+			interfaces = append(interfaces, v.Interfaces()...)
+		}
 		if ownedElsewhere(v) {
-			interfaces[v.Interface] = true
+			interfaces = append(interfaces, v.Interface)
 		}
 	}
+	slices.Sort(interfaces)
 	var out []netif.Sysctl
-	for _, name := range slices.Sorted(maps.Keys(interfaces)) {
+	for _, name := range slices.Compact(interfaces) {
 		out = append(out, netif.Sysctl{Path: "net/ipv4/conf/" + name + "/accept_local", Value: "1"})
 	}
 	return out

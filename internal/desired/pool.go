@@ -198,13 +198,8 @@ func (s *strengths) quorum(policy config.Pool, before Quorum) Quorum {
 func Unserved(c *config.Config, pools map[ipvsctl.ServiceKey]Pool, roles map[string]Role) []string {
 	var out []string
 	for listen, s := range config.Listeners(c.Services) {
-		few := false
-		switch pools[ServiceKey(*s, listen)].State {
-		case PoolBelow, PoolSorry:
-			few = true
-		case PoolUnreached:
-			few = roles[s.Router(listen)].Holds()
-		}
+		state := pools[ServiceKey(*s, listen)].State
+		few := state == PoolBelow || state == PoolSorry || state == PoolUnreached && roles[s.Router(listen)].Holds()
 		if few && !slices.Contains(out, s.Name) {
 			out = append(out, s.Name)
 		}
@@ -259,10 +254,7 @@ func (r ramp) step(m member, now time.Time) int {
 	if r.length == 0 || m.risen.IsZero() {
 		return rampSteps
 	}
-	age := max(0, now.Sub(m.risen))
-	if age >= r.length {
-		return rampSteps
-	}
+	age := min(max(0, now.Sub(m.risen)), r.length)
 	return int(age * rampSteps / r.length)
 }
 

@@ -87,11 +87,15 @@ func (p *Probes) add(service string, t healthcheck.Target, taken map[string]int)
 		named.ID = id
 		p.Targets = append(p.Targets, named)
 	}
+	p.addUser(id, service)
+	t.ID = id
+	return t
+}
+
+func (p *Probes) addUser(id, service string) {
 	if !slices.Contains(p.Users[id], service) {
 		p.Users[id] = append(p.Users[id], service)
 	}
-	t.ID = id
-	return t
 }
 
 func probeName(t healthcheck.Target) string {
@@ -106,28 +110,22 @@ func probeName(t healthcheck.Target) string {
 
 // probe returns the target of one check, without its ID.
 func (p *Probes) probe(s config.Service, c config.Check, real config.Real, listen netip.AddrPort) healthcheck.Target {
-	t := probeOf(c, real, listen)
+	t := healthcheck.Target{
+		Type: c.Type, Options: c.Options, Address: c.Where(real, listen), Source: c.Source, Reset: c.Reset,
+		Every: c.Every, EveryDoubt: c.EveryDoubt, EveryDown: c.EveryDown, EverySteady: c.EverySteady,
+		Timeout: c.Timeout, Rise: c.Rise, Fall: c.Fall, Damping: c.FlapDamping,
+	}
+	if c.Type == "ping" {
+		t.Address = netip.AddrPortFrom(t.Address.Addr(), 1) // the port has no meaning; a fixed one lets all listeners share the target
+	}
 	if c.ThroughVIP {
 		way := pathOf(s, c, real, listen)
-		t.Mark, t.Real = p.marks[way], t.Address
-		t.Address = netip.AddrPortFrom(listen.Addr(), listen.Port())
+		t.Mark, t.Real, t.Address = p.marks[way], t.Address, listen
 		if c.Port != 0 && way.port == 0 {
 			t.Address = netip.AddrPortFrom(listen.Addr(), c.Port)
 		}
 	}
 	return t
-}
-
-func probeOf(c config.Check, real config.Real, listen netip.AddrPort) healthcheck.Target {
-	where := c.Where(real, listen)
-	if c.Type == "ping" {
-		where = netip.AddrPortFrom(where.Addr(), 1) // the port has no meaning; a fixed one lets all listeners share the target
-	}
-	return healthcheck.Target{
-		Type: c.Type, Options: c.Options, Address: where, Source: c.Source, Reset: c.Reset,
-		Every: c.Every, EveryDoubt: c.EveryDoubt, EveryDown: c.EveryDown, EverySteady: c.EverySteady,
-		Timeout: c.Timeout, Rise: c.Rise, Fall: c.Fall, Damping: c.FlapDamping,
-	}
 }
 
 // TargetsAt returns the targets of the i'th real server of s at a listener.

@@ -41,9 +41,7 @@ func (p *Probes) addReach(s *config.Service, real *config.Real, listen netip.Add
 		p.Reached[t.ID] = true
 		p.Questions = append(p.Questions, t)
 	}
-	if !slices.Contains(p.Users[t.ID], s.Name) {
-		p.Users[t.ID] = append(p.Users[t.ID], s.Name)
-	}
+	p.addUser(t.ID, s.Name)
 	return t.ID
 }
 
@@ -68,9 +66,7 @@ func Answers(v healthcheck.Verdict) healthcheck.Status {
 // blame marks a member as down if it passes its health checks but does not answer at the virtual address. If no member
 // answers there, blame changes nothing: this node may be the cause, and the pool would be empty.
 func blame(members []member) {
-	if !slices.ContainsFunc(members, func(m member) bool {
-		return m.mode == serving && m.weight > 0 && m.health == healthcheck.Up && m.reach == healthcheck.Up
-	}) {
+	if !slices.ContainsFunc(members, func(m member) bool { return m.able() && m.reach == healthcheck.Up }) {
 		return
 	}
 	for i := range members {
@@ -80,13 +76,15 @@ func blame(members []member) {
 	}
 }
 
+// able reports whether a member could get new connections.
+func (m member) able() bool { return m.mode == serving && m.weight > 0 && m.health == healthcheck.Up }
+
 // failsAtVIP reports whether a member is up but does not answer at the virtual address.
 func (m member) failsAtVIP() bool { return m.health == healthcheck.Up && m.reach == healthcheck.Down }
 
 // unreached reports whether there are members that could serve, but none of them answers at the
 // virtual address.
 func unreached(members []member) bool {
-	able := func(m member) bool { return m.mode == serving && m.weight > 0 && m.health == healthcheck.Up }
-	return slices.ContainsFunc(members, able) &&
-		!slices.ContainsFunc(members, func(m member) bool { return able(m) && !m.failsAtVIP() })
+	return slices.ContainsFunc(members, member.able) &&
+		!slices.ContainsFunc(members, func(m member) bool { return m.able() && !m.failsAtVIP() })
 }

@@ -1,7 +1,6 @@
 package desired
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
@@ -21,15 +20,14 @@ func Sysctls(cfg *config.Config) []netif.Sysctl {
 		nat4 = nat4 || s.Forward == "nat" && listen.Addr().Is4()
 		nat6 = nat6 || s.Forward == "nat" && listen.Addr().Is6()
 	}
-	own := make(map[string]bool) // interfaces with virtual addresses of this node
+	var interfaces []string // with virtual addresses of this node
 	for _, v := range cfg.VRRP {
 		if v.Priority != 0 {
-			for _, name := range v.Interfaces() {
-				own[name] = true
-			}
+			interfaces = append(interfaces, v.Interfaces()...)
 		}
 	}
-	interfaces := slices.Sorted(maps.Keys(own))
+	slices.Sort(interfaces)
+	interfaces = slices.Compact(interfaces)
 	set := func(path, value string) { out = append(out, netif.Sysctl{Path: "net/ipv4/" + path, Value: value}) }
 	// An ICMP redirect would make real servers and clients bypass the director. The kernel sends
 	// redirects if either "all" or the interface allows them.

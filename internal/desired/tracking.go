@@ -141,10 +141,7 @@ func (p *Probes) track(c *config.Config) {
 				continue
 			}
 			// Checks without an address, such as scripts, have the unspecified one.
-			address := netip.IPv4Unspecified()
-			if t.Address.IsValid() {
-				address = t.Address
-			}
+			address := cmp.Or(t.Address, netip.IPv4Unspecified())
 			p.Users[id], p.Tracked[id] = []string{v.Name}, true
 			p.Targets = append(p.Targets, healthcheck.Target{
 				ID: id, Type: t.Check.Type, Options: t.Check.Options, Address: netip.AddrPortFrom(address, cmp.Or(t.Check.Port, 1)),

@@ -88,13 +88,11 @@ func (d *State) addLink(v config.VRRP, role Role) {
 		return
 	}
 	link.Up, link.Muted = role.Holds(), !role.Release.Announced.IsZero()
-	if i := slices.IndexFunc(d.Links, func(l netif.VirtualLink) bool { return l.Name == link.Name }); i >= 0 {
-		if link.Up {
-			d.Links[i] = link
-		}
-		return
+	if i := slices.IndexFunc(d.Links, func(l netif.VirtualLink) bool { return l.Name == link.Name }); i < 0 {
+		d.Links = append(d.Links, link)
+	} else if link.Up {
+		d.Links[i] = link
 	}
-	d.Links = append(d.Links, link)
 }
 
 // virtualSysctls returns the kernel parameters of the parent interfaces of virtual links.
