@@ -6,6 +6,7 @@ package journal
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -80,13 +81,7 @@ func (e Event) String() string {
 	case e.To != "":
 		fmt.Fprintf(&b, ": %s", e.To)
 	}
-	var why []string
-	for _, s := range []string{e.Reason, e.Detail} {
-		if s != "" {
-			why = append(why, s)
-		}
-	}
-	if len(why) > 0 {
+	if why := slices.DeleteFunc([]string{e.Reason, e.Detail}, func(s string) bool { return s == "" }); len(why) > 0 {
 		fmt.Fprintf(&b, " (%s)", strings.Join(why, ", "))
 	}
 	if e.By != "" {

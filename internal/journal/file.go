@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -99,39 +100,37 @@ func (f *file) append(events []Event) error {
 
 // prepare opens the file, and starts a new one if more octets would not fit.
 func (f *file) prepare(more int64) error {
-	if f.open != nil && f.size > 0 && f.size+more > maxFile {
-		if err := f.close(); err != nil {
-			return err
-		}
-		if err := os.Rename(f.path, predecessor(f.path)); err != nil {
-			return err
-		}
+	if err := f.reopen(); err != nil || f.size == 0 || f.size+more <= maxFile {
+		return err
 	}
+	if err := f.close(); err != nil {
+		return err
+	}
+	if err := os.Rename(f.path, predecessor(f.path)); err != nil {
+		return err
+	}
+	return f.reopen()
+}
+
+// reopen opens the file unless it is open.
+func (f *file) reopen() (err error) {
 	if f.open != nil {
 		return nil
 	}
 	if err := os.MkdirAll(filepath.Dir(f.path), 0o755); err != nil {
 		return err
 	}
-	out, err := os.OpenFile(f.path, os.O_CREATE|os.O_RDWR|os.O_APPEND, 0o640)
-	if err != nil {
+	if f.open, err = os.OpenFile(f.path, os.O_CREATE|os.O_RDWR|os.O_APPEND, 0o640); err != nil {
 		return err
 	}
-	info, err := out.Stat()
+	end := []byte{'\n'}
+	if f.size, err = f.open.Seek(0, io.SeekEnd); err == nil && f.size > 0 {
+		_, err = f.open.ReadAt(end, f.size-1)
+	}
 	if err != nil {
-		return errors.Join(err, out.Close())
+		return errors.Join(err, f.close())
 	}
-	f.open, f.size = out, info.Size()
-	end := make([]byte, 1)
-	if f.size > 0 {
-		if _, err := out.ReadAt(end, f.size-1); err != nil {
-			return errors.Join(err, f.close())
-		}
-		f.torn = end[0] != '\n'
-	}
-	if f.size+more > maxFile && f.size > 0 {
-		return f.prepare(more)
-	}
+	f.torn = end[0] != '\n'
 	return nil
 }
 

@@ -110,9 +110,7 @@ func (j *Journal) recall(earlier []Event) {
 		}
 		j.last += behind
 	}
-	if room := keep - len(j.events); len(earlier) > room {
-		earlier = earlier[len(earlier)-room:]
-	}
+	earlier = earlier[max(0, len(earlier)+len(j.events)-keep):]
 	if n := len(earlier); n > 0 {
 		j.written = max(j.written, earlier[n-1].ID)
 		j.last = max(j.last, earlier[n-1].ID)
@@ -126,12 +124,6 @@ func (j *Journal) unwritten() []Event {
 	defer j.mu.Unlock()
 	i, _ := slices.BinarySearchFunc(j.events, j.written+1, func(e Event, id uint64) int { return cmp.Compare(e.ID, id) })
 	return slices.Clone(j.events[i:])
-}
-
-func (j *Journal) wrote(upTo uint64, problem string) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.written, j.problem = max(j.written, upTo), problem
 }
 
 // Pauses between two attempts to write.
@@ -181,10 +173,13 @@ func (j *Journal) write() bool {
 	if len(events) == 0 {
 		return true
 	}
-	if err := j.file.append(events); err != nil {
-		j.wrote(0, err.Error())
+	err := j.file.append(events)
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if err != nil {
+		j.problem = err.Error()
 		return false
 	}
-	j.wrote(events[len(events)-1].ID, "")
+	j.written, j.problem = max(j.written, events[len(events)-1].ID), ""
 	return true
 }

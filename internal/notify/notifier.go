@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/haldir-lb/haldir/internal/script"
 	"github.com/haldir-lb/haldir/internal/statefile"
 	"github.com/haldir-lb/haldir/internal/wake"
@@ -66,7 +68,7 @@ type Notifier struct {
 	saving sync.Mutex // held while delivered is written to the disk
 	saved  uint64     // the number of changes on disk; guarded by saving
 
-	serviceHooks chan struct{} // has a value for each running hook of a service
+	serviceHooks *semaphore.Weighted // counts the running hooks of services
 }
 
 // queue has the latest undelivered event of a subject.
@@ -88,7 +90,7 @@ type task struct {
 
 // New returns a Notifier without hooks. It reads which states were delivered before.
 func New(o Options) *Notifier {
-	n := &Notifier{Options: o, owed: make(map[Subject][]Hook), running: make(map[Subject]int), serviceHooks: make(chan struct{}, maxServiceHooks), queues: make(map[Subject]*queue), delivered: make(map[string]State)}
+	n := &Notifier{Options: o, owed: make(map[Subject][]Hook), running: make(map[Subject]int), serviceHooks: semaphore.NewWeighted(maxServiceHooks), queues: make(map[Subject]*queue), delivered: make(map[string]State)}
 	n.base, n.cancel = context.WithCancel(context.Background())
 	n.Lost = statefile.Load(o.Path, &n.delivered)
 	if n.delivered == nil {
@@ -124,13 +126,8 @@ func (n *Notifier) Set(hooks map[Subject]Hooks) {
 }
 
 // configured returns the hooks of an event that the configuration still has.
-func (n *Notifier) configured(t *task) (left []Hook) {
-	for _, h := range t.hooks {
-		if slices.ContainsFunc(n.hooks[t.Subject][t.State], h.same) {
-			left = append(left, h)
-		}
-	}
-	return left
+func (n *Notifier) configured(t *task) []Hook {
+	return slices.DeleteFunc(slices.Clone(t.hooks), func(h Hook) bool { return !slices.ContainsFunc(n.hooks[t.Subject][t.State], h.same) })
 }
 
 // Tell queues an event. It replaces a waiting event of the same subject. ready, which may be nil, is
@@ -342,12 +339,10 @@ func (n *Notifier) recordDelivered(s Subject, state State) {
 // are tried again.
 func (n *Notifier) runHooks(t *task) error {
 	if t.Subject.Service {
-		select {
-		case n.serviceHooks <- struct{}{}:
-			defer func() { <-n.serviceHooks }()
-		case <-n.base.Done():
-			return n.base.Err()
+		if err := n.serviceHooks.Acquire(n.base, 1); err != nil {
+			return err
 		}
+		defer n.serviceHooks.Release(1)
 	}
 	var errs []error
 	for _, h := range t.hooks {
@@ -358,26 +353,19 @@ func (n *Notifier) runHooks(t *task) error {
 		}
 	}
 	for _, h := range t.hooks {
-		if h.URL == "" || t.done[h.URL] {
-			continue
+		if h.URL != "" && !t.done[h.URL] {
+			err := n.post(t.Event, h)
+			t.done[h.URL] = err == nil
+			errs = append(errs, err)
 		}
-		err := n.post(t.Event, h)
-		t.done[h.URL] = err == nil
-		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
 }
 
 // complete reports whether all hooks have finished.
 func (t *task) complete() bool {
-	for _, h := range t.hooks {
-		for _, key := range []string{h.program(), h.URL} {
-			if key != "" && !t.done[key] {
-				return false
-			}
-		}
-	}
-	return true
+	open := func(key string) bool { return key != "" && !t.done[key] }
+	return !slices.ContainsFunc(t.hooks, func(h Hook) bool { return open(h.program()) || open(h.URL) })
 }
 
 // to returns the names of the hooks for Report.To.

@@ -6,6 +6,7 @@
 package notify
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -43,11 +44,10 @@ type Subject struct {
 
 // String returns the name of the subject in the journal and in the file of delivered states.
 func (s Subject) String() string {
-	if s.Peers {
+	switch {
+	case s.Peers:
 		s.Peers = false
 		return "peers of " + s.String()
-	}
-	switch {
 	case s.Group:
 		return "group " + s.Name
 	case s.Real != "":
@@ -105,11 +105,10 @@ type Hooks map[State][]Hook
 
 // arguments returns the command line of a hook.
 func (h Hook) arguments(e Event) []string {
-	words := append([]string(nil), h.Command...)
 	if h.Words {
-		words = append(words, e.words()...)
+		return slices.Concat(h.Command, e.words())
 	}
-	return words
+	return h.Command
 }
 
 func (e Event) words() []string {
@@ -169,11 +168,9 @@ var escapes = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
 // text describes an event in one line: "web2: edge is master (master resigned)".
 func (e Event) text() string {
-	subject := e.Subject
-	subject.Peers = false
-	what := " "
-	if e.Subject.Peers {
-		what = ": "
+	subject, what := e.Subject, " "
+	if subject.Peers {
+		subject.Peers, what = false, ": "
 	}
 	text := e.Node + ": " + subject.String() + what + meaning[e.State]
 	why := e.Reason

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 )
 
 // ErrUnsafe is wrapped by the errors of programs that users other than root could replace.
@@ -22,10 +23,15 @@ const maxLinks = 40
 // as /tmp is not safe, because all users can create files there.
 func Safe(path string) error {
 	at, info, err := resolve(path)
-	if err != nil {
+	switch {
+	case err != nil:
 		return err
+	case !info.Mode().IsRegular():
+		return fmt.Errorf("%s: not a regular file", at)
+	case info.Mode().Perm()&0o111 == 0:
+		return fmt.Errorf("%s: not executable (mode %04o)", at, info.Mode().Perm())
 	}
-	return safeProgram(at, info)
+	return nil
 }
 
 // interpreters run the first file among their arguments.
@@ -70,11 +76,9 @@ func Runnable(program, user string) error {
 		if err != nil {
 			return nil
 		}
-		owner, group, known := ownerOf(info)
+		owner, group := ownerOf(info)
 		may := info.Mode().Perm() & 0o001
 		switch {
-		case !known:
-			return nil
 		case owner == who.uid:
 			may = info.Mode().Perm() & 0o100
 		case group == who.gid || slices.Contains(who.groups, group):
@@ -101,10 +105,10 @@ func resolve(path string) (at string, info fs.FileInfo, err error) {
 	for {
 		info, err := os.Lstat(at)
 		if err != nil {
-			return "", nil, fmt.Errorf("%s: %w", at, reasonOf(err))
+			return "", nil, fmt.Errorf("%s: %w", at, errors.Unwrap(err)) // without the operation
 		}
 		if info.Mode()&fs.ModeSymlink != 0 {
-			if owner, _, known := ownerOf(info); known && owner != 0 {
+			if owner, _ := ownerOf(info); owner != 0 {
 				return "", nil, fmt.Errorf("%s: %w: the link belongs to user %d", at, ErrUnsafe, owner)
 			}
 			if links++; links > maxLinks {
@@ -112,7 +116,7 @@ func resolve(path string) (at string, info fs.FileInfo, err error) {
 			}
 			to, err := os.Readlink(at)
 			if err != nil {
-				return "", nil, fmt.Errorf("%s: %w", at, reasonOf(err))
+				return "", nil, fmt.Errorf("%s: %w", at, errors.Unwrap(err))
 			}
 			if !filepath.IsAbs(to) {
 				to = filepath.Join(filepath.Dir(at), to)
@@ -137,33 +141,20 @@ func resolve(path string) (at string, info fs.FileInfo, err error) {
 }
 
 func safeComponent(path string, info fs.FileInfo) error {
-	owner, group, known := ownerOf(info)
-	if known && owner != 0 {
-		return fmt.Errorf("%s: %w: it belongs to user %d", path, ErrUnsafe, owner)
-	}
+	owner, group := ownerOf(info)
 	switch mode := info.Mode().Perm(); {
+	case owner != 0:
+		return fmt.Errorf("%s: %w: it belongs to user %d", path, ErrUnsafe, owner)
 	case mode&0o002 != 0:
 		return fmt.Errorf("%s: %w: all users can write there (mode %04o)", path, ErrUnsafe, mode)
-	case mode&0o020 != 0 && known && group != 0:
+	case mode&0o020 != 0 && group != 0:
 		return fmt.Errorf("%s: %w: group %d can write there (mode %04o)", path, ErrUnsafe, group, mode)
 	}
 	return nil
 }
 
-func safeProgram(path string, info fs.FileInfo) error {
-	switch {
-	case !info.Mode().IsRegular():
-		return fmt.Errorf("%s: not a regular file", path)
-	case info.Mode().Perm()&0o111 == 0:
-		return fmt.Errorf("%s: not executable (mode %04o)", path, info.Mode().Perm())
-	}
-	return nil
-}
-
-// reasonOf returns err without the path, which the message already has.
-func reasonOf(err error) error {
-	if p, ok := errors.AsType[*fs.PathError](err); ok {
-		return p.Err
-	}
-	return err
+// ownerOf returns the numbers of the user and the group that a file belongs to.
+func ownerOf(info fs.FileInfo) (user, group uint32) {
+	s := info.Sys().(*syscall.Stat_t)
+	return s.Uid, s.Gid
 }

@@ -100,8 +100,6 @@ type head struct{ kept []byte }
 
 // Write implements io.Writer. It never returns an error.
 func (h *head) Write(b []byte) (int, error) {
-	if room := OutputLimit - len(h.kept); room > 0 {
-		h.kept = append(h.kept, b[:min(room, len(b))]...)
-	}
+	h.kept = append(h.kept, b[:min(OutputLimit-len(h.kept), len(b))]...)
 	return len(b), nil
 }

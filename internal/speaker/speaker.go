@@ -4,6 +4,7 @@
 package speaker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,12 +28,8 @@ const orphanGrace = 5 * time.Second
 func Run(ctx context.Context, director process.Link, network vrrp.Network, booted bool, orphaned <-chan struct{}, pulse *process.Pulse, log *slog.Logger) error {
 	s := &server{director: director, log: log, every: slowestBeat}
 	s.speaker = vrrp.NewSpeaker(network, s.transition, log)
-	s.speaker.Foresee(func(t vrrp.Transition) { s.send(KindForeseen, t) })
-	s.speaker.Blocked(func(router string, now vrrp.Blocked) {
-		if err := director.Send(KindBlocked, router, Blocked{router, now}); err != nil {
-			log.Warn("sending the state of the firewall to the director failed", "error", err)
-		}
-	})
+	s.speaker.Foresee(func(t vrrp.Transition) { s.send(KindForeseen, "", t) })
+	s.speaker.Blocked(func(router string, now vrrp.Blocked) { s.send(KindBlocked, router, Blocked{router, now}) })
 	if booted {
 		s.speaker.Listen(vrrp.Listening{Since: time.Now(), Fresh: true})
 	}
@@ -49,7 +46,7 @@ func Run(ctx context.Context, director process.Link, network vrrp.Network, boote
 		return errors.Join(err, <-ended)
 	}
 
-	s.send(process.KindHello, process.NewHello())
+	s.send(process.KindHello, "", process.NewHello())
 	var grace <-chan time.Time
 	beat := time.NewTimer(0)
 	defer beat.Stop()
@@ -164,7 +161,7 @@ func (s *server) handle(ctx context.Context, m process.Message) error {
 			if err := s.shutdown(); err != nil {
 				s.log.Warn("handing over failed", "error", err)
 			}
-			s.send(KindStopped, struct{}{})
+			s.send(KindStopped, "", struct{}{})
 		}()
 	default:
 		return fmt.Errorf("unknown kind %q", m.Kind)
@@ -190,19 +187,13 @@ func (s *server) remember(path string) {
 func (s *server) shutdown() error { return s.speaker.Shutdown(context.Background()) }
 
 func (s *server) state(ctx context.Context, kind string, id uint64) error {
-	routers, err := s.speaker.Status(ctx)
-	if err != nil {
+	routers, noRouters := s.speaker.Status(ctx)
+	links, noLinks := s.speaker.Links(ctx)
+	lateness, noLateness := s.speaker.Lateness(ctx)
+	if err := cmp.Or(noRouters, noLinks, noLateness); err != nil {
 		return fmt.Errorf("reading the routers' state: %w", err)
 	}
-	links, err := s.speaker.Links(ctx)
-	if err != nil {
-		return err
-	}
-	lateness, err := s.speaker.Lateness(ctx)
-	if err != nil {
-		return err
-	}
-	s.send(kind, State{ID: id, PID: os.Getpid(), At: time.Now(), Configured: s.configured, Routers: routers, Links: links, Lateness: lateness})
+	s.send(kind, "", State{ID: id, PID: os.Getpid(), At: time.Now(), Configured: s.configured, Routers: routers, Links: links, Lateness: lateness})
 	return nil
 }
 
@@ -213,13 +204,11 @@ func (s *server) transition(t vrrp.Transition) {
 	if t.From == t.To {
 		key += " " + t.To.String()
 	}
-	if err := s.director.Send(KindTransition, key, t); err != nil {
-		s.log.Warn("sending a transition to the director failed", "router", t.Router, "error", err)
-	}
+	s.send(KindTransition, key, t)
 }
 
-func (s *server) send(kind string, body any) {
-	if err := s.director.Send(kind, "", body); err != nil {
-		s.log.Warn("sending a message to the director failed", "kind", kind, "error", err)
+func (s *server) send(kind, key string, body any) {
+	if err := s.director.Send(kind, key, body); err != nil {
+		s.log.Warn("sending a message to the director failed", "kind", kind, "key", key, "error", err)
 	}
 }

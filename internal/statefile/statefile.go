@@ -22,13 +22,10 @@ const DefaultDir = "/var/lib/haldir"
 
 // Save replaces a file with v as JSON. It creates the folder if it is missing.
 func Save(path string, v any) error {
-	data, err := json.MarshalIndent(v, "", "\t")
-	if err != nil {
-		return fmt.Errorf("writing %s: %w", path, err)
-	}
 	return Write(path, func(w io.Writer) error {
-		_, err := w.Write(append(data, '\n'))
-		return err
+		encoder := json.NewEncoder(w)
+		encoder.SetIndent("", "\t")
+		return encoder.Encode(v)
 	})
 }
 

@@ -2,6 +2,7 @@ package track
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,10 +45,7 @@ func (s Process) checker() (healthcheck.Checker, error) {
 	if s.Name == "" || strings.ContainsAny(s.Name, "/\x00") {
 		return nil, fmt.Errorf("process %q: not the name of a program", s.Name)
 	}
-	if s.Root == "" {
-		s.Root = "/proc"
-	}
-	s.AtLeast = max(s.AtLeast, 1)
+	s.Root, s.AtLeast = cmp.Or(s.Root, "/proc"), max(s.AtLeast, 1)
 	return s.check, nil
 }
 
@@ -84,13 +82,10 @@ func (s Process) check(ctx context.Context, _ time.Time, _ healthcheck.Target) h
 
 // matches reports whether the process in this directory of /proc matches and is alive.
 func (s Process) matches(folder string) bool {
-	comm, err := os.ReadFile(filepath.Join(folder, "comm"))
-	if err != nil {
+	comm, noComm := os.ReadFile(filepath.Join(folder, "comm"))
+	line, noLine := os.ReadFile(filepath.Join(folder, "cmdline"))
+	if noComm != nil || noLine != nil {
 		return false // the process has ended
-	}
-	line, err := os.ReadFile(filepath.Join(folder, "cmdline"))
-	if err != nil {
-		return false
 	}
 	words := strings.Split(strings.TrimRight(string(line), "\x00"), "\x00")
 	kept := string(bytes.TrimRight(comm, "\n"))
@@ -105,11 +100,8 @@ func (s Process) matches(folder string) bool {
 	if s.Arguments != "" && !strings.Contains(" "+strings.Join(words[1:], " ")+" ", " "+s.Arguments+" ") {
 		return false
 	}
-	// Ignore zombies.
-	stat, err := os.ReadFile(filepath.Join(folder, "stat"))
-	if err != nil {
-		return false
-	}
+	// Ignore zombies, and processes that have just ended.
+	stat, _ := os.ReadFile(filepath.Join(folder, "stat"))
 	_, rest, ok := bytes.Cut(stat[max(bytes.LastIndexByte(stat, ')'), 0):], []byte(") "))
 	return ok && len(rest) > 0 && rest[0] != 'Z' && rest[0] != 'X'
 }

@@ -74,34 +74,28 @@ func (f Factor) Change() int {
 	switch {
 	case f.Reads && f.Status == Up:
 		return f.Number
-	case f.Reads:
-		return 0
-	case f.Weight < 0 && f.Status == Down, f.Weight > 0 && f.Status == Up:
-		return f.Weight
+	case f.Status == Up:
+		return f.Best()
+	case f.Status == Down && !f.Reads:
+		return f.Worst()
 	}
 	return 0
 }
 
 // Worst returns the lowest possible change of the priority by the tracker.
 func (f Factor) Worst() int {
-	switch {
-	case f.Reads:
+	if f.Reads {
 		return -MaxWeight
-	case f.Weight < 0:
-		return f.Weight
 	}
-	return 0
+	return min(f.Weight, 0)
 }
 
 // Best returns the highest possible change of the priority by the tracker.
 func (f Factor) Best() int {
-	switch {
-	case f.Reads:
+	if f.Reads {
 		return MaxWeight
-	case f.Weight > 0:
-		return f.Weight
 	}
-	return 0
+	return max(f.Weight, 0)
 }
 
 // Fails reports whether the tracker makes the router ineligible now.
@@ -153,9 +147,12 @@ func Judge(base uint8, factors []Factor, before EffectivePriority, late bool) Ef
 			s.LastResort = true
 			why = append(why, f.Name+" "+f.state())
 		case known:
-			if change := f.Change(); change != 0 {
-				sum += change
-				why = append(why, f.Name+" "+f.state()+f.suffix(change))
+			change := f.Change()
+			sum += change
+			if change != 0 && f.Reads {
+				why = append(why, f.Name+" "+f.state())
+			} else if change != 0 {
+				why = append(why, fmt.Sprintf("%s %s: %+d", f.Name, f.state(), change))
 			}
 		case f.required() || !late:
 			if !before.Eligible {
@@ -213,14 +210,6 @@ func (f Factor) state() string {
 		return fmt.Sprintf("contains %d", f.Number)
 	}
 	return f.Status.String()
-}
-
-// suffix describes the change, unless state already does.
-func (f Factor) suffix(change int) string {
-	if f.Reads {
-		return ""
-	}
-	return fmt.Sprintf(": %+d", change)
 }
 
 // Clamp limits the sum of a base priority and weights to the priorities between LastResort and Owner.

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/metrics"
@@ -28,7 +30,7 @@ const maxReads = 4
 // Handler serves the status page at /, the data that it shows, /metrics and /master/NAME. While maxReads
 // requests are being served, others wait or are refused.
 func Handler(node Node) http.Handler {
-	slots := make(chan struct{}, maxReads)
+	slots := semaphore.NewWeighted(maxReads)
 	status := func(r *http.Request) (control.Status, error) {
 		s, err := node.Status(r.Context())
 		for i := range s.Routers {
@@ -71,23 +73,19 @@ func Handler(node Node) http.Handler {
 
 // read answers a request with the result of get. patient requests wait for their turn, because a load balancer
 // would take a refusal for a dead node.
-func read[T any](slots chan struct{}, patient bool, get func(*http.Request) (T, error), answer func(http.ResponseWriter, *http.Request, T)) http.HandlerFunc {
+func read[T any](slots *semaphore.Weighted, patient bool, get func(*http.Request) (T, error), answer func(http.ResponseWriter, *http.Request, T)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		select {
-		case slots <- struct{}{}:
-		default:
+		if !slots.TryAcquire(1) {
 			if !patient {
 				http.Error(w, "too many requests at the same time", http.StatusServiceUnavailable)
 				return
 			}
-			select {
-			case slots <- struct{}{}:
-			case <-r.Context().Done():
+			if slots.Acquire(r.Context(), 1) != nil {
 				return
 			}
 		}
 		result, err := get(r)
-		<-slots // release it first: a client that does not read must not block others
+		slots.Release(1) // release it first: a client that does not read must not block others
 		switch {
 		case errors.Is(err, control.ErrInvalid):
 			http.Error(w, err.Error(), http.StatusBadRequest)
