@@ -73,7 +73,10 @@ func (r *Reconciler) reconcile(ctx context.Context, desired Table, owned func(Se
 	for round := 1; len(todo) > 0; round++ {
 		errs := r.handle.Apply(ctx, todo)
 		result.Ops = append(result.Ops, todo...)
-		if live, err = r.readBack(ctx, live, todo, errs, read); err != nil {
+		if live, err = r.readBack(ctx, live, todo, errs, read); err == nil {
+			live, err = r.addSkipped(ctx, desired, live)
+		}
+		if err != nil {
 			return result, fmt.Errorf("reading the ipvs table back: %w", err)
 		}
 		rest := plan(desired, live, owned)
@@ -90,11 +93,8 @@ func (r *Reconciler) reconcile(ctx context.Context, desired Table, owned func(Se
 // readBack reads the changed services. It reads the whole table if most of it was changed, or if another
 // program has changed it.
 func (r *Reconciler) readBack(ctx context.Context, before LiveTable, ops []Op, errs []error, read func(context.Context) (LiveTable, error)) (LiveTable, error) {
-	if stale(ops, errs) {
-		return read(ctx)
-	}
 	keys := touched(ops)
-	if 2*len(keys) > len(before) {
+	if stale(ops, errs) || 2*len(keys) > len(before) {
 		return read(ctx)
 	}
 	now, err := r.handle.ReadServices(ctx, keys)
@@ -108,6 +108,25 @@ func (r *Reconciler) readBack(ctx context.Context, before LiveTable, ops []Op, e
 	}
 	slices.SortFunc(now, compareLiveServices)
 	return now, nil
+}
+
+// addSkipped reads the desired services that live lacks by their keys, and adds those that exist. The kernel
+// lists the services in parts, and counts its position in a hash table that all network namespaces share. So
+// while a container deletes its services, every list may skip some of ours.
+func (r *Reconciler) addSkipped(ctx context.Context, desired Table, live LiveTable) (LiveTable, error) {
+	var missing []ServiceKey
+	for want, got := range pairs(desired, live, (*Service).key, (*LiveService).key, ServiceKey.Compare) {
+		if got == nil {
+			missing = append(missing, want.Key)
+		}
+	}
+	if len(missing) == 0 {
+		return live, nil
+	}
+	skipped, err := r.handle.ReadServices(ctx, missing)
+	live = append(live, skipped...)
+	slices.SortFunc(live, compareLiveServices)
+	return live, err
 }
 
 // touched returns the sorted keys of the services that the operations change.

@@ -164,6 +164,29 @@ func TestEntryMissingInADumpIsNotAFailure(t *testing.T) {
 	}
 }
 
+// rotatingSkipper omits a different service each time that it is read.
+type rotatingSkipper struct {
+	*ipvstest.Fake
+	reads int
+}
+
+func (s *rotatingSkipper) Read(ctx context.Context) (ipvsctl.LiveTable, error) {
+	live, err := s.Fake.Read(ctx)
+	i := s.reads % len(live)
+	s.reads++
+	return slices.Delete(live, i, i+1), err
+}
+
+func TestEntriesMissingInEveryDumpAreNotAFailure(t *testing.T) {
+	fake := ipvstest.NewFake()
+	table := ipvstest.Pools(5, 2)
+	mustReconcile(t, fake, table, nil)
+	result := mustReconcile(t, &rotatingSkipper{Fake: fake}, table, nil)
+	if diff := cmp.Diff(table, result.Live.Table(), comparer); diff != "" {
+		t.Errorf("unexpected table (-want +got):\n%s", diff)
+	}
+}
+
 func TestReadingFails(t *testing.T) {
 	fake := ipvstest.NewFake()
 	cause := errors.New("no luck")
