@@ -53,8 +53,7 @@ const (
 
 // String returns "ipv4", "ipv6", or "family N".
 func (f Family) String() string {
-	switch f {
-	case IPv4, IPv6:
+	if f == IPv4 || f == IPv6 {
 		return "ipv" + strconv.Itoa(int(f))
 	}
 	return "family " + strconv.Itoa(int(f))
@@ -107,12 +106,9 @@ func ParseServiceKey(s string) (ServiceKey, error) {
 	if kind == "fwmark" {
 		return parseMarkKey(s, rest)
 	}
-	protocol, err := ParseProtocol(kind)
-	if err != nil {
-		return ServiceKey{}, fmt.Errorf("reading service key %q: %w", s, err)
-	}
+	protocol, protocolErr := ParseProtocol(kind)
 	ap, err := netip.ParseAddrPort(rest)
-	if err != nil {
+	if err = cmp.Or(protocolErr, err); err != nil {
 		return ServiceKey{}, fmt.Errorf("reading service key %q: %w", s, err)
 	}
 	return ServiceKey{Protocol: protocol, Address: ap.Addr(), Port: ap.Port()}, nil

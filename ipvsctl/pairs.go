@@ -32,6 +32,11 @@ func pairs[A, B, K any](a []A, b []B, keyOfA func(*A) K, keyOfB func(*B) K, comp
 	}
 }
 
+// servicePairs pairs the desired services with those of the kernel.
+func servicePairs(desired Table, actual LiveTable) iter.Seq2[*Service, *LiveService] {
+	return pairs(desired, actual, (*Service).key, (*LiveService).key, ServiceKey.Compare)
+}
+
 // next returns the first entry, and the rest of the list without further entries of the same key.
 func next[T, K any](list []T, keyOf func(*T) K, compare func(K, K) int) (first *T, rest []T) {
 	first, rest = &list[0], list[1:]

@@ -17,12 +17,16 @@ func Plan(desired Table, actual LiveTable, owned func(ServiceKey) bool) []Op {
 func plan(desired Table, actual LiveTable, owned func(ServiceKey) bool) []Op {
 	actual = sorted(actual)
 	p := planner{changes: make([]Op, 0, growth(desired, actual))}
-	for want, live := range pairs(desired, actual, (*Service).key, (*LiveService).key, ServiceKey.Compare) {
+	for want, live := range servicePairs(desired, actual) {
 		switch {
 		case live == nil:
-			p.addService(want)
+			p.changes = append(p.changes, Op{Kind: AddService, Service: want.canonicalHead()})
+			p.adoptDests(want, nil)
 		case want != nil:
-			p.adoptService(want, live)
+			if now := live.canonicalHead(); live.Irregular != "" || now.head() != want.head() {
+				p.changes = append(p.changes, Op{Kind: UpdateService, Service: want.canonicalHead()})
+			}
+			p.adoptDests(want, live.Dests)
 		case owned != nil && owned(live.Key):
 			p.services = append(p.services, Op{Kind: DeleteService, Service: Service{Key: live.Key}})
 		}
@@ -34,7 +38,7 @@ func plan(desired Table, actual LiveTable, owned func(ServiceKey) bool) []Op {
 // change them.
 func Foreign(desired Table, actual LiveTable, owned func(ServiceKey) bool) []ServiceKey {
 	var foreign []ServiceKey
-	for want, live := range pairs(desired.Canonical(), sorted(actual), (*Service).key, (*LiveService).key, ServiceKey.Compare) {
+	for want, live := range servicePairs(desired.Canonical(), sorted(actual)) {
 		if want == nil && (owned == nil || !owned(live.Key)) {
 			foreign = append(foreign, live.Key)
 		}
@@ -61,19 +65,6 @@ type planner struct {
 	services []Op // deletions of services
 }
 
-func (p *planner) addService(s *Service) {
-	p.changes = append(p.changes, Op{Kind: AddService, Service: withoutDests(s)})
-	p.adoptDests(s, nil)
-}
-
-func (p *planner) adoptService(s *Service, live *LiveService) {
-	actual := live.Service.canonicalHead()
-	if live.Irregular != "" || actual.head() != s.head() {
-		p.changes = append(p.changes, Op{Kind: UpdateService, Service: withoutDests(s)})
-	}
-	p.adoptDests(s, live.Dests)
-}
-
 // adoptDests plans the destinations of one service: additions before updates.
 func (p *planner) adoptDests(s *Service, actual []LiveDest) {
 	service := Service{Key: s.Key}
@@ -89,10 +80,4 @@ func (p *planner) adoptDests(s *Service, actual []LiveDest) {
 		}
 	}
 	p.changes = append(p.changes, updates...)
-}
-
-func withoutDests(s *Service) Service {
-	c := *s
-	c.Dests = nil
-	return c
 }

@@ -115,7 +115,7 @@ func (r *Reconciler) readBack(ctx context.Context, before LiveTable, ops []Op, e
 // while a container deletes its services, every list may skip some of ours.
 func (r *Reconciler) addSkipped(ctx context.Context, desired Table, live LiveTable) (LiveTable, error) {
 	var missing []ServiceKey
-	for want, got := range pairs(desired, live, (*Service).key, (*LiveService).key, ServiceKey.Compare) {
+	for want, got := range servicePairs(desired, live) {
 		if got == nil {
 			missing = append(missing, want.Key)
 		}

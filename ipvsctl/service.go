@@ -2,6 +2,7 @@ package ipvsctl
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -71,10 +72,8 @@ func (f Forward) String() string {
 
 // ParseForward is the inverse of String for the four methods.
 func ParseForward(s string) (Forward, error) {
-	for f, name := range forwardNames {
-		if s == name {
-			return Forward(f), nil
-		}
+	if f := slices.Index(forwardNames[:], s); f >= 0 {
+		return Forward(f), nil
 	}
 	return 0, fmt.Errorf("forwarding method %q is not one of dr, tun, nat, local", s)
 }
@@ -98,13 +97,8 @@ const (
 
 // String returns "ipip", "gue", "gre", or "tunnel type N".
 func (t TunnelType) String() string {
-	switch t {
-	case IPIP:
-		return "ipip"
-	case GUE:
-		return "gue"
-	case GRE:
-		return "gre"
+	if names := [...]string{IPIP: "ipip", GUE: "gue", GRE: "gre"}; int(t) < len(names) {
+		return names[t]
 	}
 	return fmt.Sprintf("tunnel type %d", uint8(t))
 }

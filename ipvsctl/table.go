@@ -1,6 +1,9 @@
 package ipvsctl
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // Table is the desired state of an IPVS table.
 type Table []Service
@@ -51,9 +54,7 @@ func (s *Service) head() head {
 func (s Service) canonicalHead() Service {
 	s.Dests = nil
 	s.Key.Address = s.Key.Address.Unmap()
-	if s.Scheduler == "" {
-		s.Scheduler = DefaultScheduler
-	}
+	s.Scheduler = cmp.Or(s.Scheduler, DefaultScheduler)
 	switch {
 	case s.Persistence == 0:
 		s.PersistencePrefix = 0
@@ -81,13 +82,11 @@ func (s Service) canonical() Service {
 }
 
 func (s *Service) isCanonical() bool {
-	c := s.canonicalHead()
-	if c.head() != s.head() {
+	if c := s.canonicalHead(); c.head() != s.head() {
 		return false
 	}
 	for i := range s.Dests {
-		if !s.Dests[i].isCanonical(s.Key) ||
-			i > 0 && s.Dests[i-1].Key.Compare(s.Dests[i].Key) > 0 {
+		if !s.Dests[i].isCanonical(s.Key) || i > 0 && s.Dests[i-1].Key.Compare(s.Dests[i].Key) > 0 {
 			return false
 		}
 	}
@@ -98,9 +97,7 @@ func (s *Service) isCanonical() bool {
 // port stays zero, which means that IPVS keeps the port of each packet.
 func (d Dest) canonical(service ServiceKey) Dest {
 	d.Key.Address = d.Key.Address.Unmap()
-	if d.Key.Port == 0 {
-		d.Key.Port = service.Port
-	}
+	d.Key.Port = cmp.Or(d.Key.Port, service.Port)
 	return d
 }
 

@@ -1,6 +1,7 @@
 package ipvsctl
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -32,22 +33,18 @@ type HeldTimeouts struct {
 // original value, unless another program has changed it in the meantime.
 func (h HeldTimeouts) Plan(desired, live Timeouts) (set Timeouts, held HeldTimeouts) {
 	held = h
-	for i := range timeoutFields {
-		field := func(t *Timeouts) *time.Duration { return timeoutFields[i].of(t) }
-		want, now := *field(&desired), *field(&live)
-		earlier, ours := field(&held.Earlier), field(&held.Set)
+	for _, f := range timeoutFields {
+		want, now := *f.of(&desired), *f.of(&live)
+		earlier, ours := f.of(&held.Earlier), f.of(&held.Set)
 		switch {
-		case want != 0 && *earlier == 0:
-			*earlier = now
-			fallthrough
 		case want != 0:
-			*ours = want
+			*earlier, *ours = cmp.Or(*earlier, now), want
 			if now != want {
-				*field(&set) = want
+				*f.of(&set) = want
 			}
 		case *earlier != 0:
 			if now == *ours && now != *earlier {
-				*field(&set) = *earlier
+				*f.of(&set) = *earlier
 			}
 			*earlier, *ours = 0, 0
 		}

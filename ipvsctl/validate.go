@@ -19,29 +19,46 @@ func (t Table) Validate() error {
 	seen := make(map[ServiceKey]bool, len(t))
 	for _, s := range t {
 		s = s.canonical()
-		add := func(err error) {
-			if err != nil {
-				errs = append(errs, fmt.Errorf("service %v: %w", s.Key, err))
-			}
-		}
-		if seen[s.Key] {
-			add(errors.New("is in the table twice"))
+		for _, err := range s.validate(seen[s.Key]) {
+			errs = append(errs, fmt.Errorf("service %v: %w", s.Key, err))
 		}
 		seen[s.Key] = true
-		add(s.Key.validate())
-		for _, check := range serviceChecks {
-			add(check(&s))
-		}
-		dests := make(map[DestKey]bool, len(s.Dests))
-		for i := range s.Dests {
-			d := &s.Dests[i]
-			for _, err := range d.validate(s.Key, dests[d.Key]) {
-				add(fmt.Errorf("destination %v: %w", d.Key, err))
-			}
-			dests[d.Key] = true
-		}
 	}
 	return errors.Join(errs...)
+}
+
+// problems collects the errors of one service or destination.
+type problems []error
+
+func (p *problems) add(err error) {
+	if err != nil {
+		*p = append(*p, err)
+	}
+}
+
+func (p *problems) refuse(bad bool, format string, args ...any) {
+	if bad {
+		p.add(fmt.Errorf(format, args...))
+	}
+}
+
+func (s *Service) validate(duplicate bool) (p problems) {
+	p.refuse(duplicate, "is in the table twice")
+	p.add(s.Key.validate())
+	p.add(validateName("scheduler", s.Scheduler))
+	p.add(validateName("persistence engine", s.Engine))
+	p.add(s.validateFlags())
+	p.add(s.validatePersistence())
+	if s.Key.FWMark == 0 {
+		p.refuse(s.OnePacket && s.Key.Protocol != UDP, "one-packet scheduling works with udp and firewall marks, not with %v", s.Key.Protocol)
+		p.refuse(s.Key.Port == 0 && s.Persistence == 0, "port 0, which stands for every port, needs persistence")
+	}
+	for i, d := range s.Dests { // sorted, so a duplicate follows the original
+		for _, err := range d.validate(s.Key, i > 0 && d.Key == s.Dests[i-1].Key) {
+			p.add(fmt.Errorf("destination %v: %w", d.Key, err))
+		}
+	}
+	return p
 }
 
 func (k ServiceKey) validate() error {
@@ -73,25 +90,6 @@ func unicast(a netip.Addr) error {
 		return fmt.Errorf("address %v is not a unicast address", a)
 	}
 	return nil
-}
-
-var serviceChecks = []func(*Service) error{
-	func(s *Service) error { return validateName("scheduler", s.Scheduler) },
-	func(s *Service) error { return validateName("persistence engine", s.Engine) },
-	(*Service).validateFlags,
-	(*Service).validatePersistence,
-	func(s *Service) error {
-		if s.OnePacket && s.Key.FWMark == 0 && s.Key.Protocol != UDP {
-			return fmt.Errorf("one-packet scheduling works with udp and firewall marks, not with %v", s.Key.Protocol)
-		}
-		return nil
-	},
-	func(s *Service) error {
-		if s.Key.FWMark == 0 && s.Key.Port == 0 && s.Persistence == 0 {
-			return errors.New("port 0, which stands for every port, needs persistence")
-		}
-		return nil
-	},
 }
 
 // validateName rejects names that no kernel module can have.
@@ -139,54 +137,33 @@ func (s *Service) validatePersistence() error {
 	return nil
 }
 
-func (d *Dest) validate(service ServiceKey, duplicate bool) []error {
-	var errs []error
-	refuse := func(bad bool, format string, args ...any) {
-		if bad {
-			errs = append(errs, fmt.Errorf(format, args...))
-		}
-	}
-	refuse(duplicate, "is in the service twice")
-	if err := unicast(d.Key.Address); err != nil {
-		errs = append(errs, err)
-	}
-	refuse(d.Key.Address.Is6() && d.Key.Address.IsLinkLocalUnicast(),
+func (d *Dest) validate(service ServiceKey, duplicate bool) (p problems) {
+	p.refuse(duplicate, "is in the service twice")
+	p.add(unicast(d.Key.Address))
+	p.refuse(d.Key.Address.Is6() && d.Key.Address.IsLinkLocalUnicast(),
 		"ipvs cannot reach a link-local address, because it stores no interface")
-	refuse(d.Forward > Local, "%v is not one of dr, tun, nat, local", d.Forward)
-	refuse(d.Weight > MaxWeight, "weight %d is above %d", d.Weight, MaxWeight)
-	refuse(d.Lower > d.Upper, "lower threshold %d is above the upper threshold %d", d.Lower, d.Upper)
+	p.refuse(d.Forward > Local, "%v is not one of dr, tun, nat, local", d.Forward)
+	p.refuse(d.Weight > MaxWeight, "weight %d is above %d", d.Weight, MaxWeight)
+	p.refuse(d.Lower > d.Upper, "lower threshold %d is above the upper threshold %d", d.Lower, d.Upper)
 	family, own := service.AddressFamily(), FamilyOf(d.Key.Address)
-	refuse(d.Forward != TUN && family != 0 && own != 0 && own != family,
+	p.refuse(d.Forward != TUN && family != 0 && own != 0 && own != family,
 		"an %v destination in an %v service requires forwarding method tun, not %v", own, family, d.Forward)
-	refuse(d.Forward != NAT && d.Key.Port != service.Port,
+	p.refuse(d.Forward != NAT && d.Key.Port != service.Port,
 		"forwarding method %v keeps the port, so the port of the destination must be %d", d.Forward, service.Port)
-	return append(errs, d.validateTunnel()...)
+	switch t := d.Tunnel; {
+	case d.Forward != TUN:
+		p.refuse(t != Tunnel{}, "tunnel options have no effect with forwarding by %v", d.Forward)
+	case t.Type > GRE:
+		p.add(fmt.Errorf("%v is not one of ipip, gue, gre", t.Type))
+	default:
+		p.refuse(t.Type == GUE && t.Port == 0, "tunnel type gue needs a port")
+		p.refuse(t.Type != GUE && t.Port != 0, "tunnel type %v has no port", t.Type)
+		unknown := t.Flags &^ tunnelFlags[t.Type]
+		p.refuse(unknown != 0, "tunnel type %v does not have the flags %#x", t.Type, uint16(unknown))
+		p.refuse(t.Flags&TunnelChecksum != 0 && t.Flags&TunnelRemoteChecksum != 0, "tunnel checksums are either local or remote, not both")
+	}
+	return p
 }
 
-func (d *Dest) validateTunnel() []error {
-	t := d.Tunnel
-	if d.Forward != TUN {
-		if t != (Tunnel{}) {
-			return []error{fmt.Errorf("tunnel options have no effect with forwarding by %v", d.Forward)}
-		}
-		return nil
-	}
-	if t.Type > GRE {
-		return []error{fmt.Errorf("%v is not one of ipip, gue, gre", t.Type)}
-	}
-	var errs []error
-	if t.Type == GUE && t.Port == 0 {
-		errs = append(errs, errors.New("tunnel type gue needs a port"))
-	}
-	if t.Type != GUE && t.Port != 0 {
-		errs = append(errs, fmt.Errorf("tunnel type %v has no port", t.Type))
-	}
-	allowed := map[TunnelType]TunnelFlags{GUE: TunnelChecksum | TunnelRemoteChecksum, GRE: TunnelChecksum}[t.Type]
-	if t.Flags&^allowed != 0 {
-		errs = append(errs, fmt.Errorf("tunnel type %v does not have the flags %#x", t.Type, uint16(t.Flags&^allowed)))
-	}
-	if t.Flags&TunnelChecksum != 0 && t.Flags&TunnelRemoteChecksum != 0 {
-		errs = append(errs, errors.New("tunnel checksums are either local or remote, not both"))
-	}
-	return errs
-}
+// tunnelFlags has the flags that each encapsulation supports.
+var tunnelFlags = [...]TunnelFlags{GUE: TunnelChecksum | TunnelRemoteChecksum, GRE: TunnelChecksum}

@@ -17,21 +17,14 @@ func (h *Handle) Apply(ctx context.Context, ops []ipvsctl.Op) []error {
 	if len(ops) == 0 {
 		return nil
 	}
-	errs := make([]error, len(ops))
+	errs := slices.Repeat([]error{errPending}, len(ops))
 	err := h.transact(ctx, func(l *link) error { return l.apply(ctx, ops, errs) })
 	failed := false
 	for i := range errs {
-		if errors.Is(errs[i], errPending) {
+		if errs[i] == errPending {
 			errs[i] = fmt.Errorf("not tried: %w", err)
 		}
 		failed = failed || errs[i] != nil
-	}
-	if err != nil && !failed {
-		// Nothing was sent.
-		for i := range errs {
-			errs[i] = fmt.Errorf("not tried: %w", err)
-		}
-		failed = true
 	}
 	if !failed {
 		return nil
@@ -43,18 +36,12 @@ func (h *Handle) Apply(ctx context.Context, ops []ipvsctl.Op) []error {
 var errPending = errors.New("pending")
 
 // apply sends the operations in batches, and sets the error of each one. It returns an error if the link
-// fails. Operations that were not sent then have the error errPending.
+// fails. It does not change the errors of operations that were not sent.
 func (l *link) apply(ctx context.Context, ops []ipvsctl.Op, errs []error) error {
-	for i := range errs {
-		errs[i] = errPending
-	}
 	batches, stop := l.encode(ops, errs)
 	defer stop()
 	for b := range batches {
 		verdicts := make([]error, len(b.indices))
-		for i := range verdicts {
-			verdicts[i] = errPending
-		}
 		err := l.send(ctx, &b.requests, verdicts)
 		complete, sent := err == nil, !errors.Is(err, errNotSent)
 		gone := false
@@ -62,9 +49,9 @@ func (l *link) apply(ctx context.Context, ops []ipvsctl.Op, errs []error) error 
 			gone, err = l.familyGone(ctx, verdicts)
 		}
 		for i, op := range b.indices {
-			switch v := verdicts[i]; {
-			case v != nil && !errors.Is(v, errPending):
-				errs[op] = verdict(&ops[op], v, gone)
+			switch {
+			case verdicts[i] != nil:
+				errs[op] = verdict(&ops[op], verdicts[i], gone)
 			case complete:
 				errs[op] = nil
 			case sent:

@@ -48,8 +48,7 @@ func (b *buffer) daemon(cmd uint8, d ipvsctl.SyncDaemon, full bool) error {
 		b.u16(daemonMaxLen, d.MaxLen)
 	}
 	if d.Group.Is4() {
-		v4 := d.Group.As4()
-		b.attr(daemonGroup, v4[:]...)
+		b.attr(daemonGroup, d.Group.AsSlice()...)
 	} else {
 		b.address(daemonGroup6, d.Group)
 	}
@@ -60,11 +59,7 @@ func (b *buffer) daemon(cmd uint8, d ipvsctl.SyncDaemon, full bool) error {
 
 func decodeDaemon(message []byte) (ipvsctl.SyncDaemon, error) {
 	var d ipvsctl.SyncDaemon
-	inner, err := payload(message, attrDaemon, "sync daemon")
-	if err != nil {
-		return d, err
-	}
-	err = inner.each("sync daemon", func(typ uint16, v value) error {
+	err := eachNested(message, attrDaemon, "sync daemon", func(typ uint16, v value) error {
 		switch typ {
 		case daemonState, daemonID:
 			var n uint32

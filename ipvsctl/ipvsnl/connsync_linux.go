@@ -16,20 +16,13 @@ import (
 var _ ipvsctl.SyncHandle = (*Handle)(nil)
 
 // SyncDaemons implements ipvsctl.SyncHandle.
-func (h *Handle) SyncDaemons(ctx context.Context) ([]ipvsctl.SyncDaemon, error) {
-	var daemons []ipvsctl.SyncDaemon
-	err := h.transact(ctx, func(l *link) error {
-		var b buffer
-		b.header(cmdGetDaemon)
-		var err error
-		daemons, err = list(ctx, l, b, decodeDaemon, func(d ipvsctl.SyncDaemon) ipvsctl.SyncRole { return d.Role })
+func (h *Handle) SyncDaemons(ctx context.Context) (daemons []ipvsctl.SyncDaemon, err error) {
+	err = h.transact(ctx, func(l *link) error {
+		daemons, err = list(ctx, l, newRequest(cmdGetDaemon), decodeDaemon, func(d ipvsctl.SyncDaemon) ipvsctl.SyncRole { return d.Role })
 		return explain("listing the sync daemons", err)
 	})
-	if err != nil {
-		return nil, err
-	}
 	slices.SortFunc(daemons, func(a, b ipvsctl.SyncDaemon) int { return cmp.Compare(a.Role, b.Role) })
-	return daemons, nil
+	return daemons, err
 }
 
 // StartSync implements ipvsctl.SyncHandle.
@@ -69,24 +62,18 @@ func (h *Handle) StopSync(ctx context.Context, d ipvsctl.SyncDaemon) error {
 
 // explainDaemon translates the kernel's error for a request about a daemon.
 func explainDaemon(d ipvsctl.SyncDaemon, err error) error {
-	var errno unix.Errno
-	if _, ok := isVerdict(err); !ok || !errors.As(err, &errno) {
-		return err
-	}
-	switch errno {
+	switch errnoOf(err) {
 	case unix.EEXIST:
-		return answer(ipvsctl.ErrExist, err, errno, "")
+		return answer(ipvsctl.ErrExist, err, "")
 	case unix.ESRCH:
-		return answer(ipvsctl.ErrNoDaemon, err, errno, "")
-	case unix.ENOENT:
-		return answer(ipvsctl.ErrUnavailable, err, errno, "the module ip_vs was unloaded")
+		return answer(ipvsctl.ErrNoDaemon, err, "")
 	case unix.ENODEV:
-		return answer(ipvsctl.ErrInvalid, err, errno, fmt.Sprintf("there is no interface %q", d.Interface))
+		return answer(ipvsctl.ErrInvalid, err, fmt.Sprintf("there is no interface %q", d.Interface))
 	case unix.EADDRNOTAVAIL:
-		return answer(ipvsctl.ErrInvalid, err, errno, fmt.Sprintf("interface %q has no address to send from", d.Interface))
+		return answer(ipvsctl.ErrInvalid, err, fmt.Sprintf("interface %q has no address to send from", d.Interface))
 	case unix.EINVAL:
-		return answer(ipvsctl.ErrInvalid, err, errno,
+		return answer(ipvsctl.ErrInvalid, err,
 			"the group must be multicast, and no service may have a destination of the other address family")
 	}
-	return general(err, errno)
+	return general(err)
 }

@@ -26,16 +26,21 @@ const connTable = "/proc/thread-self/net/ip_vs_conn_sync"
 // from the beginning for each page of text, so set a time limit. Connections that open or close in the meantime
 // may be missing or appear twice.
 func Connections(ctx context.Context, fn func(ipvsctl.Connection) bool) error {
-	f, err := os.Open(connTable)
+	return readText(connTable, "the connection table", func(r io.Reader) error { return readConnections(ctx, r, fn) })
+}
+
+// readText calls read with a file of IPVS in /proc, which is missing until the module is loaded.
+func readText(path, what string, read func(io.Reader) error) error {
+	f, err := os.Open(path)
 	if err == nil {
 		defer func() { _ = f.Close() }()
-		err = readConnections(ctx, f, fn)
+		err = read(f)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		err = ipvsctl.ErrUnavailable
 	}
 	if err != nil {
-		return fmt.Errorf("reading the connection table: %w", err)
+		return fmt.Errorf("reading %s: %w", what, err)
 	}
 	return nil
 }
@@ -88,10 +93,7 @@ func hexAddress(s string) (netip.Addr, error) {
 		return a.WithZone(""), err
 	}
 	n, err := strconv.ParseUint(s, 16, 32)
-	if err != nil {
-		return netip.Addr{}, err
-	}
 	var v4 [4]byte
 	binary.BigEndian.PutUint32(v4[:], uint32(n))
-	return netip.AddrFrom4(v4), nil
+	return netip.AddrFrom4(v4), err
 }

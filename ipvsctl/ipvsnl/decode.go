@@ -5,8 +5,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"math/bits"
+	"net"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -18,39 +19,25 @@ var errTruncated = errors.New("the reply of the kernel is truncated")
 // attributes is an encoded sequence of attributes.
 type attributes []byte
 
-// next returns the next attribute. At the end, ok is false. Each call consumes at least four bytes, so a loop
-// terminates for any input.
-func (a *attributes) next() (typ uint16, v value, ok bool, err error) {
-	b := *a
-	if len(b) == 0 {
-		return 0, nil, false, nil
-	}
-	if len(b) < 4 {
-		return 0, nil, false, errTruncated
-	}
-	length := int(binary.NativeEndian.Uint16(b))
-	if length < 4 || length > len(b) {
-		return 0, nil, false, errTruncated
-	}
-	*a = b[min((length+3)&^3, len(b)):]
-	const flags = nested | 1<<14
-	return binary.NativeEndian.Uint16(b[2:]) &^ flags, value(b[4:length]), true, nil
-}
-
-// each calls fn with every attribute. An error of fn is returned with the number of the attribute.
+// each calls fn with every attribute. An error of fn is returned with the number of the attribute. Each
+// attribute takes at least four bytes, so the loop terminates for any input.
 func (a attributes) each(what string, fn func(typ uint16, v value) error) error {
-	for {
-		typ, v, ok, err := a.next()
-		if err != nil {
-			return fmt.Errorf("reading a %s: %w", what, err)
+	const flags = nested | 1<<14
+	for len(a) > 0 {
+		length := 0
+		if len(a) >= 4 {
+			length = int(binary.NativeEndian.Uint16(a))
 		}
-		if !ok {
-			return nil
+		if length < 4 || length > len(a) {
+			return fmt.Errorf("reading a %s: %w", what, errTruncated)
 		}
-		if err := fn(typ, v); err != nil {
+		typ := binary.NativeEndian.Uint16(a[2:]) &^ flags
+		if err := fn(typ, value(a[4:length])); err != nil {
 			return fmt.Errorf("reading a %s: attribute %d: %w", what, typ, err)
 		}
+		a = a[min((length+3)&^3, len(a)):]
 	}
+	return nil
 }
 
 // value is the value of an attribute.
@@ -107,10 +94,10 @@ func address(v value, af uint16) (netip.Addr, error) {
 	return netip.Addr{}, fmt.Errorf("no address: %d bytes for address family %d", len(v), af)
 }
 
-// payload returns the attributes nested in the top-level attribute typ of a generic netlink message.
-func payload(message []byte, typ uint16, what string) (attributes, error) {
+// eachNested calls fn with the attributes inside the top-level attribute typ of a generic netlink message.
+func eachNested(message []byte, typ uint16, what string, fn func(typ uint16, v value) error) error {
 	if len(message) < genlHeaderLength {
-		return nil, fmt.Errorf("reading a %s: %w", what, errTruncated)
+		return fmt.Errorf("reading a %s: %w", what, errTruncated)
 	}
 	var inner attributes
 	err := attributes(message[genlHeaderLength:]).each("message", func(t uint16, v value) error {
@@ -119,10 +106,13 @@ func payload(message []byte, typ uint16, what string) (attributes, error) {
 		}
 		return nil
 	})
-	if err == nil && inner == nil {
-		err = fmt.Errorf("reading a %s: missing from the reply of the kernel", what)
+	switch {
+	case err != nil:
+		return err
+	case inner == nil:
+		return fmt.Errorf("reading a %s: missing from the reply of the kernel", what)
 	}
-	return inner, err
+	return inner.each(what, fn)
 }
 
 // rawService collects the attributes of a service. They have to be complete before the address can be decoded,
@@ -136,12 +126,8 @@ type rawService struct {
 }
 
 func decodeService(message []byte) (ipvsctl.LiveService, error) {
-	inner, err := payload(message, attrService, "service")
-	if err != nil {
-		return ipvsctl.LiveService{}, err
-	}
 	var raw rawService
-	if err := inner.each("service", raw.take); err != nil {
+	if err := eachNested(message, attrService, "service", raw.take); err != nil {
 		return ipvsctl.LiveService{}, err
 	}
 	return raw.service()
@@ -193,8 +179,9 @@ func (r *rawService) service() (ipvsctl.LiveService, error) {
 		Engine:    r.engine,
 		OnePacket: r.flags&flagOnePacket != 0,
 	}}
-	if r.flags&flagPersistent != 0 {
-		r.persistence(&live)
+	if r.flags&flagPersistent != 0 { // otherwise timeout and netmask have no meaning
+		live.Persistence = time.Duration(r.timeout) * time.Second
+		live.PersistencePrefix, live.Irregular = r.persistencePrefix()
 	}
 	live.Stats, err = decodeStats(r.stats, r.stats64)
 	return live, err
@@ -220,31 +207,116 @@ func (r *rawService) key() (ipvsctl.ServiceKey, error) {
 	return ipvsctl.ServiceKey{Protocol: ipvsctl.Protocol(r.protocol), Address: a, Port: r.port}, err
 }
 
-// persistence translates timeout and netmask. They have a meaning only if the persistence flag is set.
-func (r *rawService) persistence(live *ipvsctl.LiveService) {
-	live.Persistence = time.Duration(r.timeout) * time.Second
-	if r.timeout == 0 {
-		live.Irregular = "persistence of 0 s"
-		return
-	}
-	if len(r.netmask) != 4 {
-		live.Irregular = "persistence without a netmask"
-		return
-	}
-	if r.af == afInet6 {
-		prefix := binary.NativeEndian.Uint32(r.netmask)
-		if prefix < 1 || prefix > 128 {
-			live.Irregular = fmt.Sprintf("persistence prefix %d", prefix)
-			return
+// persistencePrefix translates the netmask, or describes why a Service cannot express the persistence.
+func (r *rawService) persistencePrefix() (prefix uint8, irregular string) {
+	switch {
+	case r.timeout == 0:
+		return 0, "persistence of 0 s"
+	case len(r.netmask) != 4:
+		return 0, "persistence without a netmask"
+	case r.af == afInet6:
+		length := binary.NativeEndian.Uint32(r.netmask)
+		if length < 1 || length > 128 {
+			return 0, fmt.Sprintf("persistence prefix %d", length)
 		}
-		live.PersistencePrefix = uint8(prefix)
-		return
+		return uint8(length), ""
 	}
-	mask := binary.BigEndian.Uint32(r.netmask)
-	ones := bits.LeadingZeros32(^mask)
-	if mask == 0 || mask<<ones != 0 {
-		live.Irregular = "persistence netmask " + netip.AddrFrom4([4]byte(r.netmask)).String()
-		return
+	ones, _ := net.IPMask(r.netmask).Size() // zero if the ones are not contiguous
+	if ones == 0 {
+		return 0, "persistence netmask " + net.IP(r.netmask).String()
 	}
-	live.PersistencePrefix = uint8(ones)
+	return uint8(ones), ""
+}
+
+// decodeDest decodes a destination of a service with the given family. Kernels before 3.18 do not
+// send a family for the destination, which then has the family of the service.
+func decodeDest(message []byte, family ipvsctl.Family) (ipvsctl.LiveDest, error) {
+	raw := rawDest{af: afOf(family)}
+	if err := eachNested(message, attrDest, "destination", raw.take); err != nil {
+		return ipvsctl.LiveDest{}, err
+	}
+	a, err := address(raw.address, raw.af)
+	if err != nil {
+		return ipvsctl.LiveDest{}, fmt.Errorf("reading a destination: %w", err)
+	}
+	raw.live.Key.Address = a
+	raw.live.Stats, err = decodeStats(raw.stats, raw.stats64)
+	return raw.live, err
+}
+
+type rawDest struct {
+	live           ipvsctl.LiveDest
+	af             uint16
+	address        value
+	stats, stats64 attributes
+}
+
+func (r *rawDest) take(typ uint16, v value) error {
+	d := &r.live
+	switch typ {
+	case dstAddress:
+		r.address = v
+	case dstPort:
+		return v.be16(&d.Key.Port)
+	case dstForward:
+		var n uint32
+		err := v.u32(&n)
+		d.Forward = forwardOf(n)
+		return err
+	case dstWeight:
+		return v.u32(&d.Weight)
+	case dstUpper:
+		return v.u32(&d.Upper)
+	case dstLower:
+		return v.u32(&d.Lower)
+	case dstActiveConns:
+		return v.u32(&d.ActiveConns)
+	case dstInactiveConns:
+		return v.u32(&d.InactiveConns)
+	case dstPersistentConns:
+		return v.u32(&d.PersistentConns)
+	case dstStats:
+		r.stats = attributes(v)
+	case dstFamily:
+		return v.u16(&r.af)
+	case dstStats64:
+		r.stats64 = attributes(v)
+	case dstTunnelType:
+		return v.u8((*uint8)(&d.Tunnel.Type))
+	case dstTunnelPort:
+		return v.be16(&d.Tunnel.Port)
+	case dstTunnelFlags:
+		return v.u16((*uint16)(&d.Tunnel.Flags))
+	}
+	return nil
+}
+
+// forwardOf translates a forwarding method. Unknown ones keep their numbers, which are higher than those of
+// Forward.
+func forwardOf(n uint32) ipvsctl.Forward {
+	if f := slices.Index(forwardNumbers[:], n&fwdMask); f >= 0 {
+		return ipvsctl.Forward(f)
+	}
+	return ipvsctl.Forward(n & fwdMask)
+}
+
+// decodeStats prefers the 64-bit form, because the 32-bit counters overflow. Kernels before 4.1 do not send it.
+func decodeStats(stats, stats64 attributes) (ipvsctl.Stats, error) {
+	if stats64 == nil {
+		stats64 = stats
+	}
+	var s ipvsctl.Stats
+	fields := [...]*uint64{
+		statConns: &s.Conns, statInPackets: &s.InPackets, statOutPackets: &s.OutPackets,
+		statInBytes: &s.InBytes, statOutBytes: &s.OutBytes,
+		statConnRate: &s.ConnsPerSec, statInPacketRate: &s.InPacketsPerSec, statOutPacketRate: &s.OutPacketsPerSec,
+		statInByteRate: &s.InBytesPerSec, statOutByteRate: &s.OutBytesPerSec,
+	}
+	err := stats64.each("statistic", func(typ uint16, v value) error {
+		if typ == 0 || int(typ) >= len(fields) {
+			return nil
+		}
+		return v.counter(fields[typ])
+	})
+	return s, err
 }

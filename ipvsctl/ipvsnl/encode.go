@@ -105,6 +105,12 @@ func (b *buffer) header(cmd uint8) {
 	*b = append(*b, cmd, familyVersion, 0, 0)
 }
 
+// newRequest starts a single request.
+func newRequest(cmd uint8) (b buffer) {
+	b.header(cmd)
+	return b
+}
+
 // commands has the netlink command of each operation.
 var commands = [...]uint8{
 	ipvsctl.AddService:    cmdNewService,
@@ -135,7 +141,7 @@ func (b *buffer) op(op *ipvsctl.Op) error {
 // checkEncodable rejects values that cannot be encoded. All other checks are up to the kernel.
 func checkEncodable(op *ipvsctl.Op, full bool) error {
 	k := op.Service.Key
-	if k.AddressFamily() == 0 || k.FWMark != 0 && k.AddressFamily() != ipvsctl.IPv4 && k.AddressFamily() != ipvsctl.IPv6 {
+	if f := k.AddressFamily(); f != ipvsctl.IPv4 && f != ipvsctl.IPv6 {
 		return fmt.Errorf("%w: the service has neither an address nor a mark with a family", ipvsctl.ErrInvalid)
 	}
 	if op.Kind.OnDest() {
@@ -166,8 +172,7 @@ func prefixLimit(k ipvsctl.ServiceKey) uint8 {
 
 // service appends the key of a service and, if full is true, its settings.
 func (b *buffer) service(s *ipvsctl.Service, full bool) {
-	start := b.open(attrService)
-	defer b.close(start)
+	defer b.close(b.open(attrService))
 	k := &s.Key
 	if k.FWMark != 0 {
 		b.u16(svcFamily, afOf(k.Family))
@@ -221,8 +226,7 @@ func (b *buffer) netmask(s *ipvsctl.Service) {
 // dest appends the key of a destination and, if full is true, its settings. The family is part of
 // the key: without it, the kernel assumes the family of the service.
 func (b *buffer) dest(d *ipvsctl.Dest, full bool) {
-	start := b.open(attrDest)
-	defer b.close(start)
+	defer b.close(b.open(attrDest))
 	b.address(dstAddress, d.Key.Address)
 	b.be16(dstPort, d.Key.Port)
 	b.u16(dstFamily, afOfAddress(d.Key.Address))

@@ -3,14 +3,8 @@ package ipvsnl
 import (
 	"bufio"
 	"bytes"
-	"errors"
-	"fmt"
 	"hash/fnv"
 	"io"
-	"io/fs"
-	"os"
-
-	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
 // tableText has the IPVS table of the calling thread's network namespace as text.
@@ -20,20 +14,12 @@ const tableText = "/proc/thread-self/net/ip_vs"
 // schedulers and persistence, and destinations with their forwarding methods and weights, but no counters,
 // thresholds or tunnel options. Use it to notice changes by other programs, because the kernel does not report
 // them. It is cheap: it reads one text file, while reading the table takes two requests for each service.
-func Fingerprint() (uint64, error) {
-	f, err := os.Open(tableText)
-	var sum uint64
-	if err == nil {
-		defer func() { _ = f.Close() }()
-		sum, err = fingerprint(f)
-	}
-	if errors.Is(err, fs.ErrNotExist) {
-		err = ipvsctl.ErrUnavailable
-	}
-	if err != nil {
-		return 0, fmt.Errorf("reading the ipvs table as text: %w", err)
-	}
-	return sum, nil
+func Fingerprint() (sum uint64, err error) {
+	err = readText(tableText, "the ipvs table as text", func(r io.Reader) error {
+		sum, err = fingerprint(r)
+		return err
+	})
+	return sum, err
 }
 
 func fingerprint(r io.Reader) (uint64, error) {

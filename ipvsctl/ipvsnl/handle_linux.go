@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/haldir-lb/haldir/internal/script"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -144,9 +146,7 @@ const listFrom = 200
 
 // list reads all services without their destinations.
 func (l *link) list(ctx context.Context) (ipvsctl.LiveTable, error) {
-	var b buffer
-	b.header(cmdGetService)
-	services, err := list(ctx, l, b, decodeService, func(s ipvsctl.LiveService) ipvsctl.ServiceKey { return s.Key })
+	services, err := list(ctx, l, newRequest(cmdGetService), decodeService, func(s ipvsctl.LiveService) ipvsctl.ServiceKey { return s.Key })
 	return services, explain("listing the services", err)
 }
 
@@ -164,8 +164,7 @@ func (l *link) pick(ctx context.Context, keys []ipvsctl.ServiceKey) (ipvsctl.Liv
 func (l *link) find(ctx context.Context, keys []ipvsctl.ServiceKey) (ipvsctl.LiveTable, error) {
 	found := make(ipvsctl.LiveTable, 0, len(keys))
 	for _, key := range keys {
-		var b buffer
-		b.header(cmdGetService)
+		b := newRequest(cmdGetService)
 		b.service(&ipvsctl.Service{Key: key}, false)
 		answers, err := l.ask(ctx, 0, b)
 		if errors.Is(err, unix.ESRCH) {
@@ -202,4 +201,17 @@ func (l *link) addDests(ctx context.Context, table ipvsctl.LiveTable) error {
 		live.Dests = dests
 	}
 	return nil
+}
+
+// loadModule loads ip_vs with the program that the kernel itself uses. Since Linux 5.15 the kernel does so when a
+// program asks for the netlink family. If loading fails, for example in a container, the family stays missing, and
+// the error about that has a remedy.
+func loadModule(ctx context.Context) {
+	modprobe, err := os.ReadFile("/proc/sys/kernel/modprobe")
+	if err != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	_, _ = script.Run(ctx, script.Command{Args: []string{strings.TrimSpace(string(modprobe)), "-q", "--", "ip_vs"}, User: "root"})
 }

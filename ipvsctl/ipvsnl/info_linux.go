@@ -2,7 +2,6 @@ package ipvsnl
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -67,8 +66,7 @@ func timeout(t *ipvsctl.Timeouts, typ uint16) *time.Duration {
 // SetTimeouts implements ipvsctl.TimeoutHandle. The timeouts must be whole seconds from 1 s to 31 days. An open
 // connection gets the new timeout with its next packet.
 func (h *Handle) SetTimeouts(ctx context.Context, t ipvsctl.Timeouts) error {
-	var b buffer
-	b.header(cmdSetConfig)
+	b := newRequest(cmdSetConfig)
 	for typ := uint16(attrTimeoutTCP); typ <= attrTimeoutUDP; typ++ {
 		d := *timeout(&t, typ)
 		if d < 0 || d > 31*24*time.Hour || d%time.Second != 0 {
@@ -91,14 +89,12 @@ func (h *Handle) Zero(ctx context.Context, key ipvsctl.ServiceKey) error {
 	if err := checkEncodable(&op, false); err != nil {
 		return err
 	}
-	var b buffer
-	b.header(cmdZero)
+	b := newRequest(cmdZero)
 	b.service(&op.Service, false)
 	return h.transact(ctx, func(l *link) error {
 		_, err := l.ask(ctx, netlink.Acknowledge, b)
-		var errno unix.Errno
-		if _, known := isVerdict(err); known && errors.As(err, &errno) && errno == unix.ESRCH {
-			return fmt.Errorf("zeroing service %v: %w", key, answer(ipvsctl.ErrNoService, err, errno, ""))
+		if errnoOf(err) == unix.ESRCH {
+			return fmt.Errorf("zeroing service %v: %w", key, answer(ipvsctl.ErrNoService, err, ""))
 		}
 		return explain(fmt.Sprintf("zeroing service %v", key), err)
 	})
@@ -107,9 +103,7 @@ func (h *Handle) Zero(ctx context.Context, key ipvsctl.ServiceKey) error {
 // get sends a request whose reply has top-level attributes, and calls take with each of them.
 func (h *Handle) get(ctx context.Context, doing string, cmd uint8, take func(uint16, value) error) error {
 	return h.transact(ctx, func(l *link) error {
-		var b buffer
-		b.header(cmd)
-		answers, err := l.ask(ctx, 0, b)
+		answers, err := l.ask(ctx, 0, newRequest(cmd))
 		if err != nil {
 			return explain(doing, err)
 		}

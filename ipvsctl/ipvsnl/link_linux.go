@@ -3,6 +3,7 @@ package ipvsnl
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -108,12 +109,9 @@ func newLink(w wire) *link {
 // limit applies the time limit patience and ctx to all operations of the socket, until the returned function is called.
 func (l *link) limit(ctx context.Context) (end func() bool, err error) {
 	end = context.AfterFunc(ctx, func() { _ = l.conn.SetDeadline(time.Unix(1, 0)) })
-	if err := l.conn.SetDeadline(time.Now().Add(patience)); err != nil {
-		end()
-		return nil, err
-	}
+	err = l.conn.SetDeadline(time.Now().Add(patience))
 	// If ctx has ended, this call may have overwritten the deadline that ended all operations.
-	if err := ctx.Err(); err != nil {
+	if err = cmp.Or(err, ctx.Err()); err != nil {
 		end()
 		return nil, err
 	}
@@ -137,10 +135,6 @@ func (l *link) resolve(ctx context.Context) error {
 	}
 	l.family = family.ID
 	return nil
-}
-
-func (l *link) message(flags netlink.HeaderFlags, data []byte) netlink.Message {
-	return netlink.Message{Header: netlink.Header{Type: netlink.HeaderType(l.family), Flags: netlink.Request | flags}, Data: data}
 }
 
 // list sends a request for a list and returns its entries without duplicates. The kernel may list an entry twice
@@ -171,7 +165,8 @@ func (l *link) ask(ctx context.Context, flags netlink.HeaderFlags, data []byte) 
 		return nil, err
 	}
 	defer end()
-	return l.conn.Execute(l.message(flags, data))
+	header := netlink.Header{Type: netlink.HeaderType(l.family), Flags: netlink.Request | flags}
+	return l.conn.Execute(netlink.Message{Header: header, Data: data})
 }
 
 // send sends the requests in one system call, and stores the kernel's verdict on each of them, nil for success. The
@@ -215,10 +210,45 @@ var errNotSent = errors.New("sending to the kernel")
 
 // isVerdict distinguishes the kernel's verdict on a request from a failure of the socket.
 func isVerdict(err error) (*netlink.OpError, bool) {
-	var op *netlink.OpError
-	if !errors.As(err, &op) || op.Sequence == 0 {
+	op, ok := errors.AsType[*netlink.OpError](err)
+	if !ok || op.Sequence == 0 {
 		return nil, false
 	}
-	var errno unix.Errno
-	return op, errors.As(op.Err, &errno)
+	_, ok = errors.AsType[unix.Errno](op.Err)
+	return op, ok
+}
+
+// messages has the encoded requests of one send.
+type messages struct {
+	bytes  buffer
+	starts []int // offset of each request
+}
+
+func (m *messages) reset() { m.bytes, m.starts = m.bytes[:0], m.starts[:0] }
+
+// add appends the request that write encodes. If write fails, it appends nothing.
+func (m *messages) add(write func(*buffer) error) error {
+	start := len(m.bytes)
+	m.bytes = append(m.bytes, make([]byte, unix.NLMSG_HDRLEN)...)
+	if err := write(&m.bytes); err != nil {
+		m.bytes = m.bytes[:start]
+		return err
+	}
+	m.starts = append(m.starts, start)
+	return nil
+}
+
+// setHeaders writes the headers. The sequence numbers start at first, and only the last request asks for an
+// acknowledgement.
+func (m *messages) setHeaders(family uint16, first uint32) {
+	end := len(m.bytes)
+	flags := netlink.Request | netlink.Acknowledge
+	for i := len(m.starts) - 1; i >= 0; i-- {
+		header := m.bytes[m.starts[i]:end]
+		binary.NativeEndian.PutUint32(header, uint32(len(header)))
+		binary.NativeEndian.PutUint16(header[4:], family)
+		binary.NativeEndian.PutUint16(header[6:], uint16(flags))
+		binary.NativeEndian.PutUint32(header[8:], first+uint32(i))
+		end, flags = m.starts[i], netlink.Request
+	}
 }

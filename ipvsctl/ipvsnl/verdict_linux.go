@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -13,40 +12,38 @@ import (
 // verdict translates the kernel's error for an operation. The meaning of a number depends on the command. The
 // argument gone is true if the netlink family has disappeared in the meantime.
 func verdict(op *ipvsctl.Op, err error, gone bool) error {
-	var errno unix.Errno
-	if !errors.As(err, &errno) {
-		return err
-	}
-	switch errno {
+	switch errnoOf(err) {
 	case unix.EEXIST:
-		return answer(ipvsctl.ErrExist, err, errno, "")
+		return answer(ipvsctl.ErrExist, err, "")
 	case unix.ESRCH:
-		return answer(ipvsctl.ErrNoService, err, errno, "")
+		return answer(ipvsctl.ErrNoService, err, "")
 	case unix.ENOENT:
 		switch {
 		case gone:
-			return answer(ipvsctl.ErrUnavailable, err, errno, "the module ip_vs was unloaded")
+			return general(err)
 		case op.Kind.OnDest():
-			return answer(ipvsctl.ErrNoDest, err, errno, "")
+			return answer(ipvsctl.ErrNoDest, err, "")
 		}
-		return answer(ipvsctl.ErrNoModule, err, errno, missingModule(&op.Service))
+		return answer(ipvsctl.ErrNoModule, err, missingModule(&op.Service))
 	case unix.ERANGE:
-		return answer(ipvsctl.ErrRange, err, errno, fmt.Sprintf("weight %d, thresholds %d and %d", op.Dest.Weight, op.Dest.Upper, op.Dest.Lower))
+		return answer(ipvsctl.ErrRange, err, fmt.Sprintf("weight %d, thresholds %d and %d", op.Dest.Weight, op.Dest.Upper, op.Dest.Lower))
 	case unix.EINVAL:
-		return answer(ipvsctl.ErrInvalid, err, errno, hint(op))
+		return answer(ipvsctl.ErrInvalid, err, hint(op))
 	case unix.EAFNOSUPPORT:
-		return answer(ipvsctl.ErrInvalid, err, errno, "this kernel does not balance this address family")
+		return answer(ipvsctl.ErrInvalid, err, "this kernel does not balance this address family")
 	}
-	return general(err, errno)
+	return general(err)
 }
 
 // general translates the errors that every command may return.
-func general(err error, errno unix.Errno) error {
-	switch errno {
+func general(err error) error {
+	switch errnoOf(err) {
+	case unix.ENOENT:
+		return answer(ipvsctl.ErrUnavailable, err, "the module ip_vs was unloaded")
 	case unix.ENOPROTOOPT:
-		return answer(ipvsctl.ErrUnavailable, err, errno, "the module is being unloaded")
+		return answer(ipvsctl.ErrUnavailable, err, "the module is being unloaded")
 	case unix.EPERM:
-		return answer(unix.EPERM, err, errno, "even reading requires CAP_NET_ADMIN in the initial user namespace, which root in an unprivileged container does not have")
+		return answer(unix.EPERM, err, "even reading requires CAP_NET_ADMIN in the initial user namespace, which root in an unprivileged container does not have")
 	}
 	return err
 }
@@ -56,15 +53,15 @@ func explain(doing string, err error) error {
 	if err == nil {
 		return nil
 	}
-	var errno unix.Errno
-	if _, ok := isVerdict(err); ok && errors.As(err, &errno) {
-		if errno == unix.ENOENT {
-			err = answer(ipvsctl.ErrUnavailable, err, errno, "the module ip_vs was unloaded")
-		} else {
-			err = general(err, errno)
-		}
+	return fmt.Errorf("%s: %w", doing, general(err))
+}
+
+// errnoOf returns the error number in a verdict of the kernel, and zero for any other error.
+func errnoOf(err error) (errno unix.Errno) {
+	if op, ok := isVerdict(err); ok {
+		errno, _ = errors.AsType[unix.Errno](op.Err)
 	}
-	return fmt.Errorf("%s: %w", doing, err)
+	return errno
 }
 
 // kernelError is an error of the kernel with its meaning. It does not use the standard text of the error number,
@@ -78,13 +75,12 @@ type kernelError struct {
 func (e *kernelError) Error() string   { return e.text }
 func (e *kernelError) Unwrap() []error { return []error{e.meaning, e.cause} }
 
-func answer(meaning, cause error, errno unix.Errno, detail string) error {
-	text := fmt.Sprintf("%v (%s)", meaning, unix.ErrnoName(errno))
+func answer(meaning, cause error, detail string) error {
+	text := fmt.Sprintf("%v (%s)", meaning, unix.ErrnoName(errnoOf(cause)))
 	if detail != "" {
 		text += ": " + detail
 	}
-	var op *netlink.OpError
-	if errors.As(cause, &op) && op.Message != "" {
+	if op, ok := isVerdict(cause); ok && op.Message != "" {
 		text += ": kernel message: " + op.Message
 	}
 	return &kernelError{meaning: meaning, cause: cause, text: text}

@@ -3,6 +3,7 @@
 package ipvstest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -50,21 +51,15 @@ func (f *Fake) Refuse(fn func(ipvsctl.Op) error) { f.locked(func() { f.refuse = 
 func (f *Fake) FailReads(err error) { f.locked(func() { f.readErr = err }) }
 
 // Log returns the operations since the last call of Log, in order, including those that failed.
-func (f *Fake) Log() []ipvsctl.Op {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	log := f.log
-	f.log = nil
+func (f *Fake) Log() (log []ipvsctl.Op) {
+	f.locked(func() { log, f.log = f.log, nil })
 	return log
 }
 
 // Reads returns how many services were read since the last call of Reads. Reading from the kernel costs one
 // request for each service.
-func (f *Fake) Reads() int {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	n := f.reads
-	f.reads = 0
+func (f *Fake) Reads() (n int) {
+	f.locked(func() { n, f.reads = f.reads, 0 })
 	return n
 }
 
@@ -114,11 +109,8 @@ func (f *Fake) ReadServices(ctx context.Context, keys []ipvsctl.ServiceKey) (ipv
 func (f *Fake) read(ctx context.Context, keys func() []ipvsctl.ServiceKey) (ipvsctl.LiveTable, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if err := f.usable(ctx); err != nil {
+	if err := cmp.Or(f.usable(ctx), f.readErr); err != nil {
 		return nil, err
-	}
-	if f.readErr != nil {
-		return nil, f.readErr
 	}
 	var table ipvsctl.LiveTable
 	for _, key := range keys() {
@@ -161,9 +153,7 @@ func (f *Fake) Apply(ctx context.Context, ops []ipvsctl.Op) []error {
 
 // Close implements ipvsctl.Handle.
 func (f *Fake) Close() error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.closed = true
+	f.locked(func() { f.closed = true })
 	return nil
 }
 

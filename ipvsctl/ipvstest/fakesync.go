@@ -1,6 +1,7 @@
 package ipvstest
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -31,24 +32,17 @@ func (f *FakeSync) Fail(err error) {
 func (f *FakeSync) SyncDaemons(ctx context.Context) ([]ipvsctl.SyncDaemon, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if err := f.usable(ctx); err != nil {
+	if err := cmp.Or(f.err, ctx.Err()); err != nil {
 		return nil, err
 	}
 	return slices.Clone(f.daemons), nil
-}
-
-func (f *FakeSync) usable(ctx context.Context) error {
-	if f.err != nil {
-		return f.err
-	}
-	return ctx.Err()
 }
 
 // StartSync implements ipvsctl.SyncHandle.
 func (f *FakeSync) StartSync(ctx context.Context, d ipvsctl.SyncDaemon) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if err := f.usable(ctx); err != nil {
+	if err := cmp.Or(f.err, ctx.Err()); err != nil {
 		return err
 	}
 	if f.find(d.Role) >= 0 {
@@ -58,9 +52,7 @@ func (f *FakeSync) StartSync(ctx context.Context, d ipvsctl.SyncDaemon) error {
 	if !slices.Contains(f.Interfaces, d.Interface) || !d.Group.IsMulticast() {
 		return ipvsctl.ErrInvalid
 	}
-	if d.MaxLen == 0 {
-		d.MaxLen = 1472
-	}
+	d.MaxLen = cmp.Or(d.MaxLen, 1472)
 	f.daemons = append(f.daemons, d)
 	slices.SortFunc(f.daemons, func(a, b ipvsctl.SyncDaemon) int { return int(a.Role) - int(b.Role) })
 	return nil
@@ -70,7 +62,7 @@ func (f *FakeSync) StartSync(ctx context.Context, d ipvsctl.SyncDaemon) error {
 func (f *FakeSync) StopSync(ctx context.Context, d ipvsctl.SyncDaemon) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if err := f.usable(ctx); err != nil {
+	if err := cmp.Or(f.err, ctx.Err()); err != nil {
 		return err
 	}
 	i := f.find(d.Role)
