@@ -214,16 +214,7 @@ func (t addressTable) present() []PresentAddress {
 
 // Compare orders addresses by interface, address and prefix length.
 func (a Address) Compare(b Address) int {
-	return cmp.Or(
-		cmp.Compare(a.Interface, b.Interface),
-		a.Prefix.Addr().Compare(b.Prefix.Addr()),
-		cmp.Compare(a.Prefix.Bits(), b.Prefix.Bits()),
-	)
-}
-
-func sortedSet(addrs []Address) []Address {
-	set := slices.SortedFunc(slices.Values(addrs), Address.Compare)
-	return slices.Compact(set)
+	return cmp.Or(cmp.Compare(a.Interface, b.Interface), comparePrefixes(a.Prefix, b.Prefix))
 }
 
 // ordered returns the links by index.

@@ -54,16 +54,11 @@ func (h host) read(ctx context.Context) (addressTable, error) {
 }
 
 func (h host) heldAddresses(ctx context.Context, links []Link) ([]heldAddress, error) {
-	names := make(map[int]string, len(links))
-	for _, l := range links {
-		names[l.Index] = l.Name
-	}
-	list, err := complete(ctx, func() ([][]byte, error) {
-		return h.request(unix.RTM_GETADDR, unix.NLM_F_DUMP, unix.RTM_NEWADDR, make([]byte, unix.SizeofIfAddrmsg))
-	})
+	list, err := h.list(ctx, unix.RTM_GETADDR, unix.RTM_NEWADDR, unix.AF_UNSPEC, unix.SizeofIfAddrmsg)
 	if err != nil {
 		return nil, fmt.Errorf("listing addresses: %w", err)
 	}
+	names := namesOf(links)
 	held := make([]heldAddress, 0, len(list))
 	for _, m := range list {
 		a, ok := decodeAddress(m)
@@ -86,6 +81,20 @@ func (h host) request(kind, flags, answer int, message []byte) ([][]byte, error)
 	return r.Execute(unix.NETLINK_ROUTE, uint16(answer))
 }
 
+// list returns all messages of one type and family, without their netlink header. The request consists of a
+// header of that size.
+func (h host) list(ctx context.Context, kind, answer int, family uint8, size int) ([][]byte, error) {
+	header := make([]byte, size)
+	header[0] = family
+	return complete(ctx, func() ([][]byte, error) { return h.request(kind, unix.NLM_F_DUMP, answer, header) })
+}
+
+// create adds an address or a route that does not exist yet.
+func (h host) create(kind int, message []byte) error {
+	_, err := h.request(kind, unix.NLM_F_CREATE|unix.NLM_F_EXCL|unix.NLM_F_ACK, 0, message)
+	return err
+}
+
 func prefixOf(n *net.IPNet) (netip.Prefix, bool) {
 	if n == nil {
 		return netip.Prefix{}, false
@@ -99,7 +108,7 @@ func prefixOf(n *net.IPNet) (netip.Prefix, bool) {
 }
 
 func (h host) add(link Link, prefix netip.Prefix, with Attributes, tag addressTag) error {
-	_, err := h.request(unix.RTM_NEWADDR, unix.NLM_F_CREATE|unix.NLM_F_EXCL|unix.NLM_F_ACK, 0, newAddress(link, prefix, with, tag))
+	err := h.create(unix.RTM_NEWADDR, newAddress(link, prefix, with, tag))
 	switch {
 	case prefix.Addr().Is6() && errors.Is(err, unix.EACCES):
 		return fmt.Errorf("IPv6 is disabled on the interface (net/ipv6/conf/%s/disable_ipv6): %w", link.Name, err)

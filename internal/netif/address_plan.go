@@ -37,24 +37,19 @@ func planAddresses(desired []Address, actual addressTable) addressPlan {
 			wanted[i] = true
 		}
 		addr := want.Prefix.Addr()
-		if !want.Prefix.IsValid() || addr.Is4In6() || addr.IsUnspecified() || addr.IsMulticast() {
-			plan.failed = append(plan.failed, &AddressError{want, "adding", errNotUnicast})
-			continue
-		}
-		if _, ok := actual.links[want.Interface]; !ok {
-			plan.failed = append(plan.failed, &AddressError{want, "adding", ErrNoInterface})
-			continue
-		}
-		if actual.excluded[want.Interface] {
-			plan.failed = append(plan.failed, &AddressError{want, "adding", errExcluded})
-			continue
-		}
+		link, linkExists := actual.links[want.Interface]
 		switch {
+		case !want.Prefix.IsValid() || addr.Is4In6() || addr.IsUnspecified() || addr.IsMulticast():
+			plan.failed = append(plan.failed, &AddressError{want, "adding", errNotUnicast})
+		case !linkExists:
+			plan.failed = append(plan.failed, &AddressError{want, "adding", ErrNoInterface})
+		case actual.excluded[want.Interface]:
+			plan.failed = append(plan.failed, &AddressError{want, "adding", errExcluded})
 		case !there:
 			plan.add = append(plan.add, want)
 		case !actual.held[i].Ours:
 			plan.foreign = append(plan.foreign, want)
-		case !actual.held[i].has.suits(actual.attributes[want], actual.links[want.Interface]):
+		case !actual.held[i].has.suits(actual.attributes[want], link):
 			wanted[i] = false
 			plan.add = append(plan.add, want)
 		}

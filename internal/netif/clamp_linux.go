@@ -1,9 +1,7 @@
 package netif
 
 import (
-	"encoding/binary"
 	"fmt"
-	"net/netip"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
@@ -33,44 +31,17 @@ func clampExprs(c Clamp) ([]expr.Any, error) {
 	if !c.Address.IsValid() || c.MSS == 0 {
 		return nil, fmt.Errorf("invalid clamp %s", c)
 	}
-	family, offset, length := byte(unix.NFPROTO_IPV4), uint32(12), uint32(4)
-	if c.Address.Is6() {
-		family, offset, length = unix.NFPROTO_IPV6, 8, 16
-	}
-	exprs := []expr.Any{
-		&expr.Immediate{Register: 1, Data: binary.BigEndian.AppendUint16(nil, c.MSS)},
-		&expr.Exthdr{SourceRegister: 1, Type: optionMSS, Offset: 2, Len: 2, Op: expr.ExthdrOpTcpopt},
-	}
-	match := []expr.Any{
-		&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1}, equals([]byte{family}),
-		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: offset, Len: length}, equals(c.Address.AsSlice()),
-		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, equals([]byte{unix.IPPROTO_TCP}),
+	exprs := append(matchIP(c.Address, 12, 8, unix.IPPROTO_TCP),
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 13, Len: 1},
-		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{tcpSYN | tcpRST}, Xor: []byte{0}}, equals([]byte{tcpSYN}),
-	}
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{tcpSYN | tcpRST}, Xor: []byte{0}}, equals([]byte{tcpSYN}))
 	if c.Port != 0 {
-		match = append(match, &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 0, Len: 2},
-			equals(binary.BigEndian.AppendUint16(nil, c.Port)))
+		exprs = append(exprs, matchBytes(expr.PayloadBaseTransportHeader, 0, be16(c.Port))...)
 	}
-	return append(match, exprs...), nil
+	return append(exprs, &expr.Immediate{Register: 1, Data: be16(c.MSS)},
+		&expr.Exthdr{SourceRegister: 1, Type: optionMSS, Offset: 2, Len: 2, Op: expr.ExthdrOpTcpopt}), nil
 }
 
 // clampOf decodes such a rule.
-func clampOf(exprs []expr.Any) (Clamp, bool) {
-	if len(exprs) != 11 && len(exprs) != 13 {
-		return Clamp{}, false
-	}
-	source, ok := exprs[3].(*expr.Cmp)
-	size, sized := exprs[len(exprs)-2].(*expr.Immediate)
-	if !ok || !sized || len(size.Data) != 2 {
-		return Clamp{}, false
-	}
-	c := Clamp{MSS: binary.BigEndian.Uint16(size.Data)}
-	if c.Address, ok = netip.AddrFromSlice(source.Data); !ok {
-		return Clamp{}, false
-	}
-	if port, ok := exprs[10].(*expr.Cmp); ok && len(port.Data) == 2 {
-		c.Port = binary.BigEndian.Uint16(port.Data)
-	}
-	return c, true
+func clampOf(exprs []expr.Any) Clamp {
+	return Clamp{Address: addressAt(exprs, 3), Port: numberAt(exprs, 10), MSS: numberAt(exprs, len(exprs)-2)}
 }

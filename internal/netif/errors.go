@@ -59,8 +59,7 @@ func (e *PrivilegeError) Is(target error) bool { return target == fs.ErrPermissi
 // explain returns a PrivilegeError for EPERM. With netlink, EACCES has other meanings, such
 // as disabled IPv6 on the interface.
 func explain(err error) error {
-	var known *PrivilegeError
-	if errors.Is(err, syscall.EPERM) && !errors.As(err, &known) {
+	if _, known := errors.AsType[*PrivilegeError](err); errors.Is(err, syscall.EPERM) && !known {
 		return &PrivilegeError{Err: err}
 	}
 	return err
@@ -75,3 +74,11 @@ func (e *SysctlError) Error() string { return e.Err.Error() }
 
 // Unwrap returns the reasons.
 func (e *SysctlError) Unwrap() error { return e.Err }
+
+// unlessGone returns the error of a removal, or nil if the kernel reported a missing object with the number gone.
+func unlessGone(err error, gone syscall.Errno) error {
+	if errors.Is(err, gone) {
+		return nil
+	}
+	return err
+}

@@ -69,7 +69,7 @@ func (u undo) keepAdvertisements(want []Sysctl) ([]Sysctl, error) {
 	var first []Sysctl
 	for _, name := range names {
 		path := "net/ipv6/conf/" + name + "/"
-		if name == "all" || slices.ContainsFunc(want, func(s Sysctl) bool { return s.Path == path+"accept_ra" }) {
+		if name == "all" || indexOf(want, path+"accept_ra") >= 0 {
 			continue
 		}
 		accept, err := u.sys.readSysctl(path + "accept_ra")

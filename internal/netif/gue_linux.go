@@ -2,7 +2,6 @@ package netif
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -80,7 +79,7 @@ func addGUEPort(port netip.AddrPort) error {
 	f := fouOf(port)
 	request := nl.NewNetlinkRequest(family, unix.NLM_F_ACK)
 	request.AddData(&nl.Genlmsg{Command: netlink.FOU_CMD_ADD, Version: 1})
-	request.AddData(nl.NewRtAttr(netlink.FOU_ATTR_PORT, binary.BigEndian.AppendUint16(nil, port.Port())))
+	request.AddData(nl.NewRtAttr(netlink.FOU_ATTR_PORT, be16(port.Port())))
 	request.AddData(nl.NewRtAttr(netlink.FOU_ATTR_TYPE, []byte{byte(f.EncapType)}))
 	request.AddData(nl.NewRtAttr(netlink.FOU_ATTR_AF, []byte{byte(f.Family)}))
 	_, err = request.Execute(unix.NETLINK_GENERIC, 0)

@@ -23,3 +23,12 @@ type Link struct {
 
 // Running reports whether the link is administratively up and has a carrier.
 func (l Link) Running() bool { return l.Up && l.Carrier }
+
+// namesOf returns the names of links by index.
+func namesOf(links []Link) map[int]string {
+	names := make(map[int]string, len(links))
+	for _, l := range links {
+		names[l.Index] = l.Name
+	}
+	return names
+}

@@ -86,3 +86,12 @@ func (RealServer) AddGUEPort(context.Context, netip.AddrPort) error { return err
 
 // RemoveGUEPort requires Linux.
 func (RealServer) RemoveGUEPort(context.Context, netip.AddrPort) error { return errOtherSystem }
+
+// NewOutage requires Linux.
+func NewOutage(context.Context, string) (Outage, error) { return Outage{}, errors.ErrUnsupported }
+
+// Begin requires Linux.
+func (o Outage) Begin() error { return errors.ErrUnsupported }
+
+// End requires Linux.
+func (o Outage) End() error { return errors.ErrUnsupported }

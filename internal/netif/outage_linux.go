@@ -41,18 +41,18 @@ func NewOutage(ctx context.Context, ifname string) (Outage, error) {
 	if len(on) == 0 {
 		return o, fmt.Errorf("%w: %s", ErrNoInterface, ifname)
 	}
-	addresses, err := dumpOf(ctx, unix.RTM_GETADDR, unix.RTM_NEWADDR, unix.AF_INET6, unix.SizeofIfAddrmsg)
+	addresses, err := host{}.list(ctx, unix.RTM_GETADDR, unix.RTM_NEWADDR, unix.AF_INET6, unix.SizeofIfAddrmsg)
 	if err != nil {
 		return o, fmt.Errorf("listing addresses: %w", err)
 	}
 	for _, m := range addresses {
-		const flags, scope, index = 2, 3, 4 // in struct ifaddrmsg
-		if on[binary.NativeEndian.Uint32(m[index:])] && m[flags]&unix.IFA_F_PERMANENT != 0 && m[scope] != unix.RT_SCOPE_LINK && !ours(m) {
+		const flags = 2 // in struct ifaddrmsg
+		if a, ok := decodeAddress(m); ok && on[uint32(a.index)] && m[flags]&unix.IFA_F_PERMANENT != 0 && a.has.Scope != "link" && !a.Ours {
 			o.Addresses = append(o.Addresses, m)
 		}
 	}
 	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
-		routes, err := dumpOf(ctx, unix.RTM_GETROUTE, unix.RTM_NEWROUTE, family, unix.SizeofRtMsg)
+		routes, err := host{}.list(ctx, unix.RTM_GETROUTE, unix.RTM_NEWROUTE, family, unix.SizeofRtMsg)
 		if err != nil {
 			return o, fmt.Errorf("listing routes: %w", err)
 		}
@@ -76,21 +76,6 @@ func NewOutage(ctx context.Context, ifname string) (Outage, error) {
 		return o, fmt.Errorf("%s has %d routes, more than the %d that haldir can restore", ifname, len(o.Routes), maxOutage)
 	}
 	return o, nil
-}
-
-// dumpOf lists the messages of one type, without their netlink header.
-func dumpOf(ctx context.Context, ask, answer int, family uint8, size int) ([][]byte, error) {
-	return complete(ctx, func() ([][]byte, error) {
-		request := nl.NewNetlinkRequest(ask, unix.NLM_F_DUMP)
-		request.AddRawData(append([]byte{family}, make([]byte, size-1)...))
-		return request.Execute(unix.NETLINK_ROUTE, uint16(answer))
-	})
-}
-
-// ours reports whether haldir added the address of a message.
-func ours(address []byte) bool {
-	held, ok := decodeAddress(address)
-	return ok && held.Ours
 }
 
 // leadsTo reports whether a route uses one of the interfaces.
@@ -161,9 +146,7 @@ func putBack(kind int, messages [][]byte) error {
 		var left [][]byte
 		var errs []error
 		for _, m := range messages {
-			request := nl.NewNetlinkRequest(kind, unix.NLM_F_CREATE|unix.NLM_F_EXCL|unix.NLM_F_ACK)
-			request.AddRawData(m)
-			if _, err := request.Execute(unix.NETLINK_ROUTE, 0); err != nil && !errors.Is(err, unix.EEXIST) {
+			if err := (host{}).create(kind, m); err != nil && !errors.Is(err, unix.EEXIST) {
 				left, errs = append(left, m), append(errs, err)
 			}
 		}

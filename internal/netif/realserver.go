@@ -1,5 +1,20 @@
 package netif
 
+import "net/netip"
+
 // RealServer reads and changes the settings of a real server in the network namespace of this
 // process.
 type RealServer struct{}
+
+// Connection is an open TCP connection of this host.
+type Connection struct {
+	Local, Remote netip.AddrPort
+}
+
+// GUEPort returns a UDP port that receives GUE, with the unspecified address of its family.
+func GUEPort(port uint16, six bool) netip.AddrPort {
+	if six {
+		return netip.AddrPortFrom(netip.IPv6Unspecified(), port)
+	}
+	return netip.AddrPortFrom(netip.IPv4Unspecified(), port)
+}

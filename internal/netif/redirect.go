@@ -62,7 +62,7 @@ func (t redirectTables) read(ctx context.Context) (Redirects, error) {
 		all.Rules = append(all.Rules, found.Rules...)
 		all.Strange += found.Strange
 	}
-	all.Rules = sortedRules(all.Rules)
+	all.Rules = sortedSet(all.Rules)
 	return all, nil
 }
 

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"net/netip"
+	"slices"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
@@ -36,46 +36,21 @@ func redirectExprs(r Redirect) ([]expr.Any, error) {
 	if !known || !r.Address.IsValid() || r.Port == 0 || r.To == 0 {
 		return nil, fmt.Errorf("%s cannot be redirected", r)
 	}
-	family, offset, length := byte(unix.NFPROTO_IPV4), uint32(16), uint32(4)
-	if r.Address.Is6() {
-		family, offset, length = unix.NFPROTO_IPV6, 24, 16
-	}
-	return []expr.Any{
-		&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1}, equals([]byte{family}),
-		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: offset, Len: length}, equals(r.Address.AsSlice()),
-		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, equals([]byte{protocol}),
-		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2}, equals(binary.BigEndian.AppendUint16(nil, r.Port)),
+	return slices.Concat(matchIP(r.Address, 16, 24, protocol), matchBytes(expr.PayloadBaseTransportHeader, 2, be16(r.Port)), []expr.Any{
 		&expr.Fib{Register: 1, FlagDADDR: true, FlagIIF: true, ResultADDRTYPE: true},
 		&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: binary.NativeEndian.AppendUint32(nil, unix.RTN_LOCAL)},
-		&expr.Immediate{Register: 1, Data: binary.BigEndian.AppendUint16(nil, r.To)},
+		&expr.Immediate{Register: 1, Data: be16(r.To)},
 		&expr.Redir{RegisterProtoMin: 1},
-	}, nil
+	}), nil
 }
 
 // redirectOf decodes such a rule.
-func redirectOf(exprs []expr.Any) (Redirect, bool) {
-	if len(exprs) != 12 {
-		return Redirect{}, false
-	}
-	data := func(i int) []byte {
-		switch e := exprs[i].(type) {
-		case *expr.Cmp:
-			return e.Data
-		case *expr.Immediate:
-			return e.Data
-		}
-		return nil
-	}
-	var r Redirect
-	r.Address, _ = netip.AddrFromSlice(data(3))
+func redirectOf(exprs []expr.Any) Redirect {
+	r := Redirect{Address: addressAt(exprs, 3), Port: numberAt(exprs, 7), To: numberAt(exprs, 10)}
 	for name, number := range redirectProtocols {
-		if bytes.Equal(data(5), []byte{number}) {
+		if bytes.Equal(dataAt(exprs, 5), []byte{number}) {
 			r.Protocol = name
 		}
 	}
-	if len(data(7)) != 2 || len(data(10)) != 2 {
-		return Redirect{}, false
-	}
-	r.Port, r.To = binary.BigEndian.Uint16(data(7)), binary.BigEndian.Uint16(data(10))
-	return r, true
+	return r
 }

@@ -47,7 +47,7 @@ func TestKernelRedirects(t *testing.T) {
 			}
 			got := readTable(t)
 			equate := cmp.Options{cmpopts.EquateComparable(netip.Addr{}), cmpopts.EquateEmpty()}
-			if d := cmp.Diff(Redirects{Present: len(want) > 0, Rules: sortedRules(want)}, got, equate); d != "" {
+			if d := cmp.Diff(Redirects{Present: len(want) > 0, Rules: sortedSet(want)}, got, equate); d != "" {
 				t.Errorf("(-want +got):\n%s", d)
 			}
 		}

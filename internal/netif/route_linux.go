@@ -69,11 +69,7 @@ func RouteTo(ctx context.Context, dst, source netip.Addr) (Route, error) {
 }
 
 func routeTo(names map[int]string, dst, source netip.Addr) (Route, error) {
-	options := &netlink.RouteGetOptions{}
-	if source.IsValid() {
-		options.SrcAddr = source.AsSlice()
-	}
-	list, err := netlink.RouteGetWithOptions(dst.AsSlice(), options)
+	list, err := netlink.RouteGetWithOptions(dst.AsSlice(), &netlink.RouteGetOptions{SrcAddr: source.AsSlice()})
 	if err == nil && len(list) == 0 {
 		err = errors.New("the kernel returned none")
 	}
@@ -134,14 +130,7 @@ func noRoute(err error) bool {
 
 func linkNames(ctx context.Context) (map[int]string, error) {
 	links, err := Links(ctx)
-	if err != nil {
-		return nil, err
-	}
-	names := make(map[int]string, len(links))
-	for _, l := range links {
-		names[l.Index] = l.Name
-	}
-	return names, nil
+	return namesOf(links), err
 }
 
 func addrOf(ip net.IP) netip.Addr {

@@ -24,9 +24,10 @@ func (r Rules[T]) Are(want []T) bool {
 	if len(want) == 0 {
 		return !r.Present
 	}
-	return r.Strange == 0 && slices.Equal(r.Rules, sortedRules(want))
+	return r.Strange == 0 && slices.Equal(r.Rules, sortedSet(want))
 }
 
-func sortedRules[T Rule[T]](list []T) []T {
+// sortedSet returns a sorted copy of a list of rules or addresses, without duplicates.
+func sortedSet[T Rule[T]](list []T) []T {
 	return slices.Compact(slices.SortedFunc(slices.Values(list), T.Compare))
 }

@@ -2,8 +2,10 @@ package netif
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/google/nftables"
@@ -23,8 +25,8 @@ type ruleTable[T Rule[T]] struct {
 	hook     *nftables.ChainHook
 	priority *nftables.ChainPriority
 	exprs    func(T) ([]expr.Any, error)
-	// parse decodes a rule, or returns false for one of another type.
-	parse func([]expr.Any) (T, bool)
+	// parse reads the values from the positions at which exprs puts them. It accepts any rule, see decode.
+	parse func([]expr.Any) T
 	// feature and modules are for the error if the kernel does not support the rules.
 	feature, modules string
 }
@@ -82,7 +84,7 @@ func (t ruleTable[T]) dump(conn *nftables.Conn) (Rules[T], error) {
 			}
 		}
 	}
-	found.Rules = sortedRules(found.Rules)
+	found.Rules = sortedSet(found.Rules)
 	return found, nil
 }
 
@@ -95,10 +97,7 @@ func (t ruleTable[T]) active(c *nftables.Chain) bool {
 // decode decodes a rule. It returns false unless haldir would encode the result in the same
 // way.
 func (t ruleTable[T]) decode(exprs []expr.Any) (T, bool) {
-	r, ok := t.parse(exprs)
-	if !ok {
-		return r, false
-	}
+	r := t.parse(exprs)
 	want, err := t.exprs(r)
 	return r, err == nil && nft.Same(want, exprs)
 }
@@ -121,7 +120,7 @@ func (t ruleTable[T]) replace(ctx context.Context, want []T) error {
 	}
 	fill := func(table *nftables.Table) error {
 		chain := conn.AddChain(&nftables.Chain{Name: t.chain, Table: table, Type: t.kind, Hooknum: t.hook, Priority: t.priority})
-		for _, r := range sortedRules(want) {
+		for _, r := range sortedSet(want) {
 			exprs, err := t.exprs(r)
 			if err != nil {
 				return err
@@ -159,3 +158,52 @@ func (t ruleTable[T]) commit(conn *nftables.Conn) error {
 
 // equals compares register 1 with data.
 func equals(data []byte) *expr.Cmp { return &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: data} }
+
+// matchMeta matches a property of the packet.
+func matchMeta(key expr.MetaKey, value byte) []expr.Any {
+	return []expr.Any{&expr.Meta{Key: key, Register: 1}, equals([]byte{value})}
+}
+
+// matchBytes matches data at an offset in a header.
+func matchBytes(header expr.PayloadBase, offset uint32, data []byte) []expr.Any {
+	return []expr.Any{&expr.Payload{DestRegister: 1, Base: header, Offset: offset, Len: uint32(len(data))}, equals(data)}
+}
+
+// matchIP matches the family of an address, the address at the offset for its family, and the protocol.
+func matchIP(address netip.Addr, offset4, offset6 uint32, protocol byte) []expr.Any {
+	family, offset := byte(unix.NFPROTO_IPV4), offset4
+	if address.Is6() {
+		family, offset = unix.NFPROTO_IPV6, offset6
+	}
+	return slices.Concat(matchMeta(expr.MetaKeyNFPROTO, family),
+		matchBytes(expr.PayloadBaseNetworkHeader, offset, address.AsSlice()), matchMeta(expr.MetaKeyL4PROTO, protocol))
+}
+
+func be16(n uint16) []byte { return binary.BigEndian.AppendUint16(nil, n) }
+
+// dataAt returns the data that expression i compares or loads, or nil if there is no such expression.
+func dataAt(exprs []expr.Any, i int) []byte {
+	if i >= 0 && i < len(exprs) {
+		switch e := exprs[i].(type) {
+		case *expr.Cmp:
+			return e.Data
+		case *expr.Immediate:
+			return e.Data
+		}
+	}
+	return nil
+}
+
+// addressAt returns dataAt as an address, or the zero value.
+func addressAt(exprs []expr.Any, i int) netip.Addr {
+	address, _ := netip.AddrFromSlice(dataAt(exprs, i))
+	return address
+}
+
+// numberAt returns dataAt as a number of 16 bits, or zero.
+func numberAt(exprs []expr.Any, i int) uint16 {
+	if data := dataAt(exprs, i); len(data) == 2 {
+		return binary.BigEndian.Uint16(data)
+	}
+	return 0
+}

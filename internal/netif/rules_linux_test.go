@@ -27,7 +27,7 @@ func eachIsReadBack[T Rule[T]](t *testing.T, read func(context.Context) (Rules[T
 				t.Fatal(err)
 			}
 			equate := cmp.Options{cmpopts.EquateComparable(netip.Addr{}), cmpopts.EquateEmpty()}
-			if d := cmp.Diff(Rules[T]{Present: len(want) > 0, Rules: sortedRules(want)}, got, equate); d != "" {
+			if d := cmp.Diff(Rules[T]{Present: len(want) > 0, Rules: sortedSet(want)}, got, equate); d != "" {
 				t.Errorf("(-want +got):\n%s", d)
 			}
 		}

@@ -3,7 +3,7 @@ package netif
 import (
 	"errors"
 	"fmt"
-	"net/netip"
+	"slices"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
@@ -51,22 +51,11 @@ func silenceExprs(s Silence) ([]expr.Any, error) {
 	if !s.Address.Is4() {
 		return nil, fmt.Errorf("%s: ARP is only for IPv4", s.Address)
 	}
-	return []expr.Any{
-		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: 0, Len: 6}, equals([]byte{0, 1, 8, 0, 6, 4}),
-		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: 14, Len: 4}, equals(s.Address.AsSlice()),
-		&expr.Verdict{Kind: expr.VerdictDrop},
-	}, nil
+	return slices.Concat(
+		matchBytes(expr.PayloadBaseNetworkHeader, 0, []byte{0, 1, 8, 0, 6, 4}),
+		matchBytes(expr.PayloadBaseNetworkHeader, 14, s.Address.AsSlice()),
+		[]expr.Any{&expr.Verdict{Kind: expr.VerdictDrop}}), nil
 }
 
 // silenceOf decodes such a rule.
-func silenceOf(exprs []expr.Any) (Silence, bool) {
-	if len(exprs) != 5 {
-		return Silence{}, false
-	}
-	sender, ok := exprs[3].(*expr.Cmp)
-	if !ok {
-		return Silence{}, false
-	}
-	addr, ok := netip.AddrFromSlice(sender.Data)
-	return Silence{addr}, ok
-}
+func silenceOf(exprs []expr.Any) Silence { return Silence{addressAt(exprs, 3)} }

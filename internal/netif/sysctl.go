@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 )
@@ -62,8 +63,7 @@ func sysctlFile(path string) (string, error) {
 
 // explainSysctl replaces the name of the file with an explanation of the error.
 func explainSysctl(err error) error {
-	var known *fs.PathError
-	if errors.As(err, &known) {
+	if known, ok := errors.AsType[*fs.PathError](err); ok {
 		err = known.Err
 	}
 	switch {
@@ -81,4 +81,9 @@ func explainSysctl(err error) error {
 // numbers.
 func sameValue(a, b string) bool {
 	return strings.Join(strings.Fields(a), " ") == strings.Join(strings.Fields(b), " ")
+}
+
+// indexOf returns the index of the sysctl with a path, or -1.
+func indexOf(list []Sysctl, path string) int {
+	return slices.IndexFunc(list, func(s Sysctl) bool { return s.Path == path })
 }

@@ -1,9 +1,11 @@
 package netif
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path"
 
 	"github.com/haldir-lb/haldir/internal/statefile"
@@ -51,8 +53,7 @@ func ApplySysctls(record string, want []Sysctl) ([]SysctlChange, error) {
 		return nil, fmt.Errorf("applying sysctls: %w", err)
 	}
 	defer unlock()
-	u := undo{sys: hostSysctls{}, record: record}
-	changes, err := u.apply(want)
+	changes, err := undo{sys: hostSysctls{}, record: record}.apply(want)
 	if err != nil {
 		return changes, fmt.Errorf("applying sysctls: %w", err)
 	}
@@ -72,8 +73,7 @@ func RestoreSysctls(record string) (SysctlRestore, error) {
 		return SysctlRestore{}, fmt.Errorf("restoring sysctls: %w", err)
 	}
 	defer unlock()
-	u := undo{sys: hostSysctls{}, record: record}
-	result, err := u.restore()
+	result, err := undo{sys: hostSysctls{}, record: record}.restore()
 	if err != nil {
 		return result, fmt.Errorf("restoring sysctls: %w", err)
 	}
@@ -124,11 +124,11 @@ func (u undo) load() (*undoRecord, error) {
 }
 
 func (u undo) save(r *undoRecord) error {
-	data, err := r.encode()
+	data, err := json.MarshalIndent(r, "", "\t")
 	if err != nil {
 		return fmt.Errorf("encoding the undo record: %w", err)
 	}
-	if err := u.sys.replace(u.record, data); err != nil {
+	if err := u.sys.replace(u.record, append(data, '\n')); err != nil {
 		return fmt.Errorf("writing the undo record %s failed, so nothing was changed (remedy: free space in %s, and make it writable for root): %w",
 			u.record, path.Dir(u.record), err)
 	}
@@ -142,3 +142,36 @@ func (u undo) discard() error {
 	}
 	return nil
 }
+
+// hostSysctls is the undoSystem of this host.
+type hostSysctls struct{}
+
+func (hostSysctls) boot() (string, error) { return ReadSysctl("kernel/random/boot_id") }
+
+func (hostSysctls) readSysctl(path string) (string, error) { return ReadSysctl(path) }
+
+func (hostSysctls) writeSysctl(path, value string) error { return WriteSysctl(path, value) }
+
+func (hostSysctls) interfaces(path string) ([]string, error) {
+	file, err := sysctlFile(path)
+	if err != nil {
+		return nil, err
+	}
+	entries, err := os.ReadDir(file)
+	if err != nil {
+		return nil, fmt.Errorf("listing sysctls: %w", err)
+	}
+	names := make([]string, 0, len(entries))
+	for _, e := range entries {
+		names = append(names, e.Name())
+	}
+	return names, nil
+}
+
+func (hostSysctls) readFile(name string) ([]byte, error) {
+	return statefile.Read(name, statefile.ReadBound)
+}
+
+func (hostSysctls) replace(name string, data []byte) error { return statefile.Replace(name, data) }
+
+func (hostSysctls) remove(name string) error { return statefile.Remove(name) }

@@ -3,8 +3,10 @@ package netif
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"path"
 	"slices"
+	"strconv"
 )
 
 func (u undo) apply(want []Sysctl) ([]SysctlChange, error) {
@@ -40,7 +42,7 @@ func (u undo) apply(want []Sysctl) ([]SysctlChange, error) {
 		return changes, u.discard()
 	}
 	for i := range kept {
-		if w := slices.IndexFunc(want, func(s Sysctl) bool { return s.Path == kept[i].Path }); w >= 0 {
+		if w := indexOf(want, kept[i].Path); w >= 0 {
 			kept[i].Ours = []string{want[w].Value}
 		}
 	}
@@ -75,13 +77,11 @@ func (u undo) applicable(want []Sysctl) ([]Sysctl, error) {
 // plan adds every sysctl that setting want will change to the record.
 func (u undo) plan(record *undoRecord, want []Sysctl) error {
 	var errs []error
-	seen := map[string]bool{}
-	for _, s := range want {
-		if seen[s.Path] {
+	for i, s := range want {
+		if indexOf(want, s.Path) < i {
 			errs = append(errs, fmt.Errorf("sysctl %s is wanted twice", s.Path))
 			continue
 		}
-		seen[s.Path] = true
 		now, err := u.sys.readSysctl(s.Path)
 		if err != nil {
 			errs = append(errs, err)
@@ -104,11 +104,8 @@ func (u undo) plan(record *undoRecord, want []Sysctl) error {
 
 // split divides the entries into those that want lacks and the others.
 func (r *undoRecord) split(want []Sysctl) (unwanted, kept []undoEntry) {
-	wanted := func(path string) bool {
-		return slices.ContainsFunc(want, func(s Sysctl) bool { return s.Path == path })
-	}
 	for _, e := range r.Entries {
-		if wanted(e.Path) || e.Cause != "" && wanted(e.Cause) {
+		if indexOf(want, e.Path) >= 0 || e.Cause != "" && indexOf(want, e.Cause) >= 0 {
 			kept = append(kept, e)
 		} else {
 			unwanted = append(unwanted, e)
@@ -134,19 +131,14 @@ func (u undo) set(want []Sysctl) ([]SysctlChange, error) {
 			switch {
 			case err != nil:
 				failed[s.Path] = err
-				continue
 			case sameValue(now, s.Value):
-				continue
 			case pass == passes:
 				failed[s.Path] = fmt.Errorf("setting sysctl %s: the value is still %q", s, now)
-				continue
-			}
-			if err := u.sys.writeSysctl(s.Path, s.Value); err != nil {
-				failed[s.Path] = err
-				continue
-			}
-			if !slices.ContainsFunc(changes, func(c SysctlChange) bool { return c.Path == s.Path }) {
-				changes = append(changes, SysctlChange{Path: s.Path, From: now, Value: s.Value})
+			default:
+				failed[s.Path] = u.sys.writeSysctl(s.Path, s.Value)
+				if failed[s.Path] == nil && !slices.ContainsFunc(changes, func(c SysctlChange) bool { return c.Path == s.Path }) {
+					changes = append(changes, SysctlChange{Path: s.Path, From: now, Value: s.Value})
+				}
 			}
 		}
 	}
@@ -155,4 +147,81 @@ func (u undo) set(want []Sysctl) ([]SysctlChange, error) {
 		errs = append(errs, failed[s.Path])
 	}
 	return changes, errors.Join(errs...)
+}
+
+// gradual are sysctls whose larger values include the effect of smaller ones.
+var gradual = []string{"net/ipv4/vs/conn_reuse_mode"}
+
+// keepLarger keeps a larger value that an administrator has set.
+func (u undo) keepLarger(record *undoRecord, want []Sysctl) ([]Sysctl, error) {
+	want = slices.Clone(want)
+	for i, s := range want {
+		if !slices.Contains(gradual, s.Path) {
+			continue
+		}
+		theirs, err := u.sys.readSysctl(s.Path)
+		if err != nil {
+			return nil, err
+		}
+		if e := record.find(s.Path); e >= 0 && record.Entries[e].expects(theirs) {
+			theirs = record.Entries[e].Earlier
+		}
+		now, err := strconv.Atoi(theirs)
+		least, errLeast := strconv.Atoi(s.Value)
+		if err == nil && errLeast == nil && now > least {
+			want[i].Value = theirs
+		}
+	}
+	return want, nil
+}
+
+func (u undo) restore() (SysctlRestore, error) {
+	record, err := u.load()
+	if err != nil {
+		return SysctlRestore{}, err
+	}
+	result, err := u.putBack(record.Entries)
+	if err != nil {
+		return result, err
+	}
+	return result, u.discard()
+}
+
+// putBack restores entries in reverse order.
+func (u undo) putBack(entries []undoEntry) (SysctlRestore, error) {
+	var result SysctlRestore
+	var target []Sysctl
+	var errs []error
+	for _, e := range slices.Backward(entries) {
+		now, err := u.sys.readSysctl(e.Path)
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+			result.Gone = append(result.Gone, e.Path)
+		case err != nil:
+			errs = append(errs, err)
+		case e.expects(now):
+			target = append(target, Sysctl{e.Path, e.Earlier})
+		default:
+			// Write this value again if restoring another sysctl changes it.
+			target = append(target, Sysctl{e.Path, now})
+			ours := slices.Concat(e.Along, e.Ours)
+			result.Left = append(result.Left, SysctlLeft{e.Path, e.Earlier, ours[len(ours)-1], now})
+		}
+	}
+	if indexOf(target, Forwarding6) >= 0 {
+		forced, err := u.forced()
+		errs = append(errs, err)
+		for _, s := range forced {
+			if indexOf(target, s.Path) < 0 {
+				target = append(target, s)
+			}
+		}
+	}
+	changes, err := u.set(target)
+	for _, c := range changes {
+		if !slices.ContainsFunc(result.Left, func(l SysctlLeft) bool { return l.Path == c.Path }) {
+			result.Restored = append(result.Restored, c)
+		}
+	}
+	return result, errors.Join(append(errs, err)...)
 }

@@ -66,11 +66,6 @@ func union(a, b []string) []string {
 	return a
 }
 
-func (r *undoRecord) encode() ([]byte, error) {
-	data, err := json.MarshalIndent(r, "", "\t")
-	return append(data, '\n'), err
-}
-
 // decodeRecord accepts only a complete record.
 func decodeRecord(data []byte) (*undoRecord, error) {
 	if len(bytes.TrimSpace(data)) == 0 {

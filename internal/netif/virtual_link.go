@@ -1,6 +1,7 @@
 package netif
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -243,13 +244,8 @@ func find(links []Link, name string) (Link, bool) {
 
 // virtualOf describes one of our links that is not desired.
 func virtualOf(l Link, links []Link) VirtualLink {
-	out := VirtualLink{Name: l.Name, Parent: fmt.Sprintf("interface %d", l.Parent)}
+	out := VirtualLink{Name: l.Name, Parent: cmp.Or(namesOf(links)[l.Parent], fmt.Sprintf("interface %d", l.Parent))}
 	copy(out.MAC[:], l.MAC)
-	for _, p := range links {
-		if p.Index == l.Parent {
-			out.Parent = p.Name
-		}
-	}
 	return out
 }
 
@@ -281,11 +277,15 @@ func (v virtualLinks) setParameters(d VirtualLink) error {
 
 func (v virtualLinks) parameters(d VirtualLink) ([]Sysctl, error) {
 	four, six := "net/ipv4/conf/"+d.Name+"/", "net/ipv6/conf/"+d.Name+"/"
+	conf := "net/ipv4/conf/"
+	if d.IPv6 {
+		conf = "net/ipv6/conf/"
+	}
+	forwarding, err := v.readSysctl(conf + d.Parent + "/forwarding")
+	if err != nil {
+		return nil, err
+	}
 	if !d.IPv6 {
-		forwarding, err := v.readSysctl("net/ipv4/conf/" + d.Parent + "/forwarding")
-		if err != nil {
-			return nil, err
-		}
 		return []Sysctl{
 			{six + "disable_ipv6", "1"},
 			// Packets of clients arrive here, but replies leave through the parent.
@@ -299,10 +299,6 @@ func (v virtualLinks) parameters(d VirtualLink) ([]Sysctl, error) {
 			{four + "send_redirects", "0"},
 			{four + "forwarding", forwarding},
 		}, nil
-	}
-	forwarding, err := v.readSysctl("net/ipv6/conf/" + d.Parent + "/forwarding")
-	if err != nil {
-		return nil, err
 	}
 	return []Sysctl{
 		{four + "arp_ignore", "8"}, // never answer ARP

@@ -5,13 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 )
 
 // kernelLinks manages links in the network namespace of this process.
-type kernelLinks struct{}
+type kernelLinks struct{ hostSysctls }
 
 func (kernelLinks) links(ctx context.Context) ([]Link, error) { return Links(ctx) }
 
@@ -24,10 +25,15 @@ func (kernelLinks) add(parent Link, l VirtualLink) error {
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name, attrs.ParentIndex, attrs.Group = l.Name, parent.Index, virtualGroup
 	attrs.HardwareAddr = net.HardwareAddr(l.MAC[:])
-	if vrf, err := vrfOf(parent); err != nil {
-		return err
-	} else if vrf != 0 {
-		attrs.MasterIndex = vrf
+	if parent.Master != 0 {
+		master, err := netlink.LinkByIndex(parent.Master)
+		if err != nil {
+			return fmt.Errorf("reading the master of %s: %w", parent.Name, err)
+		}
+		// The link must be in the VRF of its parent, because each VRF has its own routes.
+		if master.Type() == "vrf" {
+			attrs.MasterIndex = parent.Master
+		}
 	}
 	link := &netlink.Macvlan{LinkAttrs: attrs, Mode: netlink.MACVLAN_MODE_BRIDGE}
 	err := netlink.LinkAdd(link)
@@ -51,36 +57,19 @@ func (kernelLinks) add(parent Link, l VirtualLink) error {
 	return fmt.Errorf("disabling its automatic link-local address: %w", err)
 }
 
-// vrfOf returns the index of the VRF of an interface, or zero. Interfaces above it must be in the
-// same VRF, because each VRF has its own routes.
-func vrfOf(l Link) (int, error) {
-	if l.Master == 0 {
-		return 0, nil
-	}
-	master, err := netlink.LinkByIndex(l.Master)
-	if err != nil {
-		return 0, fmt.Errorf("reading the master of %s: %w", l.Name, err)
-	}
-	if master.Type() != "vrf" {
-		return 0, nil
-	}
-	return l.Master, nil
+func device(index int) netlink.Link {
+	return &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: index}}
 }
 
 func (kernelLinks) remove(index int) error {
-	err := netlink.LinkDel(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: index}})
-	if errors.Is(err, unix.ENODEV) {
-		return nil
-	}
-	return err
+	return unlessGone(netlink.LinkDel(device(index)), unix.ENODEV)
 }
 
 func (kernelLinks) setUp(index int, up bool) error {
-	link := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: index}}
 	if !up {
-		return netlink.LinkSetDown(link)
+		return netlink.LinkSetDown(device(index))
 	}
-	err := netlink.LinkSetUp(link)
+	err := netlink.LinkSetUp(device(index))
 	if errors.Is(err, unix.EBUSY) || errors.Is(err, unix.EADDRINUSE) {
 		return fmt.Errorf("another interface here has the MAC address (remedy: stop the other VRRP program): %w", err)
 	}
@@ -92,17 +81,12 @@ func (kernelLinks) setUp(index int, up bool) error {
 const dropAll = "blackhole"
 
 func (kernelLinks) muted(index int) (bool, error) {
-	link := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: index}}
-	list, err := complete(context.Background(), func() ([]netlink.Qdisc, error) { return netlink.QdiscList(link) })
+	list, err := complete(context.Background(), func() ([]netlink.Qdisc, error) { return netlink.QdiscList(device(index)) })
 	if err != nil {
 		return false, fmt.Errorf("reading its queueing disciplines: %w", err)
 	}
-	for _, q := range list {
-		if q.Type() == dropAll && q.Attrs().Parent == netlink.HANDLE_ROOT {
-			return true, nil
-		}
-	}
-	return false, nil
+	drops := func(q netlink.Qdisc) bool { return q.Type() == dropAll && q.Attrs().Parent == netlink.HANDLE_ROOT }
+	return slices.ContainsFunc(list, drops), nil
 }
 
 func (kernelLinks) mute(index int, mute bool) error {
@@ -113,6 +97,3 @@ func (kernelLinks) mute(index int, mute bool) error {
 	q.Handle = netlink.MakeHandle(1, 0)
 	return netlink.QdiscReplace(q)
 }
-
-func (kernelLinks) readSysctl(path string) (string, error) { return ReadSysctl(path) }
-func (kernelLinks) writeSysctl(path, value string) error   { return WriteSysctl(path, value) }

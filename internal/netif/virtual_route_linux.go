@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"syscall"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -118,17 +117,13 @@ func (routingOf) removeRoute(r VirtualRoute) error {
 	if err != nil {
 		return err
 	}
-	err = netlink.RouteDel(route)
-	if errors.Is(err, syscall.ESRCH) {
-		return nil // already removed
-	}
-	return err
+	return unlessGone(netlink.RouteDel(route), unix.ESRCH)
 }
 
 func kernelRoute(r VirtualRoute) (*netlink.Route, error) {
 	route := &netlink.Route{
 		Protocol: RouteProtocol, Type: kindNumbers[r.Kind], Table: r.Table, Priority: r.Metric,
-		Dst: kernelPrefix(r.Destination), Gw: kernelIP(r.Gateway), Src: kernelIP(r.Source),
+		Dst: kernelPrefix(r.Destination), Gw: r.Gateway.AsSlice(), Src: r.Source.AsSlice(),
 	}
 	if r.Destination.Addr().Is4() && !r.Gateway.IsValid() && r.Kind == Unicast {
 		route.Scope = netlink.SCOPE_LINK
@@ -153,21 +148,10 @@ func kernelPrefix(p netip.Prefix) *net.IPNet {
 	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
 }
 
-func kernelIP(a netip.Addr) net.IP {
-	if !a.IsValid() {
-		return nil
-	}
-	return a.AsSlice()
-}
-
 func (routingOf) addRule(r VirtualRule) error { return netlink.RuleAdd(kernelRule(r)) }
 
 func (routingOf) removeRule(r VirtualRule) error {
-	err := netlink.RuleDel(kernelRule(r))
-	if errors.Is(err, syscall.ENOENT) {
-		return nil // already removed
-	}
-	return err
+	return unlessGone(netlink.RuleDel(kernelRule(r)), unix.ENOENT)
 }
 
 func kernelRule(r VirtualRule) *netlink.Rule {

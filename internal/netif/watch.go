@@ -150,10 +150,7 @@ func (t *tracker) addressGone(key addressKey) []Event {
 // sync processes a complete reading.
 func (t *tracker) sync(links []Link, held []heldAddress) []Event {
 	var events []Event
-	names := map[int]string{}
-	for _, l := range links {
-		names[l.Index] = l.Name
-	}
+	names := namesOf(links)
 	// Report renamed links as gone first, because another link may have their old name now.
 	for _, index := range slices.Sorted(maps.Keys(t.links)) {
 		if names[index] != t.links[index].Name {
