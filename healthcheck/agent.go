@@ -67,7 +67,7 @@ func judgeAgent(line string) Result {
 	line = shorten(strings.TrimSpace(line))
 	switch {
 	case !understood:
-		return Result{Outcome: Fail, Reason: ReasonMalformed, Detail: quoted([]byte(line))}
+		return failure(ReasonMalformed, quoted([]byte(line)))
 	case down:
 		detail := strings.TrimSpace(words)
 		if why = strings.TrimSpace(why); why != "" {

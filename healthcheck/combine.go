@@ -20,7 +20,7 @@ func combine(verdicts []Verdict, order [3]Status) Verdict {
 	for _, status := range order {
 		var decisive *Verdict
 		for i := range verdicts {
-			if v := &verdicts[i]; statusOf(*v) == status && (decisive == nil || v.Warning && !decisive.Warning) {
+			if v := &verdicts[i]; v.Status.normal() == status && (decisive == nil || v.Warning && !decisive.Warning) {
 				decisive = v
 			}
 		}
@@ -36,14 +36,6 @@ func combine(verdicts []Verdict, order [3]Status) Verdict {
 		return out
 	}
 	return Verdict{}
-}
-
-// statusOf returns the status of v, which is Unknown for the zero Verdict.
-func statusOf(v Verdict) Status {
-	if v.Status == Up || v.Status == Down {
-		return v.Status
-	}
-	return Unknown
 }
 
 // include updates the fields that depend on all verdicts: the smallest share of its

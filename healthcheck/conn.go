@@ -28,30 +28,20 @@ func overTCP(talk func(ctx context.Context, now time.Time, t Target, conn *sessi
 
 // dial connects to the target.
 func dial(ctx context.Context, t Target) (*session, error) {
-	prepare := func(uintptr) error { return nil }
-	if t.Reset {
-		prepare = resetOnClose
-	}
-	conn, err := connect(ctx, t, prepare)
+	conn, err := connect(ctx, "tcp", t, closing(t, nil))
 	if err != nil {
 		return nil, err
 	}
-	return &session{TCPConn: conn, reset: t.Reset}, nil
+	return &session{TCPConn: conn.(*net.TCPConn), reset: t.Reset}, nil
 }
 
-// connect calls prepare with a new socket and connects it to the target.
-func connect(ctx context.Context, t Target, prepare func(socket uintptr) error) (*net.TCPConn, error) {
-	// Dialer.DialTCP would bind the socket before it connects. Then a local port could not be used
-	// for several servers at the same time.
-	d, err := dialer(t, prepare)
-	if err != nil {
-		return nil, err
+// closing returns the function that prepares a TCP socket for the end of its connection: resetOnClose if the
+// target asks for that, else usual.
+func closing(t Target, usual func(socket uintptr) error) func(socket uintptr) error {
+	if t.Reset {
+		return resetOnClose
 	}
-	conn, err := d.DialContext(ctx, "tcp", t.Address.String())
-	if err != nil {
-		return nil, err
-	}
-	return conn.(*net.TCPConn), nil
+	return usual
 }
 
 // longAgo is a deadline that ends all reading and writing at once.
@@ -69,22 +59,20 @@ func closeWith(ctx context.Context, conn net.Conn) (end func()) {
 // talkResult returns the result for an error on an open connection. awaited is what the check waited for,
 // such as "the banner".
 func talkResult(err error, awaited string) Result {
-	var netErr net.Error
 	if alert := tlsAlert(err); alert != "" {
-		return Result{Outcome: Fail, Reason: ReasonTLS, Detail: alert}
+		return failure(ReasonTLS, alert)
 	}
 	switch {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		return Result{Outcome: Fail, Reason: ReasonClosed, Detail: "waiting for " + awaited}
+		return failure(ReasonClosed, "waiting for "+awaited)
 	case errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
-		return Result{Outcome: Fail, Reason: ReasonReset, Detail: "waiting for " + awaited}
-	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled),
-		errors.As(err, &netErr) && netErr.Timeout():
-		return Result{Outcome: Fail, Reason: ReasonTimeout, Detail: "connected, waiting for " + awaited}
+		return failure(ReasonReset, "waiting for "+awaited)
+	case timedOut(err), errors.Is(err, context.Canceled):
+		return failure(ReasonTimeout, "connected, waiting for "+awaited)
 	case errors.Is(err, errTooLong):
-		return Result{Outcome: Fail, Reason: ReasonTooLong, Detail: awaited + " is longer than a check reads"}
+		return failure(ReasonTooLong, awaited+" is longer than a check reads")
 	default:
-		return Result{Outcome: Fail, Reason: ReasonError, Detail: shorten(awaited + ": " + err.Error())}
+		return failure(ReasonError, shorten(awaited+": "+err.Error()))
 	}
 }
 
@@ -119,4 +107,10 @@ func contains(part []byte) func([]byte) bool {
 		searched = len(got)
 		return bytes.Contains(got[from:], part)
 	}
+}
+
+// timedOut reports whether an error of the network is a timeout.
+func timedOut(err error) bool {
+	netErr, ok := errors.AsType[net.Error](err)
+	return ok && netErr.Timeout() || errors.Is(err, context.DeadlineExceeded)
 }

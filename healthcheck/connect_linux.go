@@ -57,18 +57,18 @@ func (c *connector) close() {
 	c.poller.close()
 }
 
-// begin starts a check at now. If pending is false, the check has already ended with r.
-func (c *connector) begin(now time.Time, e *entry) (pending bool, r Result) {
+// begin starts a check at now. After an error, the check has already ended.
+func (c *connector) begin(now time.Time, e *entry) error {
 	socket, err := c.sockets.connect(e.target)
 	if err != nil {
 		if socket >= 0 {
 			_ = unix.Close(socket)
 		}
-		return false, connectResult(err)
+		return err
 	}
 	c.pending[socket] = attempt{e, now}
 	e.socket = socket
-	return true, Result{}
+	return nil
 }
 
 // end cancels the check of e.

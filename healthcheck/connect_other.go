@@ -4,6 +4,7 @@ package healthcheck
 
 import (
 	"errors"
+	"fmt"
 	"time"
 )
 
@@ -16,10 +17,24 @@ func connects(Target) bool { return false }
 
 func newConnector() (*connector, error) { return nil, errors.ErrUnsupported }
 
-func (*connector) close()                                 {}
-func (*connector) begin(time.Time, *entry) (bool, Result) { return false, Result{} }
-func (*connector) end(*entry)                             {}
-func (*connector) each(func(*entry, time.Time, Result))   {}
-func (*connector) wake()                                  {}
-func (*connector) ready() <-chan struct{}                 { return nil }
-func (*connector) woken()                                 {}
+func (*connector) close()                               {}
+func (*connector) begin(time.Time, *entry) error        { return errors.ErrUnsupported }
+func (*connector) end(*entry)                           {}
+func (*connector) each(func(*entry, time.Time, Result)) {}
+func (*connector) wake()                                {}
+func (*connector) ready() <-chan struct{}               { return nil }
+func (*connector) woken()                               {}
+
+func resetOnClose(uintptr) error {
+	return fmt.Errorf("resetting a connection: %w", errors.ErrUnsupported)
+}
+
+func neverComplete(socket uintptr) error { return resetOnClose(socket) }
+
+func markSocket(uintptr, uint32) error {
+	return fmt.Errorf("%w: marking its packets: %w", errCannot, errors.ErrUnsupported)
+}
+
+func bindSocket(uintptr, string) error {
+	return fmt.Errorf("%w: choosing its source: %w", errCannot, errors.ErrUnsupported)
+}

@@ -1,6 +1,7 @@
 package healthcheck
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"io"
 	"maps"
 	"math/rand/v2"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -51,7 +53,7 @@ func (s DNS) checker() (Checker, error) {
 		if s.TCP {
 			return s.queryTCP(ctx, t, id, question, packed)
 		}
-		return s.queryUDP(ctx, t, id, question, packed)
+		return overUDP(ctx, t, packed, func(conn net.Conn) Result { return s.receiveUDP(ctx, conn, t, id, question, packed) })
 	}, nil
 }
 
@@ -73,37 +75,27 @@ func packQuery(id uint16, question dnsmessage.Question) ([]byte, error) {
 }
 
 func (s DNS) question() (dnsmessage.Question, error) {
-	if s.Record == "" {
-		s.Record = "SOA"
-	}
-	record, ok := dnsRecords[s.Record]
+	record, ok := dnsRecords[cmp.Or(s.Record, "SOA")]
 	if !ok {
 		return dnsmessage.Question{}, fmt.Errorf("record %q: unknown (legal: %v)", s.Record, DNSRecords())
 	}
 	text := strings.TrimSuffix(s.Name, ".") + "."
 	name, err := dnsmessage.NewName(text)
+	question := dnsmessage.Question{Name: name, Type: record, Class: dnsmessage.ClassINET}
 	if err == nil {
 		// Packing refuses names that NewName accepts, such as one with an empty label.
-		_, err = (&dnsmessage.Message{Questions: []dnsmessage.Question{{Name: name, Type: record, Class: dnsmessage.ClassINET}}}).Pack()
+		_, err = packQuery(0, question)
 	}
 	if err != nil || len(text) > 254 {
 		return dnsmessage.Question{}, fmt.Errorf("name %q: not a domain name", shorten(s.Name))
 	}
-	return dnsmessage.Question{Name: name, Type: record, Class: dnsmessage.ClassINET}, nil
+	return question, nil
 }
 
 // strayLimit is the number of unrelated datagrams after which the check fails.
 const strayLimit = 16
 
-func (s DNS) queryUDP(ctx context.Context, t Target, id uint16, q dnsmessage.Question, query []byte) Result {
-	conn, end, err := openUDP(ctx, t)
-	if err != nil {
-		return connectResult(err)
-	}
-	defer end()
-	if _, err := conn.Write(query); err != nil {
-		return datagramResult(err)
-	}
+func (s DNS) receiveUDP(ctx context.Context, conn net.Conn, t Target, id uint16, q dnsmessage.Question, query []byte) Result {
 	reply := make([]byte, datagramLimit)
 	for range strayLimit {
 		n, err := conn.Read(reply)
@@ -119,7 +111,7 @@ func (s DNS) queryUDP(ctx context.Context, t Target, id uint16, q dnsmessage.Que
 			return r
 		}
 	}
-	return Result{Outcome: Fail, Reason: ReasonMalformed, Detail: "only answers to other questions"}
+	return failure(ReasonMalformed, "only answers to other questions")
 }
 
 // isTruncated reports whether a message was cut to fit into a datagram.
@@ -163,7 +155,7 @@ func (s DNS) queryTCP(ctx context.Context, t Target, id uint16, q dnsmessage.Que
 	if r, ours := s.judge(reply, id, q); ours {
 		return r
 	}
-	return Result{Outcome: Fail, Reason: ReasonMalformed, Detail: "the answer to another question"}
+	return failure(ReasonMalformed, "the answer to another question")
 }
 
 // judge compares a message with the expected records. ours is false if it does not answer the question.
@@ -173,15 +165,15 @@ func (s DNS) judge(message []byte, id uint16, q dnsmessage.Question) (r Result, 
 	case errors.Is(err, errStray):
 		return Result{}, false
 	case err != nil:
-		return Result{Outcome: Fail, Reason: ReasonMalformed, Detail: shorten(err.Error())}, true
+		return failure(ReasonMalformed, shorten(err.Error())), true
 	case code != dnsmessage.RCodeSuccess:
-		return Result{Outcome: Fail, Reason: ReasonUnexpected, Detail: "the server returned " + rcodeName(code)}, true
+		return failure(ReasonUnexpected, "the server returned "+rcodeName(code)), true
 	case len(records) == 0:
-		return Result{Outcome: Fail, Reason: ReasonUnexpected, Detail: "no such record"}, true
+		return failure(ReasonUnexpected, "no such record"), true
 	}
 	for _, expected := range s.Expect {
 		if !slices.ContainsFunc(records, func(got string) bool { return strings.EqualFold(got, expected) }) {
-			return Result{Outcome: Fail, Reason: ReasonUnexpected, Detail: shorten(expected + " is not among " + strings.Join(records, ", "))}, true
+			return failure(ReasonUnexpected, shorten(expected+" is not among "+strings.Join(records, ", "))), true
 		}
 	}
 	return Result{Outcome: Pass, Reason: ReasonAnswered}, true
@@ -214,26 +206,21 @@ func parseDNS(message []byte, id uint16, q dnsmessage.Question) (code dnsmessage
 	if len(questions) > 0 && (questions[0].Type != q.Type || !strings.EqualFold(questions[0].Name.String(), q.Name.String())) {
 		return 0, nil, errStray
 	}
-	for {
-		answer, err := p.AnswerHeader()
-		if errors.Is(err, dnsmessage.ErrSectionDone) {
-			return header.RCode, records, nil
+	for err == nil {
+		var answer dnsmessage.Resource
+		if answer.Header, err = p.AnswerHeader(); err != nil {
+			break
 		}
-		if err != nil {
-			return 0, nil, fmt.Errorf("reading the answer: %w", err)
+		if answer.Header.Type != q.Type {
+			err = p.SkipAnswer()
+		} else if answer, err = p.Answer(); err == nil {
+			records = append(records, recordText(answer.Body))
 		}
-		if answer.Type != q.Type {
-			if err := p.SkipAnswer(); err != nil {
-				return 0, nil, fmt.Errorf("reading the answer: %w", err)
-			}
-			continue
-		}
-		record, err := p.Answer()
-		if err != nil {
-			return 0, nil, fmt.Errorf("reading the answer: %w", err)
-		}
-		records = append(records, recordText(record.Body))
 	}
+	if !errors.Is(err, dnsmessage.ErrSectionDone) {
+		return 0, nil, fmt.Errorf("reading the answer: %w", err)
+	}
+	return header.RCode, records, nil
 }
 
 // recordText returns a record as it is written in DNS.Expect.

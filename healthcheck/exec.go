@@ -1,6 +1,7 @@
 package healthcheck
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,44 +38,36 @@ func (s Exec) checker() (Checker, error) {
 	case strings.ContainsAny(s.User, ":\x00\n"):
 		return nil, fmt.Errorf("user %q: not a user's name", shorten(s.User))
 	}
-	if s.User == "" {
-		s.User = "nobody"
-	}
+	s.User = cmp.Or(s.User, "nobody")
 	return s.run, nil
 }
 
 func (s Exec) run(ctx context.Context, _ time.Time, t Target) Result {
-	r, output := s.once(ctx, t)
-	r.Output = plain.Lines(string(output), outputLimit)
-	return r
-}
-
-// once runs the program and returns its output too.
-func (s Exec) once(ctx context.Context, t Target) (Result, []byte) {
 	var env []string
 	if !t.Address.Addr().IsUnspecified() {
 		env = []string{"HALDIR_ADDRESS=" + t.Address.Addr().String(), "HALDIR_PORT=" + strconv.Itoa(int(t.Address.Port()))}
 	}
 	got, err := script.Run(ctx, script.Command{Args: s.Command, User: s.User, Env: env})
 	line, _, _ := strings.Cut(strings.TrimSpace(string(got.Output)), "\n")
-	line = shorten(line)
-	return s.judge(got, err, line), got.Output
+	r := s.judge(got, err, shorten(line))
+	r.Output = plain.Lines(string(got.Output), outputLimit)
+	return r
 }
 
 func (s Exec) judge(got script.Result, err error, line string) Result {
 	switch {
 	case errors.Is(err, script.ErrNotStarted):
-		return Result{Outcome: Inconclusive, Reason: ReasonCannot, Detail: shorten(err.Error())}
+		return cannotCheck(err)
 	case errors.Is(err, context.Canceled):
 		return Result{Outcome: Inconclusive, Reason: ReasonCannot, Detail: "the check was cancelled"}
 	case err != nil:
-		return Result{Outcome: Fail, Reason: ReasonTimeout, Detail: withOutput("killed", line)}
+		return failure(ReasonTimeout, withOutput("killed", line))
 	case got.Signal != "":
-		return Result{Outcome: Fail, Reason: ReasonExit, Detail: withOutput("ended by a signal: "+got.Signal, line)}
+		return failure(ReasonExit, withOutput("ended by a signal: "+got.Signal, line))
 	case s.ExitWeight && got.Exit >= 2:
 		return Result{Outcome: Pass, Reason: ReasonAnswered, Detail: line, Share: Percent(got.Exit - 2)}
 	case got.Exit != 0:
-		return Result{Outcome: Fail, Reason: ReasonExit, Detail: withOutput(fmt.Sprintf("exit status %d", got.Exit), line)}
+		return failure(ReasonExit, withOutput(fmt.Sprintf("exit status %d", got.Exit), line))
 	}
 	return Result{Outcome: Pass, Reason: ReasonAnswered, Detail: line}
 }

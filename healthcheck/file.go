@@ -36,9 +36,9 @@ func (s File) checker() (Checker, error) {
 		_, err := os.Stat(path)
 		present := err == nil
 		if !present && !errors.Is(err, fs.ErrNotExist) {
-			return Result{Outcome: Inconclusive, Reason: ReasonCannot, Detail: shorten(err.Error())}
+			return cannotCheck(err)
 		}
-		r := Result{Outcome: Fail, Reason: ReasonAbsent, Detail: path}
+		r := failure(ReasonAbsent, path)
 		if present {
 			r.Reason = ReasonPresent
 		}

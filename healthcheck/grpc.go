@@ -1,6 +1,7 @@
 package healthcheck
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/binary"
@@ -58,27 +59,27 @@ func (s GRPCS) checker() (Checker, error) {
 	if err != nil {
 		return nil, err
 	}
-	return client.overHTTP2(func(ctx context.Context, t Target, connect func(context.Context) (net.Conn, error)) Result {
+	return client.overHTTP2(func(ctx context.Context, t Target, connect connectFunc) Result {
 		return s.check(ctx, t, "https", connect)
 	}), nil
 }
 
-func (s GRPC) check(ctx context.Context, t Target, scheme string, connect func(context.Context) (net.Conn, error)) Result {
+func (s GRPC) check(ctx context.Context, t Target, scheme string, connect connectFunc) Result {
 	request := (&http.Request{
 		Method: http.MethodPost, Host: cmp.Or(s.Host, t.Address.String()),
 		URL:    &url.URL{Scheme: scheme, Host: t.Address.String(), Path: "/grpc.health.v1.Health/Check"},
 		Header: http.Header{"Content-Type": {"application/grpc"}, "Te": {"trailers"}, "User-Agent": {"haldir"}},
-		Body:   io.NopCloser(strings.NewReader(string(healthRequest(s.Service)))),
+		Body:   io.NopCloser(bytes.NewReader(healthRequest(s.Service))),
 	}).WithContext(ctx)
 	return requestHTTP2(ctx, t, connect, request, func(response *http.Response) Result { return judgeGRPC(ctx, response) })
 }
 
 func judgeGRPC(ctx context.Context, response *http.Response) Result {
 	if response.StatusCode != http.StatusOK {
-		return Result{Outcome: Fail, Reason: ReasonStatus, Detail: fmt.Sprintf("status %d", response.StatusCode)}
+		return failure(ReasonStatus, fmt.Sprintf("status %d", response.StatusCode))
 	}
 	if !strings.HasPrefix(response.Header.Get("Content-Type"), "application/grpc") {
-		return Result{Outcome: Fail, Reason: ReasonMalformed, Detail: "not gRPC"}
+		return failure(ReasonMalformed, "not gRPC")
 	}
 	body, err := io.ReadAll(io.LimitReader(response.Body, readLimit))
 	switch {
@@ -98,8 +99,7 @@ func judgeGRPC(ctx context.Context, response *http.Response) Result {
 func healthRequest(service string) []byte {
 	var message []byte
 	if service != "" {
-		message = binary.AppendUvarint([]byte{1<<3 | 2}, uint64(len(service)))
-		message = append(message, service...)
+		message = protowire.AppendString(protowire.AppendTag(nil, 1, protowire.BytesType), service)
 	}
 	return append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(message))), message...)
 }
@@ -109,27 +109,27 @@ func judgeHealth(body []byte, status, message string) Result {
 	switch status {
 	case "0":
 	case "":
-		return Result{Outcome: Fail, Reason: ReasonMalformed, Detail: "no gRPC status"}
+		return failure(ReasonMalformed, "no gRPC status")
 	case "5":
-		return Result{Outcome: Fail, Reason: ReasonUnexpected, Detail: "the server does not know the service"}
+		return failure(ReasonUnexpected, "the server does not know the service")
 	case "12":
-		return Result{Outcome: Fail, Reason: ReasonUnexpected, Detail: "the server does not offer health checks"}
+		return failure(ReasonUnexpected, "the server does not offer health checks")
 	default:
-		return Result{Outcome: Fail, Reason: ReasonUnexpected, Detail: shorten("gRPC status " + status + " " + message)}
+		return failure(ReasonUnexpected, shorten("gRPC status "+status+" "+message))
 	}
 	serving, err := parseHealth(body)
 	if err != nil {
-		return Result{Outcome: Fail, Reason: ReasonMalformed, Detail: err.Error()}
+		return failure(ReasonMalformed, err.Error())
 	}
 	switch serving {
 	case 1:
 		return Result{Outcome: Pass, Reason: ReasonAnswered, Detail: "SERVING"}
 	case 2:
-		return Result{Outcome: Fail, Reason: ReasonUnexpected, Detail: "NOT_SERVING"}
+		return failure(ReasonUnexpected, "NOT_SERVING")
 	case 3:
-		return Result{Outcome: Fail, Reason: ReasonUnexpected, Detail: "SERVICE_UNKNOWN"}
+		return failure(ReasonUnexpected, "SERVICE_UNKNOWN")
 	}
-	return Result{Outcome: Fail, Reason: ReasonUnexpected, Detail: fmt.Sprintf("status of service %d", serving)}
+	return failure(ReasonUnexpected, fmt.Sprintf("status of service %d", serving))
 }
 
 // parseHealth reads a framed HealthCheckResponse: field 1 is the status.

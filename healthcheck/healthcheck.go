@@ -101,6 +101,14 @@ const (
 	Down    Status = "down"
 )
 
+// normal returns Unknown for every status but Up and Down, such as that of the zero Verdict.
+func (s Status) normal() Status {
+	if s == Up || s == Down {
+		return s
+	}
+	return Unknown
+}
+
 // Verdict is the status of a target, with its reason and its time.
 type Verdict struct {
 	ID     string `json:"id"`
@@ -157,6 +165,15 @@ type Result struct {
 	// Decided marks the outcome as a decision of the server itself. It takes effect at once, without
 	// Rise and Fall.
 	Decided bool
+}
+
+func failure(reason Reason, detail string) Result {
+	return Result{Outcome: Fail, Reason: reason, Detail: detail}
+}
+
+// cannotCheck returns the result for an error of this host.
+func cannotCheck(err error) Result {
+	return Result{Outcome: Inconclusive, Reason: ReasonCannot, Detail: shorten(err.Error())}
 }
 
 // Checker makes one check, which starts at now. It returns when ctx ends, which is after the target's

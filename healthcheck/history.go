@@ -66,8 +66,8 @@ func (h history) passes() (n int) {
 	return n
 }
 
-// If at least two records passed without a warning, forget removes the oldest of these. Otherwise it removes
-// the oldest record.
+// forget removes the oldest record that passed without a warning, if there are at least two of these. Otherwise it
+// removes the oldest record.
 func (h history) forget() history {
 	drop := 0
 	if h.passes() > 1 {

@@ -2,11 +2,11 @@ package healthcheck
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"strings"
@@ -60,17 +60,13 @@ func (s HTTPS) checker() (Checker, error) {
 	}
 	if s.HTTP2 {
 		client.config.NextProtos = []string{"h2"}
-		return client.overHTTP2(func(ctx context.Context, t Target, connect func(context.Context) (net.Conn, error)) Result {
+		return client.overHTTP2(func(ctx context.Context, t Target, connect connectFunc) Result {
 			return requestHTTP2(ctx, t, connect, p.newRequest(ctx, t), p.expect.judge)
 		}), nil
 	}
-	return overTCP(func(ctx context.Context, now time.Time, t Target, conn *session) Result {
-		secure, err := client.handshake(ctx, conn, t)
-		if err != nil {
-			return handshakeResult(err)
-		}
+	return client.overTLS(func(ctx context.Context, t Target, conn *session) Result {
 		conn.letServerClose()
-		return client.checkExpiry(now, secure.ConnectionState(), p.exchange(ctx, secure, t))
+		return p.exchange(ctx, conn.secure, t)
 	}), nil
 }
 
@@ -83,14 +79,9 @@ type httpProbe struct {
 
 func (s HTTP) probe(scheme string) (*httpProbe, error) {
 	p := &httpProbe{body: s.Body}
-	if s.Method == "" {
-		s.Method = http.MethodGet
-	}
+	s.Method, s.Path = cmp.Or(s.Method, http.MethodGet), cmp.Or(s.Path, "/")
 	if !httpguts.ValidHeaderFieldName(s.Method) || s.Method == http.MethodConnect {
 		return nil, fmt.Errorf("method %q: not a method for a check", s.Method)
-	}
-	if s.Path == "" {
-		s.Path = "/"
 	}
 	target, err := url.ParseRequestURI(s.Path)
 	if err != nil || !strings.HasPrefix(s.Path, "/") || strings.Contains(s.Path, "#") {
@@ -172,13 +163,13 @@ func (p *httpProbe) exchange(ctx context.Context, conn io.ReadWriter, t Target) 
 		case err != nil && (limit.err != nil || errors.Is(err, io.ErrUnexpectedEOF) && limit.taken == 0):
 			return talkResult(errors.Join(limit.err, err), awaited)
 		case err != nil:
-			return Result{Outcome: Fail, Reason: ReasonMalformed, Detail: shorten(err.Error())}
+			return failure(ReasonMalformed, shorten(err.Error()))
 		case response.StatusCode == http.StatusSwitchingProtocols || response.StatusCode >= 200:
 			limit.left = bodyFraming * readLimit
 			return p.expect.judge(response)
 		}
 	}
-	return Result{Outcome: Fail, Reason: ReasonTooLong, Detail: fmt.Sprintf("%d interim answers and no final one", interimLimit)}
+	return failure(ReasonTooLong, fmt.Sprintf("%d interim answers and no final one", interimLimit))
 }
 
 // bodyFraming is the factor by which a body may be longer on the wire than readLimit, because each chunk has a

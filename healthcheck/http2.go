@@ -8,9 +8,12 @@ import (
 	"net/http"
 )
 
+// connectFunc connects to the target of a check.
+type connectFunc func(context.Context) (net.Conn, error)
+
 // http2Transport returns a transport for HTTP/2 on connections made by connect. Its buffers are small, which
 // limits how much a server can send.
-func http2Transport(connect func(context.Context) (net.Conn, error)) *http.Transport {
+func http2Transport(connect connectFunc) *http.Transport {
 	var protocols http.Protocols
 	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true)
@@ -23,7 +26,7 @@ func http2Transport(connect func(context.Context) (net.Conn, error)) *http.Trans
 }
 
 // requestHTTP2 makes a request on a new connection. judge returns the result for the response.
-func requestHTTP2(ctx context.Context, t Target, connect func(context.Context) (net.Conn, error), request *http.Request, judge func(*http.Response) Result) Result {
+func requestHTTP2(ctx context.Context, t Target, connect connectFunc, request *http.Request, judge func(*http.Response) Result) Result {
 	conn, err := http2Transport(connect).NewClientConn(ctx, request.URL.Scheme, t.Address.String())
 	if err != nil {
 		return handshakeResult(err)
@@ -42,7 +45,6 @@ const endedBefore = "http2: client conn could not be established"
 
 // http2Result returns the result for an error of an HTTP/2 request.
 func http2Result(ctx context.Context, err error) Result {
-	var netErr net.Error
 	const awaited = "the answer"
 	if ctx.Err() != nil {
 		return talkResult(ctx.Err(), awaited)
@@ -51,7 +53,7 @@ func http2Result(ctx context.Context, err error) Result {
 		err = io.EOF
 	}
 	r := talkResult(err, awaited)
-	if r.Reason == ReasonError && !errors.As(err, &netErr) {
+	if _, ofNetwork := errors.AsType[net.Error](err); r.Reason == ReasonError && !ofNetwork {
 		r.Reason, r.Detail = ReasonMalformed, shorten(err.Error())
 	}
 	return r

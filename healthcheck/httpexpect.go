@@ -118,15 +118,15 @@ func (m *httpMatcher) judge(response *http.Response) Result {
 		if location := response.Header.Get("Location"); location != "" {
 			detail += " to " + shorten(location)
 		}
-		return Result{Outcome: Fail, Reason: ReasonStatus, Detail: detail}
+		return failure(ReasonStatus, detail)
 	}
 	for _, name := range m.names {
 		want, values := m.Headers[name], response.Header.Values(name)
 		switch {
 		case len(values) == 0:
-			return Result{Outcome: Fail, Reason: ReasonHeader, Detail: name + " is missing"}
+			return failure(ReasonHeader, name+" is missing")
 		case want != "" && !slices.Contains(values, want):
-			return Result{Outcome: Fail, Reason: ReasonHeader, Detail: name + ": " + quoted([]byte(values[0]))}
+			return failure(ReasonHeader, name+": "+quoted([]byte(values[0])))
 		}
 	}
 	if m.Body == "" && m.body == nil && len(m.paths) == 0 {
@@ -148,7 +148,7 @@ func (m *httpMatcher) judge(response *http.Response) Result {
 	if len(body) == readLimit {
 		detail = fmt.Sprintf("not in the first %d bytes", readLimit)
 	}
-	return Result{Outcome: Fail, Reason: ReasonBody, Detail: detail}
+	return failure(ReasonBody, detail)
 }
 
 // bodyResult returns the result for an error of reading a body.

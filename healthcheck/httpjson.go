@@ -42,18 +42,18 @@ func judgeJSON(body []byte, paths []string, want map[string]any) (Result, bool) 
 	}
 	switch {
 	case err != nil && len(body) == readLimit:
-		return Result{Outcome: Fail, Reason: ReasonTooLong, Detail: fmt.Sprintf("the document does not end in the first %d bytes", readLimit)}, false
+		return failure(ReasonTooLong, fmt.Sprintf("the document does not end in the first %d bytes", readLimit)), false
 	case err != nil:
-		return Result{Outcome: Fail, Reason: ReasonMalformed, Detail: "not JSON: " + quoted(body)}, false
+		return failure(ReasonMalformed, "not JSON: "+quoted(body)), false
 	}
 	for _, path := range paths {
 		got, there := lookUp(document, path)
 		switch {
 		case !there:
-			return Result{Outcome: Fail, Reason: ReasonBody, Detail: shorten(path) + " is missing"}, false
+			return failure(ReasonBody, shorten(path)+" is missing"), false
 		case !equalJSON(got, want[path]):
 			text, _ := json.Marshal(got) // a decoded value can be encoded
-			return Result{Outcome: Fail, Reason: ReasonBody, Detail: shorten(path) + " is " + shorten(string(text))}, false
+			return failure(ReasonBody, shorten(path)+" is "+shorten(string(text))), false
 		}
 	}
 	return Result{}, true
@@ -64,11 +64,10 @@ func lookUp(document any, path string) (any, bool) {
 	for name := range strings.SplitSeq(path, ".") {
 		switch at := document.(type) {
 		case map[string]any:
-			next, there := at[name]
-			if !there {
+			var there bool
+			if document, there = at[name]; !there {
 				return nil, false
 			}
-			document = next
 		case []any:
 			i, err := strconv.Atoi(name)
 			if err != nil || i < 0 || i >= len(at) {
@@ -83,14 +82,9 @@ func lookUp(document any, path string) (any, bool) {
 }
 
 func equalJSON(got, want any) bool {
-	number, isNumber := got.(json.Number)
-	if !isNumber {
-		switch got.(type) {
-		case string, bool:
-			return got == want
-		}
-		return false
+	if number, ok := got.(json.Number); ok {
+		value, err := number.Float64()
+		return err == nil && value == want
 	}
-	value, err := number.Float64()
-	return err == nil && value == want
+	return got == want // want is never a list or a table, so this cannot panic
 }

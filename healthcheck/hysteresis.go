@@ -15,23 +15,12 @@ type Hysteresis struct {
 // again after rise consecutive successes. Values of less than 1 count as 1.
 func (h Hysteresis) Next(ok bool, rise, fall int) Hysteresis {
 	switch {
-	case ok && h.Status == Down:
-		if h.Rising+1 < rise {
-			return Hysteresis{Status: Down, Rising: h.Rising + 1}
-		}
-		return Hysteresis{Status: Up}
+	case ok && h.Status == Down && h.Rising+1 < rise:
+		return Hysteresis{Status: Down, Rising: h.Rising + 1}
 	case ok:
 		return Hysteresis{Status: Up}
-	case h.Status == Down:
-		return Hysteresis{Status: Down}
-	case h.Falling+1 < fall:
-		h.Rising = 0
-		h.Falling++
-		if h.Status != Up {
-			h.Status = Unknown
-		}
-		return h
-	default:
-		return Hysteresis{Status: Down}
+	case h.Status != Down && h.Falling+1 < fall:
+		return Hysteresis{Status: h.Status.normal(), Falling: h.Falling + 1}
 	}
+	return Hysteresis{Status: Down}
 }

@@ -86,15 +86,18 @@ func (l *mysqlLogin) run() Result {
 			awaited = "the greeting"
 		}
 		number, packet, err := readMySQL(l.conn)
+		if errors.Is(err, errMySQL) {
+			return failure(ReasonMalformed, err.Error())
+		}
 		if err != nil {
-			return mysqlResult(err, awaited)
+			return talkResult(err, awaited)
 		}
 		var answer []byte // no password, whatever the method
 		switch kind := packet[0]; {
 		case kind == mysqlERR:
 			return mysqlRefusal(packet)
 		case !l.greeted && (kind != mysqlVersion10 || bytes.IndexByte(packet, 0) < 0):
-			return Result{Outcome: Fail, Reason: ReasonMalformed, Detail: "not a greeting of protocol 10"}
+			return failure(ReasonMalformed, "not a greeting of protocol 10")
 		case !l.greeted:
 			l.greeted = true
 			answer = l.response()
@@ -103,13 +106,13 @@ func (l *mysqlLogin) run() Result {
 			_ = writeMySQL(l.conn, 0, []byte{1})
 			return Result{Outcome: Pass, Reason: ReasonAnswered}
 		case kind != mysqlAuthSwitch && kind != mysqlMoreData:
-			return Result{Outcome: Fail, Reason: ReasonMalformed, Detail: "unknown kind of answer to the login"}
+			return failure(ReasonMalformed, "unknown kind of answer to the login")
 		}
 		if err := writeMySQL(l.conn, number+1, answer); err != nil {
 			return talkResult(err, awaited)
 		}
 	}
-	return Result{Outcome: Fail, Reason: ReasonMalformed, Detail: "the login does not end"}
+	return failure(ReasonMalformed, "the login does not end")
 }
 
 // response returns the answer to the greeting.
@@ -136,7 +139,7 @@ var mysqlRefusals = []uint16{
 // mysqlRefusal returns the result for an ERR packet.
 func mysqlRefusal(packet []byte) Result {
 	if len(packet) < 3 {
-		return Result{Outcome: Fail, Reason: ReasonMalformed, Detail: "an error without a number"}
+		return failure(ReasonMalformed, "an error without a number")
 	}
 	code, text := binary.LittleEndian.Uint16(packet[1:]), packet[3:]
 	if len(text) > 6 && text[0] == '#' {
@@ -146,17 +149,10 @@ func mysqlRefusal(packet []byte) Result {
 	if slices.Contains(mysqlRefusals, code) {
 		return loginRefused(detail)
 	}
-	return Result{Outcome: Fail, Reason: ReasonUnexpected, Detail: detail}
+	return failure(ReasonUnexpected, detail)
 }
 
 var errMySQL = errors.New("not a packet of this protocol")
-
-func mysqlResult(err error, awaited string) Result {
-	if errors.Is(err, errMySQL) {
-		return Result{Outcome: Fail, Reason: ReasonMalformed, Detail: err.Error()}
-	}
-	return talkResult(err, awaited)
-}
 
 // readMySQL reads one packet, which has at least one byte.
 func readMySQL(r io.Reader) (number byte, packet []byte, err error) {

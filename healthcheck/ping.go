@@ -53,10 +53,10 @@ type waiter struct {
 func (p *pinger) check(ctx context.Context, _ time.Time, t Target) Result {
 	address := t.Address.Addr().Unmap()
 	s, err := p.acquire(address.Is6())
+	if errors.Is(err, os.ErrPermission) {
+		return cannotCheck(err)
+	}
 	if err != nil {
-		if errors.Is(err, os.ErrPermission) {
-			return Result{Outcome: Inconclusive, Reason: ReasonCannot, Detail: shorten(err.Error())}
-		}
 		return connectResult(err)
 	}
 	defer p.release(address.Is6(), s)
@@ -78,7 +78,7 @@ func (p *pinger) check(ctx context.Context, _ time.Time, t Target) Result {
 	case <-w.reply:
 		return Result{Outcome: Pass, Reason: ReasonAnswered}
 	case <-ctx.Done():
-		return Result{Outcome: Fail, Reason: ReasonTimeout, Detail: "no reply"}
+		return failure(ReasonTimeout, "no reply")
 	}
 }
 
@@ -128,20 +128,19 @@ func openPing(six bool) (*pingSocket, error) {
 		return nil, err
 	}
 	s.conn = conn
-	if s.raw {
-		// Without the filter the socket would receive all ICMP packets of the host. If there is no such
-		// filter, the parser drops them.
-		if six {
-			var filter ipv6.ICMPFilter
-			filter.SetAll(true)
-			filter.Accept(ipv6.ICMPTypeEchoReply)
-			_ = conn.IPv6PacketConn().SetICMPFilter(&filter)
-		} else {
-			var filter ipv4.ICMPFilter
-			filter.SetAll(true)
-			filter.Accept(ipv4.ICMPTypeEchoReply)
-			_ = conn.IPv4PacketConn().SetICMPFilter(&filter)
-		}
+	// Without a filter, a raw socket would receive all ICMP packets of the host. If there is no such
+	// filter, the parser drops them.
+	switch {
+	case s.raw && six:
+		var filter ipv6.ICMPFilter
+		filter.SetAll(true)
+		filter.Accept(ipv6.ICMPTypeEchoReply)
+		_ = conn.IPv6PacketConn().SetICMPFilter(&filter)
+	case s.raw:
+		var filter ipv4.ICMPFilter
+		filter.SetAll(true)
+		filter.Accept(ipv4.ICMPTypeEchoReply)
+		_ = conn.IPv4PacketConn().SetICMPFilter(&filter)
 	}
 	return s, nil
 }

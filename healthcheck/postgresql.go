@@ -50,7 +50,7 @@ func (s PostgreSQL) start(conn io.ReadWriter) Result {
 		}
 		length := binary.BigEndian.Uint32(header[1:])
 		if length < 4 || length > 8192 {
-			return Result{Outcome: Fail, Reason: ReasonMalformed, Detail: "not a message of this protocol"}
+			return failure(ReasonMalformed, "not a message of this protocol")
 		}
 		message := make([]byte, length-4)
 		if _, err := io.ReadFull(conn, message); err != nil {
@@ -59,7 +59,7 @@ func (s PostgreSQL) start(conn io.ReadWriter) Result {
 		switch header[0] {
 		case 'R': // the authentication method; 0 if the login is complete
 			if len(message) < 4 {
-				return Result{Outcome: Fail, Reason: ReasonMalformed, Detail: "a message without its content"}
+				return failure(ReasonMalformed, "a message without its content")
 			}
 			if binary.BigEndian.Uint32(message) != 0 {
 				// Close without a message: the server would log one.
@@ -68,7 +68,7 @@ func (s PostgreSQL) start(conn io.ReadWriter) Result {
 			welcome = true
 		case 'Z': // ready for a query
 			if !welcome {
-				return Result{Outcome: Fail, Reason: ReasonMalformed, Detail: "ready without a login"}
+				return failure(ReasonMalformed, "ready without a login")
 			}
 			_, _ = conn.Write([]byte{'X', 0, 0, 0, 4}) // Terminate; the result is already known
 			return Result{Outcome: Pass, Reason: ReasonAnswered}
@@ -76,10 +76,10 @@ func (s PostgreSQL) start(conn io.ReadWriter) Result {
 			return postgresError(message)
 		case 'N', 'v', 'S', 'K': // a notice, an older minor version, a setting, a key to cancel by
 		default:
-			return Result{Outcome: Fail, Reason: ReasonMalformed, Detail: "unknown kind of message"}
+			return failure(ReasonMalformed, "unknown kind of message")
 		}
 	}
-	return Result{Outcome: Fail, Reason: ReasonMalformed, Detail: "the login does not end"}
+	return failure(ReasonMalformed, "the login does not end")
 }
 
 // postgresError returns the result for an error message. A working server refuses a user with an error of class
@@ -100,7 +100,7 @@ func postgresError(message []byte) Result {
 		code == "08P01" && (strings.HasPrefix(text, "no such ") || strings.HasSuffix(text, " authentication failed")):
 		return loginRefused(detail)
 	case code == "":
-		return Result{Outcome: Fail, Reason: ReasonMalformed, Detail: "an error without a code"}
+		return failure(ReasonMalformed, "an error without a code")
 	}
-	return Result{Outcome: Fail, Reason: ReasonUnexpected, Detail: detail}
+	return failure(ReasonUnexpected, detail)
 }

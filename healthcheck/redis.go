@@ -33,7 +33,7 @@ func pingRedis(conn io.ReadWriter) Result {
 	case strings.HasPrefix(line, "-NOPERM"):
 		return Result{Outcome: Pass, Reason: ReasonAnswered, Detail: "the user may not use PING"}
 	case strings.HasPrefix(line, "-"):
-		return Result{Outcome: Fail, Reason: ReasonUnexpected, Detail: shorten(line[1:])}
+		return failure(ReasonUnexpected, shorten(line[1:]))
 	}
-	return Result{Outcome: Fail, Reason: ReasonMalformed, Detail: quoted([]byte(line))}
+	return failure(ReasonMalformed, quoted([]byte(line)))
 }

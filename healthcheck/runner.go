@@ -156,8 +156,7 @@ func (r *Runner) query(ctx context.Context, fn func(*scheduler)) error {
 
 // Run makes checks until ctx ends. Then it ends the running checks and returns nil. Call it only once.
 func (r *Runner) Run(ctx context.Context) error {
-	seed := uint64(time.Now().UnixNano())
-	scheduler := newScheduler(time.Now(), concurrency, rand.New(rand.NewPCG(seed, seed)), r.prepare)
+	scheduler := newScheduler(time.Now(), concurrency, rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())), r.prepare)
 	scheduler.isLight, scheduler.light.limit, scheduler.digests = r.isLight, connectLimit(), r.digests != nil
 	scheduler.local = r.local
 	defer func() { r.connect.close() }()
@@ -274,21 +273,18 @@ func (r *Runner) start(ctx context.Context, b *scheduler, e *entry, stopped <-ch
 
 // startLight starts the check of e in the connector.
 func (r *Runner) startLight(b *scheduler, e *entry) {
-	var result Result
+	var err error
 	if r.connect == nil {
-		var err error
-		if r.connect, err = newConnector(); err != nil {
-			result = connectResult(err)
-		}
+		r.connect, err = newConnector()
 	}
-	if r.connect != nil {
-		var pending bool
-		if pending, result = r.connect.begin(time.Now(), e); pending {
-			e.cancel = func() { r.connect.end(e) }
-			return
-		}
+	if err == nil {
+		err = r.connect.begin(time.Now(), e)
 	}
-	r.publish(b.finish(time.Now(), e, e.run, result, 0))
+	if err != nil {
+		r.publish(b.finish(time.Now(), e, e.run, connectResult(err), 0))
+		return
+	}
+	e.cancel = func() { r.connect.end(e) }
 }
 
 func (r *Runner) collectConnects(b *scheduler) {

@@ -134,7 +134,7 @@ func (b *scheduler) set(now time.Time, targets []Target, known map[string]Verdic
 func (b *scheduler) add(now time.Time, t Target, check Checker, err error, known Verdict, count int) *entry {
 	e := &entry{target: t, check: check, light: b.isLight(t), state: idle}
 	e.verdict = Verdict{ID: t.ID, Status: Unknown, Since: now}
-	if known.Status == Up || known.Status == Down {
+	if known.Status.normal() != Unknown {
 		e.verdict = known
 		e.verdict.ID = t.ID
 		e.verdict.Known = true
@@ -222,7 +222,7 @@ func (b *scheduler) late(e *entry, detail string) Result {
 	if b.local[e.target.Type] {
 		return Result{Outcome: Inconclusive, Reason: ReasonCannot, Detail: detail}
 	}
-	return Result{Outcome: Fail, Reason: ReasonTimeout, Detail: detail}
+	return failure(ReasonTimeout, detail)
 }
 
 // begin records that the check of e starts at now. After limit it is abandoned.

@@ -2,6 +2,7 @@ package healthcheck
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,24 +27,23 @@ func (s SMTP) checker() (Checker, error) {
 	if !isHost(s.Helo) {
 		return nil, fmt.Errorf("helo %q: not a host name", shorten(s.Helo))
 	}
-	if !s.StartTLS {
-		if s.TLS != (TLS{}) {
-			return nil, errors.New("TLS options without starttls")
-		}
-		return overTCP(func(_ context.Context, _ time.Time, _ Target, conn *session) Result {
-			r, talk := s.begin(conn)
-			if r.Outcome == Pass && !r.Warning {
-				talk.quit()
-			}
-			return r
-		}), nil
+	if !s.StartTLS && s.TLS != (TLS{}) {
+		return nil, errors.New("TLS options without starttls")
 	}
 	client, err := s.TLS.client("")
 	if err != nil {
 		return nil, err
 	}
 	return overTCP(func(ctx context.Context, now time.Time, t Target, conn *session) Result {
-		return s.secure(ctx, now, t, conn, client)
+		r, talk := s.begin(conn)
+		switch {
+		case r.Outcome != Pass || r.Warning:
+		case s.StartTLS:
+			r = s.secure(ctx, now, t, conn, talk, client)
+		default:
+			talk.quit()
+		}
+		return r
 	}), nil
 }
 
@@ -88,45 +88,31 @@ func addressLiteral(own net.Addr) string {
 }
 
 func (s SMTP) ehlo(talk *dialogue) Result {
-	if r := talk.send("EHLO " + talk.helo); r.Outcome != Pass {
-		return r
-	}
-	extensions, r := talk.expect(250, "the answer to EHLO")
-	if r.Outcome == Pass {
-		r.Reason = ReasonAnswered
-	}
+	extensions, r := talk.ask("EHLO "+talk.helo, 250)
 	if r.Outcome == Pass && s.StartTLS && !talk.secure && !strings.Contains("\n"+strings.ToUpper(extensions)+"\n", "\nSTARTTLS\n") {
-		return Result{Outcome: Fail, Reason: ReasonUnexpected, Detail: "the server does not offer STARTTLS"}
+		return failure(ReasonUnexpected, "the server does not offer STARTTLS")
 	}
 	return r
 }
 
-func (s SMTP) secure(ctx context.Context, now time.Time, t Target, conn *session, client *tlsClient) Result {
-	r, talk := s.begin(conn)
-	if r.Outcome != Pass || r.Warning {
-		return r
-	}
-	if r := talk.send("STARTTLS"); r.Outcome != Pass {
-		return r
-	}
-	if _, r := talk.expect(220, "the answer to STARTTLS"); r.Outcome != Pass {
+func (s SMTP) secure(ctx context.Context, now time.Time, t Target, conn *session, talk *dialogue, client *tlsClient) Result {
+	if _, r := talk.ask("STARTTLS", 220); r.Outcome != Pass {
 		return r
 	}
 	// Data that came before TLS might be from an attacker.
 	if talk.reader.R.Buffered() > 0 {
-		return Result{Outcome: Fail, Reason: ReasonMalformed, Detail: "more than the answer to STARTTLS"}
+		return failure(ReasonMalformed, "more than the answer to STARTTLS")
 	}
-	secure, err := client.handshake(ctx, conn, t)
-	if err != nil {
+	if err := client.handshake(ctx, conn, t); err != nil {
 		return handshakeResult(err)
 	}
-	talk = newDialogue(secure, talk.helo)
+	talk = newDialogue(conn.secure, talk.helo)
 	talk.secure = true
 	if r := s.ehlo(talk); r.Outcome != Pass {
 		return r
 	}
 	talk.quit()
-	return client.checkExpiry(now, secure.ConnectionState(), Result{Outcome: Pass, Reason: ReasonAnswered})
+	return client.checkExpiry(now, conn.secure.ConnectionState(), Result{Outcome: Pass, Reason: ReasonAnswered})
 }
 
 // dialogue sends lines and reads replies with a code.
@@ -173,26 +159,27 @@ func (d *dialogue) send(line string) Result {
 // expect reads a reply, which must have the given code, and returns its text without the codes.
 func (d *dialogue) expect(code int, awaited string) (string, Result) {
 	_, text, err := d.reader.ReadResponse(code)
-	var (
-		other     *textproto.Error
-		malformed textproto.ProtocolError
-	)
+	other, isReply := errors.AsType[*textproto.Error](err)
+	malformed, isMalformed := errors.AsType[textproto.ProtocolError](err)
 	switch {
 	case err == nil:
-		return text, Result{Outcome: Pass}
-	case errors.As(err, &other):
-		return "", Result{Outcome: Fail, Reason: ReasonUnexpected, Detail: shorten(fmt.Sprintf("%03d %s", other.Code, other.Msg))}
-	case errors.As(err, &malformed):
-		return "", Result{Outcome: Fail, Reason: ReasonMalformed, Detail: shorten(malformed.Error())}
-	case d.limit.err != nil:
-		return "", talkResult(d.limit.err, awaited)
+		return text, Result{Outcome: Pass, Reason: ReasonAnswered}
+	case isReply:
+		return "", failure(ReasonUnexpected, shorten(fmt.Sprintf("%03d %s", other.Code, other.Msg)))
+	case isMalformed:
+		return "", failure(ReasonMalformed, shorten(malformed.Error()))
 	}
-	return "", talkResult(err, awaited)
+	return "", talkResult(cmp.Or(d.limit.err, err), awaited)
+}
+
+// ask sends a command and reads the reply like expect.
+func (d *dialogue) ask(line string, code int) (string, Result) {
+	if r := d.send(line); r.Outcome != Pass {
+		return "", r
+	}
+	command, _, _ := strings.Cut(line, " ")
+	return d.expect(code, "the answer to "+command)
 }
 
 // quit ends the dialogue as the protocol requires. The result is already known.
-func (d *dialogue) quit() {
-	if d.send("QUIT").Outcome == Pass {
-		_, _ = d.expect(221, "the answer to QUIT")
-	}
-}
+func (d *dialogue) quit() { _, _ = d.ask("QUIT", 221) }

@@ -30,11 +30,7 @@ func (s *sockets) connect(t Target) (socket int, err error) {
 	if err != nil {
 		return -1, err
 	}
-	prepare := neverComplete
-	if t.Reset {
-		prepare = resetOnClose
-	}
-	if err := prepare(uintptr(socket)); err != nil {
+	if err := closing(t, neverComplete)(uintptr(socket)); err != nil {
 		return socket, err
 	}
 	if err := connectNow(socket, &to); err != nil {

@@ -23,8 +23,10 @@ func TestASocketConnectsAgainAfterAReset(t *testing.T) {
 	defer c.close()
 	check := func(address netip.AddrPort) (socket int, out Result) {
 		e := &entry{target: Target{Address: address, Reset: true}}
-		under, out := c.begin(time.Now(), e)
-		for ended := !under; !ended; {
+		if err := c.begin(time.Now(), e); err != nil {
+			return e.socket, connectResult(err)
+		}
+		for ended := false; !ended; {
 			c.wake()
 			<-c.ready()
 			c.woken()

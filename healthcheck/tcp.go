@@ -3,7 +3,6 @@ package healthcheck
 import (
 	"context"
 	"errors"
-	"net"
 	"syscall"
 	"time"
 )
@@ -30,11 +29,7 @@ func (s TCP) checker() (Checker, error) {
 
 // checkHandshake checks only whether the server accepts a connection; see neverComplete.
 func checkHandshake(ctx context.Context, _ time.Time, t Target) Result {
-	prepare := neverComplete
-	if t.Reset {
-		prepare = resetOnClose
-	}
-	conn, err := connect(ctx, t, prepare)
+	conn, err := connect(ctx, "tcp", t, closing(t, neverComplete))
 	if err != nil {
 		return connectResult(err)
 	}
@@ -48,17 +43,17 @@ func (s TCP) check(_ context.Context, _ time.Time, _ Target, conn *session) Resu
 		return talkResult(err, awaited)
 	}
 	got, err := readUntil(conn, contains(s.Expect))
-	if err != nil {
-		r := talkResult(err, awaited)
-		if len(got) > 0 {
-			if r.Reason == ReasonClosed {
-				r.Reason = ReasonUnexpected
-			}
-			r.Detail += ", got " + quoted(got)
-		}
-		return r
+	if err == nil {
+		return Result{Outcome: Pass, Reason: ReasonAnswered}
 	}
-	return Result{Outcome: Pass, Reason: ReasonAnswered}
+	r := talkResult(err, awaited)
+	if len(got) > 0 {
+		if r.Reason == ReasonClosed {
+			r.Reason = ReasonUnexpected
+		}
+		r.Detail += ", got " + quoted(got)
+	}
+	return r
 }
 
 // dialResult is like connectResult, for checks that need more than a handshake.
@@ -71,10 +66,9 @@ func dialResult(err error) Result {
 
 // connectResult returns the result for an error of connecting.
 func connectResult(err error) Result {
-	var netErr net.Error
 	switch {
 	case errors.Is(err, errCannot):
-		return Result{Outcome: Inconclusive, Reason: ReasonCannot, Detail: shorten(err.Error())}
+		return cannotCheck(err)
 	case errors.Is(err, syscall.ECONNRESET):
 		// The server accepted the connection and then reset it. A reset without acceptance is
 		// ECONNREFUSED. This one can also arrive after the check has closed the connection and is
@@ -83,24 +77,22 @@ func connectResult(err error) Result {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return Result{Outcome: Fail, Reason: ReasonRefused}
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
-		return Result{Outcome: Fail, Reason: ReasonUnreachable, Detail: errnoText(err)}
+		return failure(ReasonUnreachable, errnoText(err))
 	case errors.Is(err, syscall.EACCES), errors.Is(err, syscall.EPERM):
-		return Result{Outcome: Fail, Reason: ReasonProhibited, Detail: errnoText(err)}
+		return failure(ReasonProhibited, errnoText(err))
 	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE), errors.Is(err, syscall.ENOBUFS),
 		errors.Is(err, syscall.ENOMEM), errors.Is(err, syscall.EADDRNOTAVAIL):
 		return Result{Outcome: Inconclusive, Reason: ReasonResources, Detail: errnoText(err)}
-	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, syscall.ETIMEDOUT),
-		errors.As(err, &netErr) && netErr.Timeout():
+	case timedOut(err), errors.Is(err, syscall.ETIMEDOUT):
 		return Result{Outcome: Fail, Reason: ReasonTimeout}
 	default:
-		return Result{Outcome: Fail, Reason: ReasonError, Detail: err.Error()}
+		return failure(ReasonError, err.Error())
 	}
 }
 
 // errnoText returns the error message of the system, without the addresses, which are known.
 func errnoText(err error) string {
-	var errno syscall.Errno
-	if errors.As(err, &errno) {
+	if errno, ok := errors.AsType[syscall.Errno](err); ok {
 		return errno.Error()
 	}
 	return err.Error()

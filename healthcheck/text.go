@@ -1,6 +1,7 @@
 package healthcheck
 
 import (
+	"strings"
 	"unicode/utf8"
 
 	"github.com/haldir-lb/haldir/internal/plain"
@@ -16,4 +17,9 @@ func shorten(text string) string { return plain.Line(text, detailLimit) }
 // quoted is like shorten for bytes, and adds quotation marks.
 func quoted(got []byte) string {
 	return `"` + shorten(string(got[:min(len(got), detailLimit+utf8.UTFMax)])) + `"`
+}
+
+// isHost reports whether text may be the value of the Host header, or of the :authority pseudo-header.
+func isHost(text string) bool {
+	return !strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r >= 0x7f || strings.ContainsRune(`/?#@\"<>`, r) })
 }

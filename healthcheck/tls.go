@@ -3,7 +3,6 @@ package healthcheck
 import (
 	"context"
 	"slices"
-	"time"
 )
 
 // TLSHandshake is the type "tls". It passes if the server completes a TLS handshake with a valid certificate.
@@ -19,15 +18,10 @@ func (s TLSHandshake) checker() (Checker, error) {
 	if err != nil {
 		return nil, err
 	}
-	return overTCP(func(ctx context.Context, now time.Time, t Target, conn *session) Result {
-		secure, err := client.handshake(ctx, conn, t)
-		if err != nil {
-			return handshakeResult(err)
+	return client.overTLS(func(_ context.Context, _ Target, conn *session) Result {
+		if len(s.ALPN) > 0 && !slices.Contains(s.ALPN, conn.secure.ConnectionState().NegotiatedProtocol) {
+			return failure(ReasonUnexpected, "the server chose no application protocol")
 		}
-		state := secure.ConnectionState()
-		if len(s.ALPN) > 0 && !slices.Contains(s.ALPN, state.NegotiatedProtocol) {
-			return Result{Outcome: Fail, Reason: ReasonUnexpected, Detail: "the server chose no application protocol"}
-		}
-		return client.checkExpiry(now, state, Result{Outcome: Pass, Reason: ReasonConnected})
+		return Result{Outcome: Pass, Reason: ReasonConnected}
 	}), nil
 }

@@ -93,8 +93,8 @@ func (s TLS) client(host string, protocols ...string) (*tlsClient, error) {
 	return c, nil
 }
 
-// handshake starts TLS on conn. The caller has to close conn.
-func (c *tlsClient) handshake(ctx context.Context, conn net.Conn, t Target) (*tls.Conn, error) {
+// handshake starts TLS on conn, and sets conn.secure. The caller has to close conn.
+func (c *tlsClient) handshake(ctx context.Context, conn *session, t Target) error {
 	config := c.config.Clone()
 	// Without a name, the certificate must be for the address. For a check through the virtual
 	// address, it may be for the virtual address or for the server's own address.
@@ -111,39 +111,38 @@ func (c *tlsClient) handshake(ctx context.Context, conn net.Conn, t Target) (*tl
 	}
 	secure := tls.Client(conn, config)
 	if err := secure.HandshakeContext(ctx); err != nil {
-		return nil, err
+		return err
 	}
-	if s, ok := conn.(*session); ok {
-		s.secure = secure
-	}
-	return secure, nil
+	conn.secure = secure
+	return nil
 }
 
-// dial connects and starts TLS. Closing the result closes the connection too.
-func (c *tlsClient) dial(ctx context.Context, t Target) (*tls.Conn, error) {
-	conn, err := dial(ctx, t)
-	if err != nil {
-		return nil, err
-	}
-	secure, err := c.handshake(ctx, conn, t)
-	if err != nil {
-		_ = conn.Close()
-		return nil, err
-	}
-	return secure, nil
+// overTLS is like overTCP, but completes a handshake before it calls talk, and checks the expiry of the
+// certificate afterwards.
+func (c *tlsClient) overTLS(talk func(ctx context.Context, t Target, conn *session) Result) Checker {
+	return overTCP(func(ctx context.Context, now time.Time, t Target, conn *session) Result {
+		if err := c.handshake(ctx, conn, t); err != nil {
+			return handshakeResult(err)
+		}
+		return c.checkExpiry(now, conn.secure.ConnectionState(), talk(ctx, t, conn))
+	})
 }
 
-// overHTTP2 returns a checker that calls request with a function to connect.
-func (c *tlsClient) overHTTP2(request func(ctx context.Context, t Target, connect func(context.Context) (net.Conn, error)) Result) Checker {
+// overHTTP2 returns a checker that calls request with a function that connects and starts TLS.
+func (c *tlsClient) overHTTP2(request func(context.Context, Target, connectFunc) Result) Checker {
 	return func(ctx context.Context, now time.Time, t Target) Result {
 		var state tls.ConnectionState
 		r := request(ctx, t, func(ctx context.Context) (net.Conn, error) {
-			secure, err := c.dial(ctx, t)
+			conn, err := dial(ctx, t)
 			if err != nil {
 				return nil, err
 			}
-			state = secure.ConnectionState()
-			return secure, nil
+			if err := c.handshake(ctx, conn, t); err != nil {
+				_ = conn.Close()
+				return nil, err
+			}
+			state = conn.secure.ConnectionState()
+			return conn.secure, nil
 		})
 		return c.checkExpiry(now, state, r)
 	}
@@ -151,14 +150,13 @@ func (c *tlsClient) overHTTP2(request func(ctx context.Context, t Target, connec
 
 // verify verifies that the certificate is valid for one of the names.
 func (c *tlsClient) verify(state tls.ConnectionState, names []string) error {
-	var roots *x509.CertPool // nil for those of the system
-	if c.CA != "" {
+	options := x509.VerifyOptions{DNSName: names[0], Intermediates: x509.NewCertPool()}
+	if c.CA != "" { // otherwise the authorities of the system apply
 		var err error
-		if roots, err = c.roots.get(); err != nil {
+		if options.Roots, err = c.roots.get(); err != nil {
 			return err
 		}
 	}
-	options := x509.VerifyOptions{Roots: roots, DNSName: names[0], Intermediates: x509.NewCertPool()}
 	for _, name := range names {
 		if state.PeerCertificates[0].VerifyHostname(name) == nil {
 			options.DNSName = name
@@ -186,7 +184,7 @@ func (c *tlsClient) checkExpiry(now time.Time, state tls.ConnectionState, r Resu
 	}
 	switch {
 	case c.ExpiryFailure > 0 && left < time.Duration(c.ExpiryFailure):
-		return Result{Outcome: Fail, Reason: ReasonExpires, Detail: detail}
+		return failure(ReasonExpires, detail)
 	case c.ExpiryWarning > 0 && left < time.Duration(c.ExpiryWarning):
 		return Result{Outcome: Pass, Reason: ReasonExpires, Detail: detail, Warning: true}
 	}
@@ -206,28 +204,27 @@ func handshakeResult(err error) Result {
 		header      tls.RecordHeaderError
 		connect     *net.OpError
 	)
-	const awaited = "the TLS handshake"
 	switch {
 	case errors.Is(err, errCannot):
-		return Result{Outcome: Inconclusive, Reason: ReasonCannot, Detail: shorten(err.Error())}
+		return cannotCheck(err)
 	case errors.As(err, &certificate):
-		return Result{Outcome: Fail, Reason: ReasonCertificate, Detail: shorten(certificate.Error())}
+		return failure(ReasonCertificate, shorten(certificate.Error()))
 	case errors.As(err, &header):
-		return Result{Outcome: Fail, Reason: ReasonMalformed, Detail: "not TLS"}
+		return failure(ReasonMalformed, "not TLS")
 	case errors.As(err, &connect) && connect.Op == "dial":
 		return dialResult(err)
 	}
-	r := talkResult(err, awaited)
+	r := talkResult(err, "the TLS handshake")
 	if r.Reason == ReasonError {
-		r = Result{Outcome: Fail, Reason: ReasonTLS, Detail: shorten(err.Error())}
+		r = failure(ReasonTLS, shorten(err.Error()))
 	}
 	return r
 }
 
 // tlsAlert returns the alert by which a server ended TLS, or "".
 func tlsAlert(err error) string {
-	var remote *net.OpError
-	if !errors.As(err, &remote) || remote.Op != "remote error" {
+	remote, ok := errors.AsType[*net.OpError](err)
+	if !ok || remote.Op != "remote error" {
 		return ""
 	}
 	return shorten("the server: " + remote.Err.Error())

@@ -26,25 +26,19 @@ func (s UDP) checker() (Checker, error) {
 	if len(s.Send) > 65507 {
 		return nil, errors.New("send_hex is longer than a datagram can be")
 	}
-	return s.check, nil
+	return func(ctx context.Context, _ time.Time, t Target) Result {
+		return overUDP(ctx, t, s.Send, func(conn net.Conn) Result { return s.receive(ctx, conn) })
+	}, nil
 }
 
-func (s UDP) check(ctx context.Context, _ time.Time, t Target) Result {
-	conn, end, err := openUDP(ctx, t)
-	if err != nil {
-		return connectResult(err)
-	}
-	defer end()
-	if _, err := conn.Write(s.Send); err != nil {
-		return datagramResult(err)
-	}
+func (s UDP) receive(ctx context.Context, conn net.Conn) Result {
 	reply := make([]byte, datagramLimit)
 	n, err := conn.Read(reply)
 	switch {
 	case err == nil && bytes.Contains(reply[:n], s.Expect):
 		return Result{Outcome: Pass, Reason: ReasonAnswered}
 	case err == nil:
-		return Result{Outcome: Fail, Reason: ReasonUnexpected, Detail: "got " + quoted(reply[:n])}
+		return failure(ReasonUnexpected, "got "+quoted(reply[:n]))
 	}
 	r := datagramResult(err)
 	// Silence counts only after the whole timeout, and not if the check was cancelled.
@@ -54,21 +48,18 @@ func (s UDP) check(ctx context.Context, _ time.Time, t Target) Result {
 	return r
 }
 
-// openUDP returns a socket that receives only datagrams of the target, and ICMP errors about the
-// datagrams that were sent to it. All reading and writing ends with ctx.
-func openUDP(ctx context.Context, t Target) (net.Conn, func(), error) {
-	d, err := dialer(t, func(uintptr) error { return nil })
+// overUDP sends a datagram to the target and then calls receive. The socket receives only datagrams of the target,
+// and ICMP errors about the datagram. All reading and writing ends with ctx.
+func overUDP(ctx context.Context, t Target, datagram []byte, receive func(net.Conn) Result) Result {
+	conn, err := connect(ctx, "udp", t, nil)
 	if err != nil {
-		return nil, nil, err
+		return connectResult(err)
 	}
-	if source, ok := d.LocalAddr.(*net.TCPAddr); ok {
-		d.LocalAddr = &net.UDPAddr{IP: source.IP}
+	defer closeWith(ctx, conn)()
+	if _, err := conn.Write(datagram); err != nil {
+		return datagramResult(err)
 	}
-	conn, err := d.DialContext(ctx, "udp", t.Address.String())
-	if err != nil {
-		return nil, nil, err
-	}
-	return conn, closeWith(ctx, conn), nil
+	return receive(conn)
 }
 
 // datagramResult returns the result for an error of sending or receiving a datagram.

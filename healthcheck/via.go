@@ -38,10 +38,13 @@ func throughVIP(check Checker) Checker {
 	}
 }
 
-// dialer returns a dialer for the target. With a Mark, it marks the packets and sends them from the address that
-// this host uses towards the real server. Otherwise the source would be the virtual address, if this host has it.
-// With a Source, it sends the packets from that address or interface.
-func dialer(t Target, more func(socket uintptr) error) (*net.Dialer, error) {
+// connect connects a socket of the network "tcp" or "udp" to the target. Unless prepare is nil, it is called with the
+// socket before that.
+//
+// With a Mark, connect marks the packets and sends them from the address that this host uses towards the real server.
+// Otherwise the source would be the virtual address, if this host has it. With a Source, it sends the packets from that
+// address or interface.
+func connect(ctx context.Context, network string, t Target, prepare func(socket uintptr) error) (net.Conn, error) {
 	d := &net.Dialer{KeepAlive: -1}
 	source, err := netip.ParseAddr(t.Source)
 	iface := ""
@@ -55,23 +58,28 @@ func dialer(t Target, more func(socket uintptr) error) (*net.Dialer, error) {
 	}
 	if source.IsValid() {
 		d.LocalAddr = &net.TCPAddr{IP: source.AsSlice()}
+		if network == "udp" {
+			d.LocalAddr = &net.UDPAddr{IP: source.AsSlice()}
+		}
 	}
 	d.Control = func(_, _ string, raw syscall.RawConn) error {
 		var failed error
-		if err := raw.Control(func(socket uintptr) {
+		err := raw.Control(func(socket uintptr) {
 			if t.Mark != 0 {
 				failed = markSocket(socket, t.Mark)
 			}
 			if t.Source != "" {
 				failed = cmp.Or(failed, bindSocket(socket, iface))
 			}
-			failed = cmp.Or(failed, more(socket))
-		}); err != nil {
-			return err
-		}
-		return failed
+			if prepare != nil {
+				failed = cmp.Or(failed, prepare(socket))
+			}
+		})
+		return cmp.Or(err, failed)
 	}
-	return d, nil
+	// Dialer.DialTCP would bind the socket before it connects. Then a local port could not be used
+	// for several servers at the same time.
+	return d.DialContext(ctx, network, t.Address.String())
 }
 
 // sourceTo returns the source address of this host for packets to another one. It sends nothing.
