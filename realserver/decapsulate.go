@@ -39,7 +39,7 @@ func (n needs) decapsulate(service Service, outer6 bool, ifname string) {
 	// filter of other interfaces. Loose (2) overrides both, and drops only packets from
 	// sources without a route back. IPv6 has no such filter.
 	if !inner6 {
-		n.set(service, device, "rp_filter", "2", "")
+		n.set(service, "ipv4", device, "rp_filter", "2", "")
 	}
 	n.addVIPs(service, device)
 }

@@ -62,6 +62,8 @@ type (
 	}
 )
 
+func (s setting) compare(other setting) int { return strings.Compare(s.Path, other.Path) }
+
 func newNeeds(hostMTU map[string]int) needs {
 	return needs{
 		map[setting]names{}, map[string]names{}, map[netif.Address]names{}, map[netip.Addr]names{},
@@ -90,10 +92,10 @@ func (n needs) add(service Service, server netip.AddrPort, ifname string) error 
 	case "nat":
 		// With a redirected route, replies would bypass the director.
 		if server.Addr().Is6() {
-			n.setIn("net/ipv6/conf/", service, ifname, "accept_redirects", "0", "")
+			n.set(service, "ipv6", ifname, "accept_redirects", "0", "")
 		} else {
-			n.set(service, "all", "accept_redirects", "0", "")
-			n.set(service, ifname, "accept_redirects", "0", "")
+			n.set(service, "ipv4", "all", "accept_redirects", "0", "")
+			n.set(service, "ipv4", ifname, "accept_redirects", "0", "")
 		}
 		put(n.replies, server.Addr(), service.Name)
 		n.addEndpoint(service, local)
@@ -113,8 +115,8 @@ func (n needs) hideVIPs(service Service, ifname string) {
 	for _, name := range []string{"all", ifname} {
 		// The value 2 has the same effect, and also requires that the sender is in the subnet of
 		// the interface.
-		n.set(service, name, "arp_ignore", "1", "2")
-		n.set(service, name, "arp_announce", "2", "")
+		n.set(service, "ipv4", name, "arp_ignore", "1", "2")
+		n.set(service, "ipv4", name, "arp_announce", "2", "")
 	}
 }
 
@@ -134,13 +136,9 @@ func (n needs) addEndpoint(service Service, at netip.AddrPort) {
 	}
 }
 
-func (n needs) set(service Service, ifname, key, value, also string) {
-	n.setIn("net/ipv4/conf/", service, ifname, key, value, also)
-}
-
-func (n needs) setIn(conf string, service Service, ifname, key, value, also string) {
-	path := conf + ifname + "/" + key
-	put(n.sysctls, setting{netif.Sysctl{Path: path, Value: value}, also}, service.Name)
+// set adds a sysctl of an interface. The version is "ipv4" or "ipv6".
+func (n needs) set(service Service, version, ifname, key, value, also string) {
+	put(n.sysctls, setting{netif.Sysctl{Path: "net/" + version + "/conf/" + ifname + "/" + key, Value: value}, also}, service.Name)
 }
 
 func put[K comparable](m map[K]names, key K, services ...string) {
@@ -159,19 +157,13 @@ func (n needs) state(vips []netip.Addr) State {
 			return cmp.Or(strings.Compare(a.Interface, b.Interface), a.Address.Compare(b.Address))
 		}),
 		Endpoints: slices.SortedFunc(maps.Keys(n.endpoints), netip.AddrPort.Compare),
-		Sysctls: itemsOf(n.sysctls, func(a, b Sysctl) int { return strings.Compare(a.Path, b.Path) },
-			func(key setting, by []string) Sysctl { return Sysctl{key.Sysctl, key.also, by} }),
-		Tunnels: itemsOf(n.tunnels, func(a, b TunnelState) int { return strings.Compare(a.Name, b.Name) },
-			func(name string, by []string) TunnelState { return TunnelState{name, n.tunnelMTU[name], by} }),
-		Ports: itemsOf(n.ports, func(a, b Port) int { return a.At.Compare(b.At) },
-			func(at netip.AddrPort, by []string) Port { return Port{at, by} }),
-		Addresses: itemsOf(n.addresses, func(a, b Address) int { return a.Address.Compare(b.Address) },
-			func(a netif.Address, by []string) Address { return Address{a, by} }),
-		Redirects: itemsOf(n.redirects, func(a, b Redirect) int { return a.Redirect.Compare(b.Redirect) },
-			func(r netif.Redirect, by []string) Redirect { return Redirect{r, by} }),
-		Clamps: itemsOf(n.clamps, func(a, b Clamp) int { return a.Clamp.Compare(b.Clamp) },
-			func(c netif.Clamp, by []string) Clamp { return Clamp{c, by} }),
-		Replies: itemsOf(n.replies, func(a, b Reply) int { return a.From.Compare(b.From) }, func(from netip.Addr, by []string) Reply {
+		Sysctls:   itemsOf(n.sysctls, setting.compare, func(s setting, by []string) Sysctl { return Sysctl{s.Sysctl, s.also, by} }),
+		Tunnels:   itemsOf(n.tunnels, strings.Compare, func(name string, by []string) TunnelState { return TunnelState{name, n.tunnelMTU[name], by} }),
+		Ports:     itemsOf(n.ports, netip.AddrPort.Compare, func(at netip.AddrPort, by []string) Port { return Port{at, by} }),
+		Addresses: itemsOf(n.addresses, netif.Address.Compare, func(a netif.Address, by []string) Address { return Address{a, by} }),
+		Redirects: itemsOf(n.redirects, netif.Redirect.Compare, func(r netif.Redirect, by []string) Redirect { return Redirect{r, by} }),
+		Clamps:    itemsOf(n.clamps, netif.Clamp.Compare, func(c netif.Clamp, by []string) Clamp { return Clamp{c, by} }),
+		Replies: itemsOf(n.replies, netip.Addr.Compare, func(from netip.Addr, by []string) Reply {
 			return Reply{from, slices.DeleteFunc(slices.Clone(via), func(a netip.Addr) bool { return a.Is4() != from.Is4() }), by}
 		}),
 	}
@@ -185,16 +177,13 @@ func (s *State) addSilences() {
 			put(needed, vip, a.Services...)
 		}
 	}
-	s.Silences = itemsOf(needed, func(a, b Silence) int { return a.Silence.Compare(b.Silence) },
-		func(vip netip.Addr, by []string) Silence { return Silence{netif.Silence{Address: vip}, by} })
+	s.Silences = itemsOf(needed, netip.Addr.Compare, func(vip netip.Addr, by []string) Silence { return Silence{netif.Silence{Address: vip}, by} })
 }
 
-// itemsOf returns an item for each key, with the sorted names of the services that need it.
-func itemsOf[K comparable, T any](needed map[K]names, compare func(a, b T) int, item func(key K, by []string) T) []T {
-	var all []T
-	for key, services := range needed {
-		all = append(all, item(key, slices.Sorted(maps.Keys(services))))
+// itemsOf returns an item for each key in the order of compare, with the sorted names of the services that need it.
+func itemsOf[K comparable, T any](needed map[K]names, compare func(a, b K) int, item func(key K, by []string) T) (all []T) {
+	for _, key := range slices.SortedFunc(maps.Keys(needed), compare) {
+		all = append(all, item(key, slices.Sorted(maps.Keys(needed[key]))))
 	}
-	slices.SortFunc(all, compare)
 	return all
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/netif"
+	"github.com/haldir-lb/haldir/internal/statefile"
 	"github.com/haldir-lb/haldir/internal/wake"
 )
 
@@ -153,11 +154,7 @@ func (k *keeping) begin(ctx context.Context, now time.Time) error {
 		return err
 	}
 	k.stamp, k.stampedAt, k.record.Loaded = stamp, now, now
-	host, err := k.Host()
-	if err != nil {
-		return err
-	}
-	state, err := k.desired(host)
+	state, err := k.desired()
 	if err != nil {
 		return err
 	}
@@ -168,8 +165,12 @@ func (k *keeping) begin(ctx context.Context, now time.Time) error {
 	return nil
 }
 
-// desired returns the State for host, which is empty if no service lists the host.
-func (k *keeping) desired(host Host) (State, error) {
+// desired returns the State for this host, which is empty if no service lists it.
+func (k *keeping) desired() (State, error) {
+	host, err := k.Host()
+	if err != nil {
+		return State{}, err
+	}
 	state, err := Desired(k.cluster, host)
 	if errors.Is(err, ErrNoService) {
 		k.record.Idle = err.Error()
@@ -235,12 +236,9 @@ func (k *keeping) check(ctx context.Context, now time.Time, full bool) {
 		k.failed(err, now)
 		return
 	}
-	var wrong []Finding
-	for _, f := range findings {
-		if !f.OK {
-			wrong = append(wrong, f)
-			k.log.Warn("another program changed a setting; repairing", "item", f.Item, "is", f.Got, "want", f.Want)
-		}
+	wrong := slices.DeleteFunc(findings, func(f Finding) bool { return f.OK })
+	for _, f := range wrong {
+		k.log.Warn("another program changed a setting; repairing", "item", f.Item, "is", f.Got, "want", f.Want)
 	}
 	if len(wrong) == 0 {
 		if k.record.Problem != "" {
@@ -262,12 +260,7 @@ func (k *keeping) check(ctx context.Context, now time.Time, full bool) {
 // changed, or if asked. It returns false if there was nothing to do, so that the host
 // still has to be verified.
 func (k *keeping) applyChanges(ctx context.Context, now time.Time, asked bool) bool {
-	host, err := k.Host()
-	if err != nil {
-		k.failed(err, now)
-		return true
-	}
-	next, err := k.desired(host)
+	next, err := k.desired()
 	if err != nil {
 		k.failed(err, now)
 		return true
@@ -352,7 +345,7 @@ func (k *keeping) end(ctx context.Context, changed <-chan struct{}) error {
 	if err := k.Runner.Remove(ctx); err != nil {
 		return err
 	}
-	return removeRecord(k.Runner.StateDir)
+	return statefile.Remove(k.Runner.file(keeperRecord))
 }
 
 // drain waits for connections to end, and keeps the host set up in the meantime.

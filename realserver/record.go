@@ -45,7 +45,3 @@ func LoadRecord(stateDir string) (Record, error) {
 func (r Record) save(stateDir string) error {
 	return statefile.Save(filepath.Join(stateDir, keeperRecord), r)
 }
-
-func removeRecord(stateDir string) error {
-	return statefile.Remove(filepath.Join(stateDir, keeperRecord))
-}

@@ -81,7 +81,7 @@ func (s ruleSet[T]) findings(ctx context.Context, _ State) ([]Finding, error) {
 	}
 	for _, rule := range now.Rules {
 		if !slices.Contains(s.want, rule) {
-			all = append(all, Finding{Item: s.noun + " " + rule.String(), Want: absent, Got: inForce, Remedy: reapply})
+			all = append(all, compared(s.noun+" "+rule.String(), absent, inForce, nil))
 		}
 	}
 	if now.Strange > 0 || now.Present && len(s.want) == 0 && len(now.Rules) == 0 {

@@ -38,13 +38,11 @@ func (r *Runner) raiseTunnels(ctx context.Context, state State) error {
 		return err
 	}
 	changed, err := r.recordTunnels(ctx, &undo, state)
+	if changed {
+		err = r.saveTunnels(undo)
+	}
 	if err != nil {
 		return err
-	}
-	if changed {
-		if err := r.saveTunnels(undo); err != nil {
-			return err
-		}
 	}
 	for _, p := range state.Ports {
 		if err := r.kernel().AddGUEPort(ctx, p.At); err != nil {

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net/netip"
 	"slices"
+	"strconv"
 
 	"github.com/haldir-lb/haldir/internal/netif"
 )
@@ -33,6 +35,14 @@ const (
 	asMaster  = "present, held by the director of this host"
 	noGateway = "none"
 )
+
+// compared returns the Finding for an item that Apply sets. It is OK if got is want.
+func compared(item, want, got string, services []string) Finding {
+	if got == want {
+		return Finding{Item: item, Want: want, Got: got, OK: true, Services: services}
+	}
+	return Finding{Item: item, Want: want, Got: got, Remedy: reapply, Services: services}
+}
 
 // Verify reads every item of state from the host and returns a Finding for each, and one
 // for each item that should be absent. It returns an error if it cannot read an item.
@@ -72,33 +82,22 @@ func (r *Runner) hostFindings(ctx context.Context, state State) ([]Finding, erro
 func (r *Runner) sysctlFindings(_ context.Context, state State) ([]Finding, error) {
 	var all []Finding
 	for _, s := range state.Sysctls {
-		f, err := r.sysctlFinding(s)
-		if err != nil {
+		now, err := r.kernel().ReadSysctl(s.Path)
+		if errors.Is(err, fs.ErrNotExist) {
+			now = absent
+		} else if err != nil {
 			return nil, err
+		}
+		f := compared("sysctl "+s.Path, s.Value, now, s.Services)
+		if s.Also != "" {
+			f.Want += " or " + s.Also
+			if now == s.Also {
+				f.OK, f.Remedy = true, ""
+			}
 		}
 		all = append(all, f)
 	}
 	return all, nil
-}
-
-func (r *Runner) sysctlFinding(s Sysctl) (Finding, error) {
-	f := Finding{Item: "sysctl " + s.Path, Want: s.Value, Services: s.Services}
-	if s.Also != "" {
-		f.Want += " or " + s.Also
-	}
-	now, err := r.kernel().ReadSysctl(s.Path)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		now = absent
-	case err != nil:
-		return Finding{}, err
-	}
-	f.Got = now
-	f.OK = now == s.Value || s.Also != "" && now == s.Also
-	if !f.OK {
-		f.Remedy = reapply
-	}
-	return f, nil
 }
 
 func (r *Runner) addressFindings(ctx context.Context, state State) ([]Finding, error) {
@@ -106,10 +105,9 @@ func (r *Runner) addressFindings(ctx context.Context, state State) ([]Finding, e
 	if err != nil {
 		return nil, err
 	}
-	wanted := state.Addresses
 	var all []Finding
 	vips := map[netip.Addr]bool{}
-	for _, want := range wanted {
+	for _, want := range state.Addresses {
 		vips[want.Prefix.Addr()] = true
 		f := Finding{Item: "address " + want.Address.String(), Want: byUs, Got: absent, Remedy: reapply, Services: want.Services}
 		i := slices.IndexFunc(present, func(p netif.PresentAddress) bool { return p.Address == want.Address })
@@ -122,7 +120,7 @@ func (r *Runner) addressFindings(ctx context.Context, state State) ([]Finding, e
 		all = append(all, f)
 	}
 	for _, p := range present {
-		isWanted := slices.ContainsFunc(wanted, func(a Address) bool { return a.Address == p.Address })
+		isWanted := slices.ContainsFunc(state.Addresses, func(a Address) bool { return a.Address == p.Address })
 		if isWanted || !p.Ours && !vips[p.Prefix.Addr()] {
 			continue
 		}
@@ -144,4 +142,64 @@ func (r *Runner) addressFindings(ctx context.Context, state State) ([]Finding, e
 
 func deletion(a netif.Address) string {
 	return fmt.Sprintf("ip address del %s dev %s", a.Prefix, a.Interface)
+}
+
+// portFindings checks that the ports receive GUE.
+func (r *Runner) portFindings(ctx context.Context, state State) ([]Finding, error) {
+	if len(state.Ports) == 0 {
+		return nil, nil
+	}
+	open, err := r.kernel().GUEPorts(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var all []Finding
+	for _, p := range state.Ports {
+		f := Finding{Item: "GUE at UDP " + p.At.String(), Want: "received", Got: "received", OK: true, Services: p.Services}
+		if !slices.Contains(open, p.At) {
+			f.Got, f.OK, f.Remedy = "not received", false, reapply
+		}
+		all = append(all, f)
+	}
+	return all, nil
+}
+
+// linkFindings checks the interfaces with VIPs, and the settings of tunnel devices. The kernel does not accept packets
+// for a VIP on an interface that is down.
+func (r *Runner) linkFindings(ctx context.Context, state State) ([]Finding, error) {
+	needed := map[string]names{} // by interface
+	for _, a := range state.Addresses {
+		put(needed, a.Interface, a.Services...)
+	}
+	var all []Finding
+	for _, name := range append([]string{Loopback}, netif.TunnelDevices()...) {
+		if needed[name] == nil {
+			continue
+		}
+		link, err := r.kernel().ReadTunnel(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		f := Finding{Item: "interface " + name, Want: "up", Got: "up", OK: true, Services: slices.Sorted(maps.Keys(needed[name]))}
+		if !link.Up {
+			f.Got, f.OK, f.Remedy = "down", false, "ip link set "+name+" up"
+		}
+		if !link.Exists {
+			f.Got, f.Remedy = absent, reapply
+		}
+		all = append(all, f)
+		i := slices.IndexFunc(state.Tunnels, func(t TunnelState) bool { return t.Name == name })
+		if i < 0 || !link.Exists {
+			continue
+		}
+		want := state.Tunnels[i]
+		if want.MTU != 0 {
+			all = append(all, compared("MTU of interface "+name, strconv.Itoa(want.MTU), strconv.Itoa(link.MTU), want.Services))
+		}
+		if name == netif.DeviceIP6 {
+			inside := map[uint8]string{0: "IPv4 and IPv6", 4: "IPv4", 41: "IPv6"}
+			all = append(all, compared("contents of interface "+name, inside[0], inside[link.Inside], want.Services))
+		}
+	}
+	return all, nil
 }
