@@ -59,15 +59,11 @@ func (a *agenda) set(now time.Time, targets map[Target]Schedule) {
 // repeat restarts the schedules of all targets on an interface; of all targets if ifname is
 // empty.
 func (a *agenda) repeat(now time.Time, ifname string) {
-	entries := make([]*entry, 0, len(a.entries))
-	for _, e := range a.entries {
+	byRank := func(x, y *entry) int { return cmp.Compare(x.Rank, y.Rank) }
+	for _, e := range slices.SortedFunc(maps.Values(a.entries), byRank) {
 		if ifname == "" || e.target.Interface == ifname {
-			entries = append(entries, e)
+			a.begin(now, e)
 		}
-	}
-	slices.SortFunc(entries, func(x, y *entry) int { return cmp.Compare(x.Rank, y.Rank) })
-	for _, e := range entries {
-		a.begin(now, e)
 	}
 }
 
@@ -109,9 +105,7 @@ func (a *agenda) requestSeen(now time.Time, t Target) {
 	if e == nil || e.extra || e.err != nil || e.progress.first.IsZero() || now.Sub(e.progress.first) > overlap {
 		return
 	}
-	if earliest := e.progress.sent.Add(repeatSpacing); earliest.After(now) {
-		now = earliest
-	}
+	now = latest(now, e.progress.sent.Add(repeatSpacing))
 	switch {
 	case !e.Queued():
 		e.regular = time.Time{}
@@ -157,11 +151,7 @@ func (a *agenda) deadline() (time.Time, bool) {
 	if len(a.queue) == 0 {
 		return time.Time{}, false
 	}
-	due := a.queue[0].Due
-	if next := a.pace.next(); next.After(due) {
-		due = next
-	}
-	return due, true
+	return latest(a.queue[0].Due, a.pace.next()), true
 }
 
 func (a *agenda) schedule(e *entry, at time.Time, ok bool) {

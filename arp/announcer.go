@@ -86,57 +86,45 @@ func NewAnnouncer(open Opener, log *slog.Logger) *Announcer {
 // Set replaces the set of targets. New targets are announced at once, and the others continue
 // their schedules. Set never blocks. The map must not be modified afterwards.
 func (a *Announcer) Set(targets map[Target]Schedule) {
-	a.mu.Lock()
-	a.targets = targets
-	if a.targets == nil {
-		a.targets = map[Target]Schedule{}
+	if targets == nil {
+		targets = map[Target]Schedule{}
 	}
-	a.mu.Unlock()
-	a.nudge()
+	a.post(func() { a.targets = targets })
 }
 
 // Expect opens an interface in advance and keeps it open, so that a later takeover does not
 // have to wait for that. It never blocks.
-func (a *Announcer) Expect(ifname string) {
-	a.mu.Lock()
-	a.expect = append(a.expect, ifname)
-	a.mu.Unlock()
-	a.nudge()
-}
+func (a *Announcer) Expect(ifname string) { a.post(func() { a.expect = append(a.expect, ifname) }) }
 
 // Repeat restarts the schedules of all targets, for example after a second master was heard. It
 // never blocks.
-func (a *Announcer) Repeat() {
-	a.mu.Lock()
-	a.again = true
-	a.mu.Unlock()
-	a.nudge()
-}
+func (a *Announcer) Repeat() { a.post(func() { a.again = true }) }
 
 // Renew reports that an interface came up, or that its MAC address changed to mac. If the
 // interface was replaced or its MAC address changed, its targets are announced as if they were
 // new. Without Renew, the Announcer notices that only when the next round is due. Renew never
 // blocks.
 func (a *Announcer) Renew(ifname string, mac net.HardwareAddr) {
-	a.mu.Lock()
-	a.renewed = append(a.renewed, ifname)
-	a.macs[ifname] = mac
-	a.mu.Unlock()
-	a.nudge()
+	a.post(func() { a.renewed, a.macs[ifname] = append(a.renewed, ifname), mac })
 }
 
 // requestSeen reports a request of another station for a target, which need not be in the
 // set. It never blocks.
 func (a *Announcer) requestSeen(t Target) {
-	a.mu.Lock()
-	if len(a.wanted) < batch {
-		a.wanted = append(a.wanted, t)
-	}
-	a.mu.Unlock()
-	a.nudge()
+	a.post(func() {
+		if len(a.wanted) < batch {
+			a.wanted = append(a.wanted, t)
+		}
+	})
 }
 
-func (a *Announcer) nudge() { wake.Up(a.wake) }
+// post calls change while holding the lock, and wakes the loop.
+func (a *Announcer) post(change func()) {
+	a.mu.Lock()
+	change()
+	a.mu.Unlock()
+	wake.Up(a.wake)
+}
 
 // Status returns the progress of all targets, sorted by interface and address. It needs Run to
 // be running, and returns an error if ctx ends first.
@@ -307,11 +295,10 @@ func (a *Announcer) fail(ifname string, p *portState, err error, now time.Time) 
 
 // renew reopens an interface that was replaced.
 func (a *Announcer) renew(now time.Time, ifname string) {
-	p := a.ports[ifname]
-	if p != nil && p.port != nil && p.port.Current() {
-		return
-	}
-	if p != nil {
+	if p := a.ports[ifname]; p != nil {
+		if p.port != nil && p.port.Current() {
+			return
+		}
 		p.close()
 		delete(a.ports, ifname)
 	}

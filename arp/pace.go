@@ -20,9 +20,4 @@ func (p *pace) next() time.Time {
 	return p.full.Add(-time.Duration(p.together-1) * p.interval)
 }
 
-func (p *pace) take(now time.Time) {
-	if p.full.Before(now) {
-		p.full = now
-	}
-	p.full = p.full.Add(p.interval)
-}
+func (p *pace) take(now time.Time) { p.full = latest(p.full, now).Add(p.interval) }

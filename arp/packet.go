@@ -13,10 +13,6 @@ import (
 
 func broadcast() net.HardwareAddr { return net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff} }
 
-func errIPv6(addr netip.Addr) error {
-	return fmt.Errorf("%s: ARP supports only IPv4 addresses: %w", addr, errors.ErrUnsupported)
-}
-
 // announcement returns the ARP packet that announces addr at mac.
 func announcement(form Form, mac net.HardwareAddr, addr netip.Addr) ([]byte, error) {
 	op, target := arp.OperationRequest, make(net.HardwareAddr, len(mac))
@@ -37,7 +33,7 @@ func request(mac net.HardwareAddr, from, addr netip.Addr) ([]byte, error) {
 
 func encode(op arp.Operation, mac net.HardwareAddr, sender netip.Addr, target net.HardwareAddr, addr netip.Addr) ([]byte, error) {
 	if !addr.Is4() {
-		return nil, errIPv6(addr)
+		return nil, fmt.Errorf("%s: ARP supports only IPv4 addresses: %w", addr, errors.ErrUnsupported)
 	}
 	p, err := arp.NewPacket(op, mac, sender, target, addr)
 	if err != nil {

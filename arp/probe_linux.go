@@ -97,7 +97,7 @@ func query(ctx context.Context, question Question, addrs []netip.Addr, heard fun
 	stop := context.AfterFunc(ctx, func() { _ = q.conn.Close() })
 	defer stop()
 	if err := runProbes(q, wait, count, addrs, heard); err != nil {
-		return contextOr(ctx, err)
+		return cmp.Or(ctx.Err(), err)
 	}
 	return nil
 }
@@ -207,14 +207,6 @@ func receive(conn *packet.Conn, deadline time.Time, parse parser) (Claim, error)
 	}
 	claim, _ := parse(buf[:n], mac)
 	return claim, nil
-}
-
-// contextOr returns the error of ctx if it has ended, and err otherwise.
-func contextOr(ctx context.Context, err error) error {
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	return err
 }
 
 // Claims detects address conflicts without sending anything. Until ctx ends, it calls sink for

@@ -88,13 +88,16 @@ func (s Schedule) next(p *progress) (time.Time, bool) {
 		return p.sent.Add(s.Spacing), true
 	case s.Burst > 0 && s.Again > 0 && !p.again:
 		p.again, p.left = true, s.Burst
-		second, earliest := p.first.Add(s.Again), p.sent.Add(s.Spacing)
-		if second.Before(earliest) {
-			second = earliest
-		}
-		return second, true
+		return latest(p.first.Add(s.Again), p.sent.Add(s.Spacing)), true
 	case s.Refresh > 0:
 		return p.sent.Add(s.Refresh), true
 	}
 	return time.Time{}, false
+}
+
+func latest(a, b time.Time) time.Time {
+	if a.Before(b) {
+		return b
+	}
+	return a
 }
