@@ -1,6 +1,7 @@
 package vrrp
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -91,68 +92,66 @@ func (c *RouterConfig) Family() Family {
 // Validate returns all errors of the configuration, joined.
 func (c *RouterConfig) Validate() error {
 	var errs []error
-	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
+	check := func(err error) {
+		if err != nil {
+			errs = append(errs, fmt.Errorf("virtual router %q: %w", c.Name, err))
+		}
+	}
+	bad := func(format string, args ...any) { check(fmt.Errorf(format, args...)) }
 	if c.Name == "" {
-		bad("virtual router without a name")
+		errs = append(errs, errors.New("virtual router without a name"))
 	}
 	if c.Interface == "" {
-		bad("virtual router %q: no interface configured", c.Name)
+		bad("no interface configured")
 	}
 	if c.VRID == 0 {
-		bad("virtual router %q: VRID 0: must be 1..255", c.Name)
+		bad("VRID 0: must be 1..255")
 	}
 	if c.Priority == 0 {
-		bad("virtual router %q: priority 0: must be 1..255", c.Name)
+		bad("priority 0: must be 1..255")
 	}
-	if _, err := effectiveVersion(c.Version, c.Family()); err != nil {
-		bad("virtual router %q: %w", c.Name, err)
-	} else if err := checkInterval(c.version(), c.Interval); err != nil {
-		bad("virtual router %q: %w", c.Name, err)
-	}
-	if err := checkAuthentication(c.version(), c.Authentication); err != nil {
-		bad("virtual router %q: %w", c.Name, err)
-	}
-	if err := c.HMAC.validate(); err != nil {
-		bad("virtual router %q: %w", c.Name, err)
-	}
+	_, err := effectiveVersion(c.Version, c.Family())
+	check(cmp.Or(err, checkInterval(c.version(), c.Interval)))
+	check(checkAuthentication(c.version(), c.Authentication))
+	check(c.HMAC.validate())
 	if c.HMAC != nil && c.Authentication != "" {
-		bad("virtual router %q: authentication and HMAC exclude each other", c.Name)
+		bad("authentication and HMAC exclude each other")
 	}
 	switch {
 	case c.Checksum == "":
 	case c.Checksum != ChecksumRFC5798 && c.Checksum != ChecksumRFC9568:
-		bad("virtual router %q: checksum %q: must be %q or %q", c.Name, c.Checksum, ChecksumRFC5798, ChecksumRFC9568)
+		bad("checksum %q: must be %q or %q", c.Checksum, ChecksumRFC5798, ChecksumRFC9568)
 	case c.version() != 3 || c.Family() != IPv4:
-		bad("virtual router %q: checksum %q: only version 3 over IPv4 has this setting", c.Name, c.Checksum)
+		bad("checksum %q: only version 3 over IPv4 has this setting", c.Checksum)
 	}
 	if c.PreemptDelay < 0 {
-		bad("virtual router %q: preempt delay %v: must not be negative", c.Name, c.PreemptDelay)
+		bad("preempt delay %v: must not be negative", c.PreemptDelay)
 	}
 	if n := len(c.Addresses); n == 0 || n > MaxAddresses {
-		bad("virtual router %q: %d addresses: must be 1..%d", c.Name, n, MaxAddresses)
+		bad("%d addresses: must be 1..%d", n, MaxAddresses)
 	}
 	for _, a := range c.Addresses {
 		switch {
 		case !plain(a):
-			bad("virtual router %q: address %v: must be an IPv4 or IPv6 address without zone", c.Name, a)
+			bad("address %v: must be an IPv4 or IPv6 address without zone", a)
 		case FamilyOf(a) != c.Family():
-			bad("virtual router %q: address %v: must be %v like the first one", c.Name, a, c.Family())
+			bad("address %v: must be %v like the first one", a, c.Family())
 		}
 	}
 	for _, a := range c.Peers {
 		switch {
 		case !plain(a) || FamilyOf(a) != c.Family():
-			bad("virtual router %q: peer %v: must be an %v address", c.Name, a, c.Family())
+			bad("peer %v: must be an %v address", a, c.Family())
 		case a.IsUnspecified() || a.IsMulticast():
-			bad("virtual router %q: peer %v: must be the address of a host", c.Name, a)
+			bad("peer %v: must be the address of a host", a)
 		case a.Is6() && a.IsLinkLocalUnicast() != c.Peers[0].IsLinkLocalUnicast():
-			bad("virtual router %q: peer %v: either all peers must be link-local or none", c.Name, a)
+			bad("peer %v: either all peers must be link-local or none", a)
 		case slices.Contains(c.Addresses, a):
-			bad("virtual router %q: peer %v: is a virtual address of this router", c.Name, a)
+			bad("peer %v: is a virtual address of this router", a)
 		}
 	}
 	if c.MinTTL > 0 && len(c.Peers) == 0 {
-		bad("virtual router %q: minimum TTL %d: requires unicast peers", c.Name, c.MinTTL)
+		bad("minimum TTL %d: requires unicast peers", c.MinTTL)
 	}
 	return errors.Join(errs...)
 }
@@ -191,10 +190,6 @@ func (c *RouterConfig) sameRouter(d *RouterConfig) bool {
 // sameAdvert reports whether c and d send the same adverts to the same destinations.
 func (c *RouterConfig) sameAdvert(d *RouterConfig) bool {
 	return c.VRID == d.VRID && c.Priority == d.Priority && c.Interval == d.Interval &&
-		slices.Equal(c.Addresses, d.Addresses) && slices.Equal(c.Peers, d.Peers) && c.sameForm(d)
-}
-
-// sameForm reports whether c and d have the same version, checksum and authentication.
-func (c *RouterConfig) sameForm(d *RouterConfig) bool {
-	return c.Version == d.Version && c.Checksum == d.Checksum && c.Authentication == d.Authentication
+		slices.Equal(c.Addresses, d.Addresses) && slices.Equal(c.Peers, d.Peers) &&
+		c.Version == d.Version && c.Checksum == d.Checksum && c.Authentication == d.Authentication
 }

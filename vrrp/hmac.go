@@ -97,14 +97,10 @@ func (h *HMAC) sign(advert []byte, source, destination netip.Addr, number uint64
 
 // mac computes the HMAC of a trailer. b has everything before it.
 func (k *HMACKey) mac(b []byte, source netip.Addr) []byte {
-	family := byte(4)
-	if source.Is6() {
-		family = 6
-	}
 	var address [16]byte // an IPv4 address is followed by zeros
 	copy(address[:], source.AsSlice())
 	h := hmac.New(sha256.New, k.Secret)
-	h.Write([]byte{family, b[0] >> 4, b[1], 0})
+	h.Write([]byte{byte(FamilyOf(source)), b[0] >> 4, b[1], 0})
 	h.Write(address[:])
 	h.Write(b[:checksumStart])
 	h.Write([]byte{0, 0}) // in place of the checksum

@@ -99,12 +99,11 @@ func (l *loop) carrierOf(now time.Time, k *link, up bool) {
 		k.settled = now.Add(carrierSettle)
 	}
 	k.carrier, k.seenDown = up, k.seenDown || !up
-	if !up {
+	if up {
+		k.keeper.nudge()
+	} else {
 		l.fault(now, k, ReasonLinkDown)
-		l.startUsable(now, k)
-		return
 	}
-	k.keeper.nudge()
 	l.startUsable(now, k)
 }
 

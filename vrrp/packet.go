@@ -1,10 +1,13 @@
 package vrrp
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"net/netip"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/rawip"
 )
 
 // Protocol is the IP protocol number of VRRP.
@@ -77,10 +80,7 @@ func (p *Packet) Append(b []byte, source, destination netip.Addr) ([]byte, error
 	if n := len(p.Addresses); n == 0 || n > MaxAddresses {
 		return nil, bad("%d addresses: must be 1..%d", n, MaxAddresses)
 	}
-	if err := checkInterval(version, p.Interval); err != nil {
-		return nil, bad("%w", err)
-	}
-	if err := checkAuthentication(version, p.Authentication); err != nil {
+	if err := cmp.Or(checkInterval(version, p.Interval), checkAuthentication(version, p.Authentication)); err != nil {
 		return nil, bad("%w", err)
 	}
 	start := len(b)
@@ -95,13 +95,7 @@ func (p *Packet) Append(b []byte, source, destination netip.Addr) ([]byte, error
 		if !plain(a) || FamilyOf(a) != family {
 			return nil, bad("address %v: must be an %v address", a, family)
 		}
-		if family == IPv4 {
-			octets := a.As4()
-			b = append(b, octets[:]...)
-		} else {
-			octets := a.As16()
-			b = append(b, octets[:]...)
-		}
+		b, _ = a.AppendBinary(b) // never fails
 	}
 	if version == 2 {
 		data := authData(p.Authentication)
@@ -113,4 +107,23 @@ func (p *Packet) Append(b []byte, source, destination netip.Addr) ([]byte, error
 	}
 	writeChecksum(m, pseudo)
 	return b, nil
+}
+
+// writeChecksum writes the checksum of a message, which includes the sum of its pseudo-header.
+func writeChecksum(m []byte, pseudo uint32) {
+	m[checksumStart], m[checksumStart+1] = 0, 0
+	binary.BigEndian.PutUint16(m[checksumStart:], ^rawip.Fold(rawip.Sum(pseudo, m)))
+}
+
+// pseudoHeader sums the pseudo-header of either family: both addresses, zero, protocol and
+// length of the message (RFC 5798, section 5.2.8, which refers to RFC 793, and RFC 8200,
+// section 8.1). The length of a VRRP message always fits into 16 bits.
+func pseudoHeader(source, destination netip.Addr, length int) uint32 {
+	acc := Protocol + uint32(length)
+	if source.Is4() {
+		src, dst := source.As4(), destination.As4()
+		return rawip.Sum(rawip.Sum(acc, src[:]), dst[:])
+	}
+	src, dst := source.As16(), destination.As16()
+	return rawip.Sum(rawip.Sum(acc, src[:]), dst[:])
 }

@@ -37,12 +37,7 @@ func (p *Packet) ParseFor(cfg *RouterConfig, d *Datagram) DropReason {
 	if b[0]&0xf != typeAdvert {
 		return DropType
 	}
-	count := int(b[3])
-	end := headerLen + family.addressLen()*count // where the addresses end
-	length := end                                // without a trailer
-	if version == 2 {
-		length += authLen
-	}
+	end, length := layout(b, family)
 	if len(b) != length && (cfg.HMAC == nil || len(b) != length+trailerLen) {
 		return DropLength
 	}
@@ -65,7 +60,7 @@ func (p *Packet) ParseFor(cfg *RouterConfig, d *Datagram) DropReason {
 		}
 	}
 	// "If the received count is 0, the VRRP advertisement MUST be ignored." (5.2.5)
-	if count == 0 {
+	if b[3] == 0 {
 		return DropCount
 	}
 	if version == 2 {
@@ -90,6 +85,15 @@ func (p *Packet) ParseFor(cfg *RouterConfig, d *Datagram) DropReason {
 		return DropVRID
 	}
 	return Accepted
+}
+
+// layout returns where the addresses of a message end, and its length without a trailer, according to its header.
+func layout(header []byte, family Family) (end, length int) {
+	end = headerLen + family.addressLen()*int(header[3])
+	if header[0]>>4 == 2 {
+		return end, end + authLen
+	}
+	return end, end
 }
 
 // appendAddresses reads the addresses in a message.

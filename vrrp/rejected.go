@@ -27,12 +27,7 @@ func (u *rejected) reject(d *Datagram, reason DropReason, at time.Time) {
 		return
 	}
 	u.version, u.carp = b[0]>>4, isCARP(b)
-	end := headerLen + FamilyOf(d.Source).addressLen()*int(b[3])
-	length := end
-	if u.version == 2 {
-		length += authLen
-	}
-	if len(b) == length || len(b) == length+trailerLen {
+	if end, length := layout(b, FamilyOf(d.Source)); len(b) == length || len(b) == length+trailerLen {
 		u.addresses = appendAddresses(u.addresses, b[headerLen:end], FamilyOf(d.Source))
 	}
 }

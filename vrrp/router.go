@@ -159,13 +159,12 @@ func isUnique(a netip.Addr) bool { return !isShared(a) }
 
 // sameAddresses compares two lists as sets. It does not allocate if they are equal.
 func sameAddresses(a, b []netip.Addr) bool {
-	if slices.Equal(a, b) {
-		return true
-	}
-	sorted := func(s []netip.Addr) []netip.Addr {
-		return slices.Compact(slices.SortedFunc(slices.Values(s), netip.Addr.Compare))
-	}
-	return slices.Equal(sorted(a), sorted(b))
+	return slices.Equal(a, b) || slices.Equal(sortedSet(a), sortedSet(b))
+}
+
+// sortedSet returns a sorted copy of the addresses without duplicates.
+func sortedSet(addresses []netip.Addr) []netip.Addr {
+	return slices.Compact(slices.SortedFunc(slices.Values(addresses), netip.Addr.Compare))
 }
 
 func (r *router) status(now time.Time) RouterStatus {

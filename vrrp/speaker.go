@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/wake"
@@ -32,9 +33,10 @@ type Speaker struct {
 	wake chan struct{} // capacity 1: queue is not empty
 	done chan struct{} // closed when Run has returned
 
-	mu      sync.Mutex // guards the following
-	queue   []func(now time.Time, l *loop)
-	started bool
+	started atomic.Bool
+
+	mu    sync.Mutex // guards queue
+	queue []func(now time.Time, l *loop)
 }
 
 // NewSpeaker returns a Speaker without routers. Run calls sink for each transition, in
@@ -49,11 +51,7 @@ func NewSpeaker(net Network, sink func(Transition), log *slog.Logger) *Speaker {
 // Run runs the routers until ctx ends. It then stops without another packet, as after a
 // crash, so call Shutdown first to hand over. Run can be called only once.
 func (s *Speaker) Run(ctx context.Context) error {
-	s.mu.Lock()
-	again := s.started
-	s.started = true
-	s.mu.Unlock()
-	if again {
+	if s.started.Swap(true) {
 		return errors.New("running a VRRP speaker: Run was already called")
 	}
 	defer close(s.done)

@@ -1,6 +1,9 @@
 package vrrp
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // State is the state of a virtual router (RFC 9568, section 6.4).
 type State uint8
@@ -40,11 +43,9 @@ func (s State) MarshalText() ([]byte, error) {
 
 // UnmarshalText parses the name of a state.
 func (s *State) UnmarshalText(text []byte) error {
-	for i, name := range stateNames {
-		if string(text) == name {
-			*s = State(i)
-			return nil
-		}
+	if i := slices.Index(stateNames[:], string(text)); i >= 0 {
+		*s = State(i)
+		return nil
 	}
 	return fmt.Errorf("decoding a VRRP state: %q: must be init, backup, master or leaving", text)
 }

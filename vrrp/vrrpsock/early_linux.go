@@ -1,7 +1,6 @@
 package vrrpsock
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
@@ -30,7 +29,7 @@ func (p *port) ListenEarly(vrids vrrp.VRIDs) error {
 	}
 	program := earlyFilter(vrids, p.family, p.index)
 	if early != nil {
-		return early.filter(program)
+		return setFilter(early.raw, program)
 	}
 	early, err := openEarly(p.family, p.index, program)
 	if err != nil {
@@ -52,15 +51,11 @@ func openEarly(family vrrp.Family, index int, program []bpf.Instruction) (*early
 	}
 	s := &earlySocket{file: os.NewFile(uintptr(fd), "early VRRP socket"), receiver: receiver{early: true}}
 	s.receiver.init(family)
-	protocol := uint16(unix.ETH_P_IP)
-	if family == vrrp.IPv6 {
-		protocol = unix.ETH_P_IPV6
-	}
 	if s.raw, err = s.file.SyscallConn(); err == nil {
-		err = s.filter(program)
+		err = setFilter(s.raw, program)
 	}
 	if err == nil {
-		err = errors.Join(setBuffers(fd), bind(fd, protocol, index))
+		err = errors.Join(setBuffers(fd), bind(fd, etherType(family), index))
 	}
 	if err != nil {
 		return nil, errors.Join(err, s.file.Close())
@@ -76,14 +71,7 @@ func (s *earlySocket) close() {
 }
 
 func bind(fd int, protocol uint16, index int) error {
-	protocol = binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, protocol))
-	return os.NewSyscallError("bind", unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: protocol, Ifindex: index}))
-}
-
-func (s *earlySocket) filter(program []bpf.Instruction) error {
-	var failed error
-	err := s.raw.Control(func(fd uintptr) { failed = rawip.Filter(int(fd), program) })
-	return errors.Join(err, failed)
+	return os.NewSyscallError("bind", unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: networkOrder(protocol), Ifindex: index}))
 }
 
 // earlyFilter is like filter, for a packet socket on the interface with this index. It accepts only

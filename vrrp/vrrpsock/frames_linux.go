@@ -26,10 +26,6 @@ type frames struct {
 	indices map[string]int
 }
 
-func (f *frames) init(family vrrp.Family, deposit func(fd int)) {
-	f.family, f.fd, f.indices, f.deposit = family, -1, map[string]int{}, deposit
-}
-
 // open opens the socket if necessary, and reports whether it is open.
 func (f *frames) open() bool {
 	if f.fd < 0 && !f.closed {
@@ -93,10 +89,20 @@ func (f *frames) try(source netip.Addr, m vrrp.Outgoing) error {
 // linkGroup returns the Ethernet address of the family's multicast group (RFC 1112, section 6.4,
 // and RFC 2464, section 7) on an interface.
 func linkGroup(family vrrp.Family, index int) *unix.SockaddrLinklayer {
-	etherType, group := uint16(unix.ETH_P_IP), [8]byte{0x01, 0x00, 0x5e, 0x00, 0x00, 0x12}
+	group := [8]byte{0x01, 0x00, 0x5e, 0x00, 0x00, 0x12}
 	if family == vrrp.IPv6 {
-		etherType, group = unix.ETH_P_IPV6, [8]byte{0x33, 0x33, 0x00, 0x00, 0x00, 0x12}
+		group = [8]byte{0x33, 0x33, 0x00, 0x00, 0x00, 0x12}
 	}
-	protocol := binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, etherType))
-	return &unix.SockaddrLinklayer{Protocol: protocol, Ifindex: index, Halen: 6, Addr: group}
+	return &unix.SockaddrLinklayer{Protocol: networkOrder(etherType(family)), Ifindex: index, Halen: 6, Addr: group}
+}
+
+func etherType(family vrrp.Family) uint16 {
+	if family == vrrp.IPv6 {
+		return unix.ETH_P_IPV6
+	}
+	return unix.ETH_P_IP
+}
+
+func networkOrder(n uint16) uint16 {
+	return binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, n))
 }

@@ -14,10 +14,8 @@ import (
 // groupAddr returns the multicast group of a family in the form of package net.
 func groupAddr(family vrrp.Family) *net.IPAddr { return &net.IPAddr{IP: family.Group().AsSlice()} }
 
-func (p *port) options4() []option {
-	c := ipv4.NewPacketConn(p.conn)
-	p.packet = c
-	ifi := &net.Interface{Index: p.index, Name: p.ifname}
+func options4(conn *net.IPConn, ifi *net.Interface) []option {
+	c := ipv4.NewPacketConn(conn)
 	return []option{
 		{"joining " + vrrp.Group.String(), func() error {
 			err := c.JoinGroup(ifi, groupAddr(vrrp.IPv4))
@@ -34,10 +32,8 @@ func (p *port) options4() []option {
 	}
 }
 
-func (p *port) options6() []option {
-	c := ipv6.NewPacketConn(p.conn)
-	p.packet = c
-	ifi := &net.Interface{Index: p.index, Name: p.ifname}
+func options6(conn *net.IPConn, ifi *net.Interface) []option {
+	c := ipv6.NewPacketConn(conn)
 	return []option{
 		{"joining " + vrrp.Group6.String(), func() error { return c.JoinGroup(ifi, groupAddr(vrrp.IPv6)) }},
 		{"setting the multicast interface", func() error { return c.SetMulticastInterface(ifi) }},

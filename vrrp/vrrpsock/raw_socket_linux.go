@@ -1,16 +1,19 @@
 package vrrpsock
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
 	"os"
 	"syscall"
 
+	"golang.org/x/net/bpf"
 	"golang.org/x/net/ipv4"
 	"golang.org/x/net/ipv6"
 	"golang.org/x/sys/unix"
 
+	"github.com/haldir-lb/haldir/internal/rawip"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -41,12 +44,8 @@ func (q *rawSocket) readable(epoll uintptr) bool {
 	return n != 0
 }
 
-// newRawSocket moves the socket out of conn, and closes conn.
-func newRawSocket(conn *net.IPConn) (q *rawSocket, err error) {
-	raw, err := conn.SyscallConn()
-	if err != nil {
-		return nil, err
-	}
+// newRawSocket moves the socket raw out of conn, and closes conn.
+func newRawSocket(conn *net.IPConn, raw syscall.RawConn) (q *rawSocket, err error) {
 	fd := -1
 	if e := raw.Control(func(old uintptr) { fd, err = unix.FcntlInt(old, unix.F_DUPFD_CLOEXEC, 0) }); e != nil {
 		return nil, e
@@ -80,14 +79,11 @@ func newRawSocket(conn *net.IPConn) (q *rawSocket, err error) {
 
 // watch makes Wait return for packets of another socket too.
 func (q *rawSocket) watch(other syscall.RawConn) error {
-	var failed error
-	err := q.poll.Control(func(epoll uintptr) {
-		err := other.Control(func(fd uintptr) {
-			failed = unix.EpollCtl(int(epoll), unix.EPOLL_CTL_ADD, int(fd), &unix.EpollEvent{Events: unix.EPOLLIN})
+	return control(q.poll, func(epoll int) error {
+		return control(other, func(fd int) error {
+			return unix.EpollCtl(epoll, unix.EPOLL_CTL_ADD, fd, &unix.EpollEvent{Events: unix.EPOLLIN})
 		})
-		failed = errors.Join(failed, err)
 	})
-	return errors.Join(err, failed)
 }
 
 // packets returns the socket as a packetConn. The closed conn only provides its type and its
@@ -121,3 +117,15 @@ func (w writer) Write(f func(uintptr) bool) error {
 }
 
 func (q *rawSocket) close() error { return errors.Join(q.ready.Close(), q.file.Close()) }
+
+// control calls f with the descriptor of a socket.
+func control(socket syscall.RawConn, f func(fd int) error) error {
+	var failed error
+	err := socket.Control(func(fd uintptr) { failed = f(int(fd)) })
+	return cmp.Or(err, failed)
+}
+
+// setFilter replaces the BPF program of a socket.
+func setFilter(socket syscall.RawConn, program []bpf.Instruction) error {
+	return control(socket, func(fd int) error { return rawip.Filter(fd, program) })
+}

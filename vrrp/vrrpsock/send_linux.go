@@ -23,18 +23,11 @@ type sender struct {
 	messages []ipv4.Message
 }
 
-func (s *sender) init(family vrrp.Family) {
-	s.group, s.peers = groupAddr(family), map[netip.Addr]*net.IPAddr{}
-}
-
 // Send implements vrrp.Port with sendmmsg(2).
 func (p *port) Send(source netip.Addr, messages [][]byte) (int, error) {
-	s := &p.sender
-	s.from(source, p.index)
-	s.buffers = append(s.buffers[:0], messages...)
-	s.messages = s.messages[:0]
-	for i := range s.buffers {
-		s.messages = append(s.messages, ipv4.Message{Buffers: s.buffers[i : i+1], OOB: s.control, Addr: s.group})
+	p.sender.begin(source, p.index)
+	for _, m := range messages {
+		p.sender.add(m, p.sender.group)
 	}
 	return p.write(source)
 }
@@ -74,16 +67,17 @@ func sameWay(messages []vrrp.Outgoing) int {
 }
 
 func (p *port) sendTo(source netip.Addr, messages []vrrp.Outgoing) (int, error) {
-	s := &p.sender
-	s.from(source, p.index)
-	s.buffers, s.messages = s.buffers[:0], s.messages[:0]
-	for i := range messages {
-		s.buffers = append(s.buffers, messages[i].Message)
-	}
-	for i := range messages {
-		s.messages = append(s.messages, ipv4.Message{Buffers: s.buffers[i : i+1], OOB: s.control, Addr: s.peer(messages[i].To)})
+	p.sender.begin(source, p.index)
+	for _, m := range messages {
+		p.sender.add(m.Message, p.sender.peer(m.To))
 	}
 	return p.write(source)
+}
+
+// add adds a message to the batch.
+func (s *sender) add(message []byte, to *net.IPAddr) {
+	s.buffers = append(s.buffers, message)
+	s.messages = append(s.messages, ipv4.Message{Buffers: s.buffers[len(s.buffers)-1:], OOB: s.control, Addr: to})
 }
 
 // peer returns the address in the form of package net, from a cache to avoid garbage.
@@ -101,11 +95,10 @@ func (s *sender) peer(a netip.Addr) *net.IPAddr {
 
 // write hands the prepared messages to the kernel.
 func (p *port) write(source netip.Addr) (int, error) {
-	s := &p.sender
 	// Do not wait for room in a stuck device queue: that would delay all other links.
-	n, err := p.packet.WriteBatch(s.messages, unix.MSG_DONTWAIT)
+	n, err := p.packet.WriteBatch(p.sender.messages, unix.MSG_DONTWAIT)
 	if errors.Is(err, unix.EPERM) {
-		return max(n, 0), fmt.Errorf("sending on %s from %s: %w", p.ifname, source, vrrp.ErrFirewall)
+		err = vrrp.ErrFirewall
 	}
 	if err != nil {
 		return max(n, 0), fmt.Errorf("sending on %s from %s: %w", p.ifname, source, err)
@@ -113,8 +106,9 @@ func (p *port) write(source netip.Addr) (int, error) {
 	return n, nil
 }
 
-// from sets the source address of the following messages.
-func (s *sender) from(source netip.Addr, index int) {
+// begin starts an empty batch of messages from a source address.
+func (s *sender) begin(source netip.Addr, index int) {
+	s.buffers, s.messages = s.buffers[:0], s.messages[:0]
 	switch {
 	case source == s.source:
 		return

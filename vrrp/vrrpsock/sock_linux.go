@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"strconv"
 	"sync/atomic"
 	"syscall"
 
-	"golang.org/x/net/bpf"
 	"golang.org/x/net/ipv4"
 	"golang.org/x/sys/unix"
 
@@ -30,7 +30,6 @@ type port struct {
 	ifname  string
 	family  vrrp.Family
 	index   int
-	conn    net.PacketConn // only until the end of prepare, which replaces it by socket
 	socket  *rawSocket
 	packet  packetConn
 	raw     syscall.RawConn
@@ -47,16 +46,11 @@ type port struct {
 // same type.
 type packetConn interface {
 	WriteBatch(messages []ipv4.Message, flags int) (int, error)
-	SetBPF(filter []bpf.RawInstruction) error
 }
 
 func open(ifname string, family vrrp.Family, deposit func(fd int)) (*port, error) {
 	config := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
-		var err error
-		if e := c.Control(func(fd uintptr) { err = isolate(int(fd), ifname, family) }); e != nil {
-			return e
-		}
-		return err
+		return control(c, func(fd int) error { return isolate(fd, ifname, family) })
 	}}
 	network, any := "ip4:", "0.0.0.0"
 	if family == vrrp.IPv6 {
@@ -82,8 +76,8 @@ func newPort(conn net.PacketConn, ifname string, family vrrp.Family, deposit fun
 	if deposit == nil {
 		deposit = func(int) {}
 	}
-	p := &port{ifname: ifname, family: family, conn: conn, deposit: deposit}
-	if err := p.prepare(); err != nil {
+	p := &port{ifname: ifname, family: family, deposit: deposit}
+	if err := p.prepare(conn.(*net.IPConn)); err != nil {
 		conn.Close()
 		return nil, err
 	}
@@ -109,10 +103,9 @@ func isolate(fd int, ifname string, family vrrp.Family) error {
 	var b [1]byte
 	for {
 		if _, _, err := unix.Recvfrom(fd, b[:], unix.MSG_DONTWAIT); err != nil {
-			break
+			return setBuffers(fd)
 		}
 	}
-	return setBuffers(fd)
 }
 
 // setBuffers sets the size of the buffers: the kernel's usual limit is too low for 255 virtual routers.
@@ -131,36 +124,32 @@ func setBuffers(fd int) error {
 }
 
 // prepare sets the options that adverts need and joins the group.
-func (p *port) prepare() error {
-	var err error
-	if p.raw, err = p.conn.(*net.IPConn).SyscallConn(); err != nil {
+func (p *port) prepare(conn *net.IPConn) (err error) {
+	if p.raw, err = conn.SyscallConn(); err != nil {
 		return err
 	}
 	if p.index, err = p.checkInterface(); err != nil {
 		return err
 	}
-	var options []option
-	if p.family == vrrp.IPv4 {
-		options = p.options4()
-	} else {
-		options = p.options6()
+	options := options4
+	if p.family == vrrp.IPv6 {
+		options = options6
 	}
-	for _, o := range options {
+	for _, o := range options(conn, &net.Interface{Index: p.index, Name: p.ifname}) {
 		if err := o.set(); err != nil {
 			return fmt.Errorf("%s: %w", o.name, err)
 		}
 	}
-	p.frames.init(p.family, p.deposit)
+	p.frames = frames{family: p.family, deposit: p.deposit, fd: -1, indices: map[string]int{}}
 	// All options are set, so the socket can leave the runtime's poller.
-	conn := p.conn.(*net.IPConn)
-	if p.socket, err = newRawSocket(conn); err != nil {
+	if p.socket, err = newRawSocket(conn, p.raw); err != nil {
 		return err
 	}
 	if p.raw, err = p.socket.file.SyscallConn(); err != nil {
 		return errors.Join(err, p.Close())
 	}
 	p.packet = p.socket.packets(conn, p.family)
-	p.sender.init(p.family)
+	p.sender = sender{group: groupAddr(p.family), peers: map[netip.Addr]*net.IPAddr{}}
 	p.receiver.init(p.family)
 	return nil
 }
@@ -173,11 +162,7 @@ type option struct {
 
 // Listen implements vrrp.Port.
 func (p *port) Listen(vrids vrrp.VRIDs) error {
-	program, err := bpf.Assemble(filter(vrids, p.family))
-	if err != nil {
-		return fmt.Errorf("assembling the filter of %s: %w", p.ifname, err)
-	}
-	if err := p.packet.SetBPF(program); err != nil {
+	if err := setFilter(p.raw, filter(vrids, p.family)); err != nil {
 		return fmt.Errorf("setting the filter of %s: %w", p.ifname, err)
 	}
 	return nil

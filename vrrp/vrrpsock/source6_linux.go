@@ -7,36 +7,11 @@ import (
 	"net/netip"
 	"syscall"
 
-	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/vrrp"
 )
-
-// addresses6 returns the addresses of an interface that adverts can come from, in the kernel's
-// order, and those that are still being checked for duplicates. It omits global addresses that
-// are temporary or deprecated; virtual addresses are deprecated.
-func addresses6(index int) (addresses, pending []netip.Prefix, err error) {
-	all, err := listAddresses(index, netlink.FAMILY_V6)
-	if err != nil {
-		return nil, nil, err
-	}
-	for _, one := range all {
-		a, ok := netip.AddrFromSlice(one.IP)
-		permanent := a.IsLinkLocalUnicast() || one.Flags&(unix.IFA_F_TEMPORARY|unix.IFA_F_DEPRECATED) == 0
-		if !ok || !a.Is6() || !permanent || one.Flags&unix.IFA_F_DADFAILED != 0 {
-			continue
-		}
-		bits, _ := one.Mask.Size()
-		if usableFlags(uint32(one.Flags)) {
-			addresses = append(addresses, netip.PrefixFrom(a, bits))
-		} else {
-			pending = append(pending, netip.PrefixFrom(a, bits))
-		}
-	}
-	return addresses, pending, nil
-}
 
 func usableFlags(flags uint32) bool {
 	tentative := flags&unix.IFA_F_TENTATIVE != 0 && flags&unix.IFA_F_OPTIMISTIC == 0

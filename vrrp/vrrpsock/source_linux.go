@@ -71,28 +71,31 @@ func (p *port) has(a netip.Addr) bool {
 }
 
 // addresses returns the addresses of the interface that adverts can come from, in the kernel's
-// order, and those that are still being checked for duplicates.
+// order, and those that are still being checked for duplicates. It omits global IPv6 addresses that
+// are temporary or deprecated; virtual addresses are deprecated.
 func (p *port) addresses() (addresses, pending []netip.Prefix, err error) {
+	link, family := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: p.index}}, netlink.FAMILY_V4
 	if p.family == vrrp.IPv6 {
-		return addresses6(p.index)
+		family = netlink.FAMILY_V6
 	}
-	all, err := listAddresses(p.index, netlink.FAMILY_V4)
-	if err != nil {
-		return nil, nil, err
-	}
+	// Package net would not repeat a list that a change interrupted.
+	all, err := dump.Whole(context.Background(), func() ([]netlink.Addr, error) { return netlink.AddrList(link, family) })
 	for _, one := range all {
-		if a, ok := netip.AddrFromSlice(one.IP); ok && a.Unmap().Is4() {
-			bits, _ := one.Mask.Size()
+		a, ok := netip.AddrFromSlice(one.IP)
+		bits, _ := one.Mask.Size()
+		permanent := a.IsLinkLocalUnicast() || one.Flags&(unix.IFA_F_TEMPORARY|unix.IFA_F_DEPRECATED) == 0
+		switch {
+		case !ok:
+		case p.family == vrrp.IPv4:
 			addresses = append(addresses, netip.PrefixFrom(a.Unmap(), bits))
+		case !permanent || one.Flags&unix.IFA_F_DADFAILED != 0:
+		case usableFlags(uint32(one.Flags)):
+			addresses = append(addresses, netip.PrefixFrom(a, bits))
+		default:
+			pending = append(pending, netip.PrefixFrom(a, bits))
 		}
 	}
-	return addresses, nil, nil
-}
-
-// listAddresses repeats a list that a change interrupted, unlike package net.
-func listAddresses(index, family int) ([]netlink.Addr, error) {
-	link := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: index}}
-	return dump.Whole(context.Background(), func() ([]netlink.Addr, error) { return netlink.AddrList(link, family) })
+	return addresses, pending, err
 }
 
 // checkInterface returns the current index of the interface. It fails if the interface does not
@@ -145,9 +148,5 @@ func (p *port) ifreq(request uint) (*unix.Ifreq, error) {
 }
 
 func (p *port) ioctl(request uint, r *unix.Ifreq) error {
-	var failed error
-	if err := p.raw.Control(func(fd uintptr) { failed = unix.IoctlIfreq(int(fd), request, r) }); err != nil {
-		return err
-	}
-	return failed
+	return control(p.raw, func(fd int) error { return unix.IoctlIfreq(fd, request, r) })
 }

@@ -49,3 +49,38 @@ func (t *timer) Set(at time.Time) {
 func (t *timer) C() <-chan time.Time { return t.c }
 
 func (t *timer) Stop() { _ = t.file.Close() }
+
+// sleep measures for how long this machine was suspended. After a suspension the wall clock,
+// which can be read without a system call, is ahead of the monotonic clock. It can also be set, so
+// Slept measures again whenever it jumps.
+type sleep struct {
+	began time.Time
+	ahead time.Duration // how far the wall clock is ahead of the monotonic clock since began
+	slept time.Duration
+}
+
+func newSleep() sleep {
+	s := sleep{began: time.Now()}
+	s.measure()
+	return s
+}
+
+// Slept implements vrrp.Timer.
+func (s *sleep) Slept() time.Duration {
+	now := time.Now()
+	ahead := now.Round(0).Sub(s.began.Round(0)) - now.Sub(s.began)
+	if (ahead - s.ahead).Abs() >= vrrp.MinInterval {
+		s.measure()
+	}
+	s.ahead = ahead
+	return s.slept
+}
+
+// measure compares the clock that continues during a suspension with the one that stands still.
+// A delay between the two readings makes the result smaller, never larger.
+func (s *sleep) measure() {
+	var boot unix.Timespec
+	if unix.ClockGettime(unix.CLOCK_BOOTTIME, &boot) == nil {
+		s.slept = time.Duration(boot.Nano()) - time.Since(s.began)
+	}
+}

@@ -1,12 +1,14 @@
 package vrrptest
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/netip"
 	"slices"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/wake"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -62,29 +64,20 @@ func (h *Host) FailSends(err error) { h.lan.locked(func() { h.sendError = err })
 
 // FailSendsTo makes every message to one destination fail with err, until it is called with nil.
 func (h *Host) FailSendsTo(destination netip.Addr, err error) {
-	h.lan.mu.Lock()
-	defer h.lan.mu.Unlock()
-	if h.failTo == nil {
-		h.failTo = map[netip.Addr]error{}
-	}
-	h.failTo[destination] = err
+	h.lan.locked(func() { h.failTo[destination] = err })
 }
 
 // FailReceives makes Wait return and every Receive fail with err, until it is called with nil.
-func (h *Host) FailReceives(err error) {
-	h.lan.mu.Lock()
-	defer h.lan.mu.Unlock()
-	h.recvError = err
-	for _, p := range h.ports {
-		p.signal()
-	}
-}
+func (h *Host) FailReceives(err error) { h.changeWait(func() { h.recvError = err }) }
 
 // Starve keeps Wait from returning, as if the waiting goroutine got no CPU time.
-func (h *Host) Starve(on bool) {
+func (h *Host) Starve(on bool) { h.changeWait(func() { h.starved = on }) }
+
+// changeWait calls change while holding the lock, and then wakes all calls of Wait.
+func (h *Host) changeWait(change func()) {
 	h.lan.mu.Lock()
 	defer h.lan.mu.Unlock()
-	h.starved = on
+	change()
 	for _, p := range h.ports {
 		p.signal()
 	}
@@ -202,17 +195,11 @@ func (p *port) own(addresses []netip.Addr) (own []netip.Prefix) {
 }
 
 func (p *port) Send(source netip.Addr, messages [][]byte) (int, error) {
-	return p.send(source, len(messages), func(i int) vrrp.Outgoing { return vrrp.Outgoing{To: p.family.Group(), Message: messages[i]} })
+	return p.send(source, len(messages), func(i int) vrrp.Outgoing { return vrrp.Outgoing{Message: messages[i]} })
 }
 
 func (p *port) SendTo(source netip.Addr, messages []vrrp.Outgoing) (int, error) {
-	return p.send(source, len(messages), func(i int) vrrp.Outgoing {
-		o := messages[i]
-		if !o.To.IsValid() {
-			o.To = p.family.Group()
-		}
-		return o
-	})
+	return p.send(source, len(messages), func(i int) vrrp.Outgoing { return messages[i] })
 }
 
 func (p *port) send(source netip.Addr, n int, message func(i int) vrrp.Outgoing) (int, error) {
@@ -232,6 +219,7 @@ func (p *port) send(source netip.Addr, n int, message func(i int) vrrp.Outgoing)
 	}
 	for i := range n {
 		o := message(i)
+		o.To = cmp.Or(o.To, p.family.Group())
 		if err := p.host.failTo[o.To]; err != nil {
 			return i, err
 		}
@@ -259,9 +247,7 @@ func (p *port) waiting() bool {
 }
 
 func (p *port) Listen(vrids vrrp.VRIDs) error {
-	p.host.lan.mu.Lock()
-	defer p.host.lan.mu.Unlock()
-	p.vrids = vrids
+	p.host.lan.locked(func() { p.vrids = vrids })
 	return nil
 }
 
@@ -295,12 +281,7 @@ func (p *port) enqueue(d *vrrp.Datagram) {
 }
 
 // signal wakes Wait.
-func (p *port) signal() {
-	select {
-	case p.ready <- struct{}{}:
-	default:
-	}
-}
+func (p *port) signal() { wake.Up(p.ready) }
 
 // Receive copies the queued datagrams into the given ones, as many as fit.
 func (p *port) Receive(into []vrrp.Datagram) (int, error) {
