@@ -184,15 +184,24 @@ func (d *Director) renewAdvertKeys(now time.Time) bool {
 // otherNodes returns the names of the other directors, and the messages of all. If the configuration has no names, they are
 // those of the directors that were heard.
 func (d *Director) otherNodes(now time.Time) (names []string, peers []peer.Peer) {
-	peers = d.peers.book.Peers(now)
+	peers = slices.Concat(d.peers.book.Peers(now), d.peers.unproven.Peers(now))
 	if names = slices.Clone(d.index().nodes); len(names) == 0 {
-		for _, p := range status.Trusted(d.config, d.peers.masters, peers) {
+		for _, p := range d.keyHolders(now) {
 			names = append(names, p.Node)
 		}
 		slices.Sort(names)
 		names = slices.Compact(names)
 	}
 	return slices.DeleteFunc(names, func(name string) bool { return name == d.config.Node }), peers
+}
+
+// keyHolders returns the directors whose keys matter. If no message counts, the other director may have a different key.
+func (d *Director) keyHolders(now time.Time) []peer.Peer {
+	trusted := d.trusted(now)
+	if slices.ContainsFunc(trusted, func(p peer.Peer) bool { return !p.Silent(now) }) {
+		return trusted
+	}
+	return append(trusted, status.Trusted(d.config, d.peers.masters, d.ignored(now))...)
 }
 
 // readAndRenew makes the speaker use a changed key file. If the file cannot be read, the speaker keeps its keys.
@@ -228,7 +237,7 @@ func (d *Director) otherKey(now time.Time) (node, remedy string) {
 	if len(k.file) == 0 {
 		return "", ""
 	}
-	for _, p := range d.trusted(now) {
+	for _, p := range d.keyHolders(now) {
 		switch {
 		case p.Node == d.config.Node, p.Silent(now), len(p.Keys) == 0, slices.Contains(p.Keys, proofs(k.file[:1], p.Node)[0]):
 		case k.signsNew():

@@ -31,10 +31,14 @@ type signingPair struct {
 
 var addressOf = map[string]string{"lvs1": "192.0.2.1", "lvs2": "192.0.2.2"}
 
-func startSigning(t *testing.T) *signingPair {
+func startSigning(t *testing.T) *signingPair { return startSigningWith(t, func(*node) {}) }
+
+// startSigningWith starts a pair after it has called prepare for each node.
+func startSigningWith(t *testing.T, prepare func(*node)) *signingPair {
 	segment := &applytest.Segment{}
 	p := &signingPair{pairOfNodes: startPairWith(t, func(n *node) {
 		n.host.Segment = segment
+		prepare(n)
 		file := n.keys
 		read := func(adverts bool) ([]secret.Key, error) {
 			keys, err := file()
@@ -61,7 +65,7 @@ func (p *signingPair) reload(mode vrrp.HMACMode) (errs string) {
 	p.Helper()
 	for name, n := range p.nodes {
 		next := configtest.Pair(name)
-		next.VRRP[0].HMAC = string(mode)
+		next.VRRP[0].HMAC, next.VRRP[0].Units = string(mode), n.config.VRRP[0].Units
 		if p.unnamed {
 			next.VRRP[0].Priorities = config.Priorities{}
 		}

@@ -204,6 +204,7 @@ func New(o Options) *Director {
 	d.peers.book.Expects = func(node string, from netip.Addr) bool {
 		return slices.Contains(d.index().nodes, node) || status.Proven(d.config, d.peers.masters, from)
 	}
+	d.peers.unproven.Expects = d.peers.book.Expects
 	return d
 }
 

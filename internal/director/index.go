@@ -27,6 +27,7 @@ type index struct {
 	// elsewhere has the addresses of each block that are not on its own interface.
 	elsewhere  map[string][]netif.Address
 	schedulers []string // of all services, sorted
+	enforces   bool     // a router accepts only signed adverts
 }
 
 func newIndex(c *config.Config) *index {
@@ -43,6 +44,7 @@ func newIndex(c *config.Config) *index {
 	for i, v := range x.routers {
 		block := config.Block(v.Name)
 		x.byName[v.Name] = i
+		x.enforces = x.enforces || v.HMAC == string(vrrp.HMACEnforce)
 		x.byBlock[block] = append(x.byBlock[block], v.Name)
 		link, _ := desired.VirtualLink(v) // haldir itself adds this interface
 		for _, a := range desired.HeldAddresses(v) {

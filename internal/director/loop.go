@@ -162,7 +162,7 @@ func (d *Director) receive(ctx context.Context, orphaned <-chan struct{}, reload
 	forward(d, d.links.events, d.handleLinkEvents, nil)
 	forward(d, d.applier.Troubles(), func(struct{}) { d.due.update = desired.Earlier(d.due.update, d.updatePriorities(time.Now())) }, nil)
 	forward(d, d.claims, d.handleClaims, nil)
-	forward(d, d.peers.received, func(datagram peer.Datagram) { d.handleDatagram(time.Now(), datagram) }, nil)
+	forward(d, d.peers.received, func(datagram peer.Datagram) { d.verifyDatagram(time.Now(), datagram) }, nil)
 }
 
 // forward starts to call handle on the loop for each value of a channel, and closed after the channel is closed. Either

@@ -29,7 +29,7 @@ type otherMove struct {
 	problem string // why a successor cannot take them
 }
 
-// readMoves returns what trusted directors report. Other hosts may have forged their messages.
+// readMoves returns what trusted directors report. Unless messages must be signed, other hosts may have forged them.
 func (d *Director) readMoves(now time.Time) map[string]otherMove {
 	all := make(map[string]otherMove)
 	if len(d.movers)+len(d.units) == 0 {

@@ -24,6 +24,8 @@ type wire struct {
 	cut   bool
 	mute  netip.Addr // the messages of this director are lost
 	sinks map[netip.Addr]func(peer.Datagram)
+	// recorded has all datagrams, if it is not nil.
+	recorded *[]peer.Datagram
 }
 
 func newWire() *wire { return &wire{sinks: make(map[netip.Addr]func(peer.Datagram))} }
@@ -49,6 +51,11 @@ type end struct {
 func (e end) Send(_ []peer.Path, datagrams [][]byte) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	for _, payload := range datagrams {
+		if e.recorded != nil {
+			*e.recorded = append(*e.recorded, peer.Datagram{From: e.own, Interface: "eth0", Payload: payload})
+		}
+	}
 	for to, sink := range e.sinks {
 		for _, payload := range datagrams {
 			if to != e.own && !e.cut && e.own != e.mute {

@@ -48,7 +48,9 @@ type peers struct {
 	datagrams [][]byte      // of sent
 
 	received chan peer.Datagram
-	book     *peer.Book   // of all received messages
+	signer   *peer.Signer
+	book     *peer.Book   // of the messages that count
+	unproven *peer.Book   // of the others; see verifyDatagram
 	masters  []netip.Addr // the source addresses of adverts, the latest last
 	changed  bool         // the book has changed since the last exchange
 	// directors is the last result of otherDirectors.
@@ -64,7 +66,7 @@ type peers struct {
 
 func newPeers() *peers {
 	run := rand.Text()
-	return &peers{run: run, book: peer.NewBook(run), received: make(chan peer.Datagram, 64)}
+	return &peers{run: run, signer: peer.NewSigner(run), book: peer.NewBook(run), unproven: peer.NewBook(run), received: make(chan peer.Datagram, 64)}
 }
 
 // receive queues a datagram for the loop. If the queue is full, the datagram is lost, as on any network.
@@ -85,7 +87,7 @@ func (d *Director) sendToPeers(now time.Time) {
 	if !p.sentAt.IsZero() {
 		if m := d.message(p.sentAt); m.Equal(&p.sent) {
 			if now.Sub(p.sentAt) < p.valid {
-				d.Peers.Send(d.index().paths, p.datagrams[:1])
+				d.sendDatagrams(now, p.datagrams[:1])
 				return
 			}
 			valid = min(2*p.valid, maxRepeat)
@@ -101,7 +103,7 @@ func (d *Director) sendToPeers(now time.Time) {
 		return
 	}
 	p.sent, p.sentAt, p.valid, p.datagrams = m, now, valid, datagrams
-	d.Peers.Send(d.index().paths, datagrams)
+	d.sendDatagrams(now, datagrams)
 }
 
 // handleDatagram handles a datagram of another director. If that director has just started, was silent or has changed its

@@ -50,6 +50,7 @@ func (d *Director) Status(ctx context.Context) (control.Status, error) {
 		v.Probes = d.probes
 		v.Tracking = d.viewTracking(time.Now())
 		v.KeyProblem, v.Partners, v.Different = cmp.Or(d.advertKeyProblem(v.Pair.Now), string(d.sharing.problem)), d.sharing.results, make(map[string][]string)
+		v.Ignored = d.ignoredProblems(v.Pair.Now)
 		_, v.CopyKey = d.otherKey(v.Pair.Now)
 		for node, other := range d.sharing.different {
 			v.Different[node] = other.differences

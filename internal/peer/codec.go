@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// pageSize is the largest size of a datagram. It is small enough to avoid fragments.
+	// pageSize is the largest size of a datagram without its signature. It is small enough to avoid fragments.
 	pageSize = 1200
 	// maxPages limits a message to some hundred entries. Entries that do not fit are omitted.
 	maxPages = 16

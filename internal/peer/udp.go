@@ -79,13 +79,13 @@ func (u *UDP) Run(ctx context.Context, sink func(Datagram)) error {
 
 // receive reads until the socket is closed.
 func (u *UDP) receive(s *socket, sink func(Datagram)) {
-	buffer := make([]byte, pageSize+1)
+	buffer := make([]byte, pageSize+maxSignature+1)
 	for {
 		n, ttl, from, err := s.read(buffer)
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		if err != nil || n > pageSize || !u.expects(s.ifi.Name, from, ttl) {
+		if err != nil || n == len(buffer) || !u.expects(s.ifi.Name, from, ttl) {
 			continue
 		}
 		sink(Datagram{From: from, Interface: s.ifi.Name, Payload: append([]byte(nil), buffer[:n]...)})

@@ -245,8 +245,8 @@ func related(c *config.Config, p peer.Peer) bool {
 	})
 }
 
-// Trusted returns the directors whose messages may influence this node. Messages are not
-// authenticated, so any host on the link can send one. A Proven sender is trusted. A backup sends no
+// Trusted returns the directors whose messages may influence this node. Unless they must be
+// signed, any host on the link can send one. A Proven sender is trusted. A backup sends no
 // adverts, so for each other node that is not proven, the first sender that used its name is trusted.
 // If the configuration names no nodes, only the first one of all related senders is trusted.
 func Trusted(c *config.Config, masters []netip.Addr, all []peer.Peer) []peer.Peer {

@@ -46,6 +46,9 @@ func (v *View) problems(s *control.Status) []string {
 	addIf("events are kept only in memory: %s", v.JournalProblem)
 	addIf("metrics are not available: %s", v.WebProblem)
 	addIf("%s", v.KeyProblem)
+	for _, ignored := range v.Ignored {
+		addIf("%s", ignored)
+	}
 	addIf("cannot save the cleanup plan: after a crash of this node the backup takes over only when its timer expires: %s", v.CleanupProblem)
 	for _, lost := range v.Lost {
 		addIf("%s", lost)

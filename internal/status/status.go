@@ -62,6 +62,7 @@ type View struct {
 	Records            desired.Overrides // see desired.Overrides.Split
 	Removed            []desired.RemovedDest
 	KeyProblem         string                // why the pair key is not used
+	Ignored            []string              // problems with senders whose messages do not count
 	CopyKey            string                // see verdict.Facts
 	Partners           []control.Partnership // none without a key
 	Different          map[string][]string   // how the configurations of partners differ, by node

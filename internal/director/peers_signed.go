@@ -1,0 +1,73 @@
+package director
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/secret"
+	"github.com/haldir-lb/haldir/internal/status"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// The keys of the adverts also sign the messages between directors. With hmac = "enforce", a message counts only if it
+// proves that a director with the key has just sent it. The others are kept in a book of their own, so that they cannot
+// displace those that count. They only show who has which key.
+
+// messageKey returns the key for messages that belongs to a key for adverts.
+func messageKey(k vrrp.HMACKey) []byte {
+	return secret.Key{Secret: secret.Text(k.Secret)}.Derive("messages")
+}
+
+// sendDatagrams sends datagrams to the other directors, signed if there is a key.
+func (d *Director) sendDatagrams(now time.Time, datagrams [][]byte) {
+	if keys := d.advertKeys.used; len(keys) > 0 {
+		datagrams = d.peers.signer.Sign(now, messageKey(keys[0]), datagrams)
+	}
+	d.Peers.Send(d.index().paths, datagrams)
+}
+
+// verifyDatagram passes a datagram on to handleDatagram if it counts.
+func (d *Director) verifyDatagram(now time.Time, datagram peer.Datagram) {
+	var keys [][]byte
+	for _, k := range d.advertKeys.used {
+		keys = append(keys, messageKey(k))
+	}
+	unsigned, proof, answer := d.peers.signer.Verify(now, keys, datagram.Payload)
+	datagram.Payload = unsigned
+	sent := d.peers.seq
+	switch {
+	case proof == peer.Live || !d.index().enforces:
+		d.handleDatagram(now, datagram)
+	case proof == peer.Unproven:
+		// During the replacement of a key, the sender may accept only the new one.
+		if d.peers.unproven.Hear(now, datagram) && !d.stopping && d.renewAdvertKeys(now) {
+			d.configureSpeaker(nil)
+			answer = true
+		}
+	}
+	if answer && d.peers.seq == sent {
+		d.peers.changed = true
+		d.reply(now)
+	}
+}
+
+// ignored returns the senders that claim to belong to this cluster, and whose messages do not count.
+func (d *Director) ignored(now time.Time) []peer.Peer {
+	counted := d.peers.book.Peers(now)
+	return slices.DeleteFunc(d.peers.unproven.Peers(now), func(p peer.Peer) bool {
+		proven := slices.ContainsFunc(counted, func(c peer.Peer) bool { return c.Run == p.Run && !c.Silent(now) })
+		return proven || p.Silent(now) || !status.Concerns(d.config, d.peers.masters, p)
+	})
+}
+
+// ignoredProblems returns a problem for each address whose messages do not count.
+func (d *Director) ignoredProblems(now time.Time) (problems []string) {
+	for _, p := range d.ignored(now) {
+		problems = append(problems, fmt.Sprintf(
+			"messages from %s in the name of %s are ignored, because they do not prove the pair key (remedy: if that is a director, check its pair.key and hmac, and that it receives UDP port %d)",
+			status.AddressText(p.From), p.Node, peer.Port))
+	}
+	return slices.Compact(problems)
+}

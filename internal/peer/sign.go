@@ -1,0 +1,139 @@
+package peer
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/binary"
+	"maps"
+	"slices"
+	"time"
+)
+
+// A signed datagram has a signature as its first JSON field. In base64, that is
+//
+//	16 octets   HMAC-SHA256 of the rest of the signature and of the datagram without this field
+//	 8 octets   a number that grows with each sending
+//	 4 octets   the tag of the sender's run
+//	 4 octets   for each run that the sender has heard lately, its tag
+//
+// A datagram proves that its sender is alive if it has the receiver's tag and a new number. A recording from before the
+// receiver's start lacks the tag, and a later one has an old number. So this needs no clock and no file.
+const (
+	signatureStart = `{"signature":"`
+	signatureEnd   = `",`
+	macSize        = 16
+	// maxSigners is how many runs are remembered. Those with the highest numbers stay, which are the live ones,
+	// because each director continues from the highest number that it has heard.
+	maxSigners = 32
+	// maxSignature is how many bytes a signature adds to a datagram.
+	maxSignature = len(signatureStart+signatureEnd) + (macSize+8+4+4*maxSigners+2)/3*4
+)
+
+// tag identifies a run of a director.
+type tag [4]byte
+
+// Proof is what the signature of a datagram shows.
+type Proof uint8
+
+// The proofs.
+const (
+	Unproven Proof = iota // it has no valid signature, or its sender has not heard this director
+	Replayed              // it was received before, or is this director's own
+	Live                  // a director with the key has sent it just now
+)
+
+// Signer signs the datagrams of a director, and verifies those of the others. It is pure, and not safe for
+// concurrent use.
+type Signer struct {
+	self   tag
+	number uint64 // the highest one sent or heard
+	heard  map[tag]sending
+}
+
+// sending is the latest sending of another director.
+type sending struct {
+	number uint64
+	at     time.Time
+}
+
+// NewSigner returns the signer of the director with this run.
+func NewSigner(run string) *Signer {
+	sum := sha256.Sum256([]byte(run))
+	return &Signer{self: tag(sum[:]), heard: make(map[tag]sending)}
+}
+
+// Sign returns the datagrams of one sending with signatures.
+func (s *Signer) Sign(now time.Time, key []byte, datagrams [][]byte) (signed [][]byte) {
+	s.number++
+	head := append(binary.BigEndian.AppendUint64(nil, s.number), s.self[:]...)
+	for run, last := range s.heard {
+		if now.Sub(last.at) <= Silence {
+			head = append(head, run[:]...)
+		}
+	}
+	for _, d := range datagrams {
+		signature := base64.StdEncoding.AppendEncode([]byte(signatureStart), append(mac(key, head, d), head...))
+		signed = append(signed, slices.Concat(signature, []byte(signatureEnd), d[1:]))
+	}
+	return signed
+}
+
+// Verify returns a datagram without its signature, and what that proves. answer is true if the sender and this director
+// have to hear each other again before the datagrams of both are Live.
+func (s *Signer) Verify(now time.Time, keys [][]byte, datagram []byte) (unsigned []byte, proof Proof, answer bool) {
+	signature, unsigned := cutSignature(datagram)
+	if len(signature) < macSize+8+len(tag{}) {
+		return unsigned, Unproven, false
+	}
+	sum, head := signature[:macSize], signature[macSize:]
+	if !slices.ContainsFunc(keys, func(key []byte) bool { return hmac.Equal(sum, mac(key, head, unsigned)) }) {
+		return unsigned, Unproven, false
+	}
+	number, tags := binary.BigEndian.Uint64(head), slices.Collect(slices.Chunk(head[8:], len(tag{})))
+	run := tag(tags[0])
+	last := s.heard[run]
+	if run == s.self || !s.record(now, run, number) {
+		return unsigned, Replayed, false
+	}
+	if !slices.ContainsFunc(tags[1:], func(t []byte) bool { return bytes.Equal(t, s.self[:]) }) {
+		return unsigned, Unproven, number > last.number
+	}
+	return unsigned, Live, now.Sub(last.at) > Silence
+}
+
+// record reports whether a number is that of the latest sending of a run. The datagrams of a sending have the same
+// number, also on several links, so it is valid for a moment.
+func (s *Signer) record(now time.Time, run tag, number uint64) bool {
+	if last := s.heard[run]; number <= last.number {
+		return number == last.number && now.Sub(last.at) < Every
+	}
+	s.heard[run], s.number = sending{number, now}, max(s.number, number)
+	if len(s.heard) > maxSigners {
+		lowest := slices.MinFunc(slices.Collect(maps.Keys(s.heard)), func(a, b tag) int { return cmp.Compare(s.heard[a].number, s.heard[b].number) })
+		delete(s.heard, lowest)
+		return lowest != run
+	}
+	return true
+}
+
+// cutSignature separates a datagram from its signature, which is nil if there is none.
+func cutSignature(datagram []byte) (signature, unsigned []byte) {
+	rest, signed := bytes.CutPrefix(datagram, []byte(signatureStart))
+	if !signed {
+		return nil, datagram
+	}
+	text, rest, _ := bytes.Cut(rest, []byte(signatureEnd))
+	signature, _ = base64.StdEncoding.AppendDecode(nil, text) // a damaged signature is not valid
+	return signature, append([]byte("{"), rest...)
+}
+
+func mac(key, head, datagram []byte) []byte {
+	h := hmac.New(sha256.New, key)
+	h.Write([]byte{byte(len(head))})
+	h.Write(head)
+	h.Write(datagram)
+	return h.Sum(nil)[:macSize]
+}

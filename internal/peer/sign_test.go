@@ -1,0 +1,96 @@
+package peer
+
+import (
+	"bytes"
+	"fmt"
+	"testing"
+	"time"
+)
+
+var (
+	pairKey  = []byte("the key of the pair")
+	datagram = []byte(`{"v":1,"page":0,"pages":1,"node":"lvs2","run":"b"}`)
+)
+
+func sign(s *Signer, now time.Time) []byte { return s.Sign(now, pairKey, [][]byte{datagram})[0] }
+
+func verify(t *testing.T, what string, s *Signer, now time.Time, signed []byte, want Proof, wantAnswer bool) {
+	t.Helper()
+	if _, proof, answer := s.Verify(now, [][]byte{[]byte("another key"), pairKey}, signed); proof != want || answer != wantAnswer {
+		t.Errorf("%s: proof %d and answer %v, want %d and %v", what, proof, answer, want, wantAnswer)
+	}
+}
+
+// meet makes two directors hear each other.
+func meet(t *testing.T, a, b *Signer, now time.Time) {
+	t.Helper()
+	verify(t, "the first datagram", b, now, sign(a, now), Unproven, true)
+	verify(t, "the answer", a, now, sign(b, now), Live, true)
+	verify(t, "the answer to that", b, now, sign(a, now), Live, false)
+}
+
+func TestRecordedDatagramsProveNothing(t *testing.T) {
+	now, a, b := time.Now(), NewSigner("a"), NewSigner("b")
+	meet(t, a, b, now)
+	first, second := sign(b, now), sign(b, now)
+	verify(t, "a new datagram", a, now, second, Live, false)
+	verify(t, "its copy on another link", a, now, second, Live, false)
+	verify(t, "an older one", a, now, first, Replayed, false)
+	verify(t, "the director's own", a, now, sign(a, now), Replayed, false)
+	now = now.Add(Every)
+	verify(t, "a late copy", a, now, second, Replayed, false)
+
+	restarted := NewSigner("a again")
+	verify(t, "a recording from before the start", restarted, now, second, Unproven, true)
+	verify(t, "the answer to it", b, now, sign(restarted, now), Live, true)
+	verify(t, "a live datagram after the start", restarted, now, sign(b, now), Live, false)
+}
+
+func TestDirectorsMeetAgainAfterAPartition(t *testing.T) {
+	now, a, b := time.Now(), NewSigner("a"), NewSigner("b")
+	meet(t, a, b, now)
+	meet(t, a, b, now.Add(time.Minute))
+}
+
+// Recordings of many earlier runs neither displace a live director nor count after they were forgotten.
+func TestRecordedRunsDoNotDisplaceALiveOne(t *testing.T) {
+	now, a := time.Now(), NewSigner("a")
+	var recorded [][]byte
+	var b *Signer
+	for i := range 2 * maxSigners {
+		b = NewSigner(fmt.Sprint("b", i))
+		meet(t, a, b, now)
+		recorded = append(recorded, sign(b, now))
+		verify(t, "a live run", a, now, recorded[i], Live, false)
+	}
+	if n := len(sign(a, now)) - len(datagram); n > maxSignature {
+		t.Errorf("a signature adds %d bytes, want %d at most", n, maxSignature)
+	}
+	now = now.Add(Every)
+	for _, d := range recorded {
+		verify(t, "a recording", a, now, d, Replayed, false)
+	}
+	verify(t, "the live run", a, now, sign(b, now), Live, false)
+}
+
+func TestChangedDatagramsProveNothing(t *testing.T) {
+	now, a, b := time.Now(), NewSigner("a"), NewSigner("b")
+	meet(t, a, b, now)
+	verify(t, "no signature", a, now, datagram, Unproven, false)
+	verify(t, "a different key", a, now, b.Sign(now, []byte("guessed"), [][]byte{datagram})[0], Unproven, false)
+	signed := sign(b, now)
+	padding := bytes.IndexByte(signed, '=') - 1 // the last digit before it has unused bits
+	for i := range signed {
+		verify(t, fmt.Sprint("cut at ", i), a, now, signed[:i], Unproven, false)
+		if changed := bytes.Clone(signed); i != padding {
+			changed[i] ^= 2
+			verify(t, fmt.Sprint("changed at ", i), a, now, changed, Unproven, false)
+		}
+	}
+	if unsigned, proof, _ := a.Verify(now, [][]byte{pairKey}, signed); proof != Live || !bytes.Equal(unsigned, datagram) {
+		t.Errorf("the whole datagram: %s with proof %d", unsigned, proof)
+	}
+	if p, err := decode(signed); err != nil || p.Node != "lvs2" {
+		t.Errorf("a version without signatures reads %+v, %v", p, err)
+	}
+}
