@@ -16,10 +16,15 @@ func (c *Config) Routers() []VRRP {
 		if group := c.GroupOf(v.Name); group != nil {
 			v.Group = "sync_group " + group.Name // unique, because names of blocks contain no spaces
 		}
-		v.Authentication = Secret(c.Secrets.Reveal(string(v.Authentication)))
-		all = v.appendRouters(all)
+		all = c.WithPassword(v).appendRouters(all)
 	}
 	return all
+}
+
+// WithPassword returns a block with its password itself, instead of the placeholder for its file.
+func (c *Config) WithPassword(v VRRP) VRRP {
+	v.Authentication = Secret(c.Secrets.Reveal(string(v.Authentication)))
+	return v
 }
 
 func (v VRRP) appendRouters(all []VRRP) []VRRP {

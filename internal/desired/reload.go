@@ -97,7 +97,11 @@ type Deafness struct {
 func Deaf(old, next *config.Config) (all []Deafness) {
 	for _, now := range next.VRRP {
 		for _, was := range old.VRRP {
-			if key := differentAdverts(was, now); was.Name == now.Name && key != "" {
+			if was.Name != now.Name {
+				continue
+			}
+			was, now := old.WithPassword(was), next.WithPassword(now)
+			if key := differentAdverts(was, now); key != "" {
 				all = append(all, Deafness{now.Name, hmacSteps(was, now), key, now.Priority})
 			}
 		}

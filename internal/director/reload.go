@@ -169,6 +169,9 @@ func (d *Director) load(ctx context.Context, request control.ReconfigureRequest)
 		next.before = d.loadBefore(running, request.Change.Before)
 	}
 	digest := next.config.Digest() // too slow for the loop
+	if digest == running.Digest() && len(desired.Deaf(running, next.config)) > 0 {
+		digest = "" // a password has changed in its file, and no digest shows whether another node has the new one
+	}
 	var roles map[string]desired.Role
 	var others map[string]desired.Others
 	err = d.doUnlessStopping(ctx, func() error { roles, others = maps.Clone(d.roles.of), d.others(digest); return nil })
