@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/netif"
+	"github.com/haldir-lb/haldir/internal/process"
 	"github.com/haldir-lb/haldir/internal/testenv"
 )
 
@@ -399,6 +401,26 @@ func TestCleanupAfterTheDeathOfTheSupervisorWaitsForTheHandOver(t *testing.T) {
 	}
 	if got := m.addresses(); !slices.Equal(got, []string{"192.0.2.1/24"}) {
 		t.Errorf("after the cleanup the addresses are %v", got)
+	}
+}
+
+func TestRunningNodeIsFoundAfterItsRunDirectoryWasRemoved(t *testing.T) {
+	m := newMachine(t)
+	m.start(nil, m.runArgs(m.config)...)
+	before := pids(m.master(whatever))
+	testenv.Await(t, "the removal of the run directory", func() bool { return os.RemoveAll(m.runDir) == nil })
+	testenv.Await(t, "a new lock", func() bool {
+		running, _ := process.Running(m.runDir)
+		return running
+	})
+	after := m.master(func(s control.Status) bool {
+		return strings.Contains(strings.Join(s.Problems, "\n"), "removed files of the run directory")
+	})
+	if !maps.Equal(before, pids(after)) {
+		t.Errorf("the processes are %v, were %v", pids(after), before)
+	}
+	if status, output := m.run(nil, "cleanup", "--run-dir", m.runDir); status != exitDone || !strings.Contains(output, "haldir is running") {
+		t.Errorf("cleanup: exit status %d, %q", status, output)
 	}
 }
 

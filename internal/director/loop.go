@@ -112,6 +112,7 @@ func (d *Director) tick(now time.Time) {
 	d.offerRouters(now)
 	d.undoUnconfirmed(now)
 	d.rereadFiles()
+	d.restoreRunDir()
 	if d.unsaved != "" && !d.stopping {
 		d.betweenReloads(func() { _ = d.remember() }) // the status shows the error
 	}

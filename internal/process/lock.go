@@ -3,6 +3,7 @@ package process
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
@@ -17,6 +18,20 @@ const lockName = "lock"
 // Lock locks an existing run directory for one node, until the returned file is closed or the
 // process ends. The error wraps ErrLocked if another node uses the directory.
 func Lock(dir string) (*os.File, error) { return LockAs(dir, lockName) }
+
+// relock returns a new lock of a run directory if another program has removed the file of the present one. Without
+// that file a second node could start beside this one.
+func relock(lock *os.File, dir string) *os.File {
+	if _, err := os.Lstat(filepath.Join(dir, lockName)); !errors.Is(err, fs.ErrNotExist) {
+		return lock
+	}
+	next, err := Lock(dir)
+	if err != nil {
+		return lock // the director creates the directory again
+	}
+	_ = lock.Close()
+	return next
+}
 
 // Running reports whether a run directory is locked.
 func Running(dir string) (bool, error) { return Locked(dir, lockName) }

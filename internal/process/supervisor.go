@@ -220,6 +220,7 @@ func (s *supervisor) supervise() error {
 			s.Alive()
 		case <-hangs.C:
 			hangs.Reset(s.killHung())
+			s.lock = relock(s.lock, s.RunDir)
 		case <-reload:
 			s.signal(Director, syscall.SIGHUP)
 		case m, ok := <-messages:
