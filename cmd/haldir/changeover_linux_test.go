@@ -32,6 +32,7 @@ type network struct {
 	running map[string]*exec.Cmd // by node
 	vip     netip.Addr
 	stalls  *testenv.Stalls
+	mayWait bool // see serveUntil
 }
 
 func newNetwork(t *testing.T, vip string) *network {

@@ -77,5 +77,5 @@ func (s *settings) cleanup(ctx context.Context) error {
 func (s *settings) cleanHost(ctx context.Context, log *slog.Logger) error {
 	host := apply.NewKernel(s.runDir, log)
 	defer host.Close()
-	return apply.Cleanup(ctx, s.runDir, host, vrrpsock.Network{}, units.Systemd{Run: script.RunSafe}.Stop, log)
+	return apply.Cleanup(ctx, s.runDir, host, vrrpsock.Network{}, units.Systemd{Run: script.RunSafe}.Cleanup, log)
 }

@@ -73,7 +73,51 @@ func TestRebootLosesNoRequest(t *testing.T) {
 	}
 }
 
-// serveUntil connects to the address all the time until a condition is met. Each connection must succeed.
+// TestRebootWithTheProxyAsAUnit reboots a node whose proxy may run only on the master. No node runs it for a moment, so
+// a client has to wait. But it is not refused.
+func TestRebootWithTheProxyAsAUnit(t *testing.T) {
+	testenv.Root(t)
+	testenv.Long(t)
+	s := newNetwork(t, "192.0.2.100")
+	const config = `[[vrrp]]
+name = "web"
+interface = "eth0"
+router_id = 100
+priority = { lvs1 = 150, lvs2 = 100 }
+interval = "1s"
+addresses = ["192.0.2.100/24"]
+units = ["haproxy.service"]
+`
+	homes := make(map[string]string)
+	for _, node := range []string{"lvs1", "lvs2"} {
+		homes[node] = s.units(node, config)
+		units := filepath.Join(homes[node], "systemd/user")
+		testenv.Must(t, os.Remove(filepath.Join(units, "multi-user.target.wants/haproxy.service")))
+		proxy := fmt.Sprintf("[Service]\nType=notify\nExecStart=%s -Ws -f %s\nSuccessExitStatus=143\n", testenv.Program(t, "haproxy", "haproxy"), s.haproxyConfig(node))
+		testenv.Must(t, os.WriteFile(filepath.Join(units, "haproxy.service"), []byte(proxy), 0o644))
+	}
+	runs := func(c *container) bool {
+		state, _ := c.inside("systemctl", "is-active", "haproxy.service")
+		return state == "active\n"
+	}
+	first := s.boot("lvs1", homes["lvs1"])
+	testenv.Await(t, "the proxy on lvs1", func() bool { return runs(first) })
+	other := s.boot("lvs2", homes["lvs2"])
+	testenv.Await(t, "lvs2 to be able to take over", func() bool { return strings.Contains(first.haldir("status"), "lvs2 can take over") })
+
+	s.mayWait = true
+	first.systemctl("exit", "--no-block")
+	s.serveUntil("the end of the shutdown", first.ended)
+	if !runs(other) {
+		t.Error("lvs2 does not run the proxy after the shutdown of lvs1")
+	}
+	s.boot("lvs1", homes["lvs1"])
+	s.serveUntil("the return of the address", func() bool { return s.holds("lvs1") && !s.holds("lvs2") })
+	s.serveUntil("one more request", func() bool { return true })
+}
+
+// serveUntil connects to the address all the time until a condition is met. Each connection must succeed, and unless
+// mayWait is set, with its first packet.
 func (s *network) serveUntil(what string, met func() bool) {
 	s.Helper()
 	count, cut := 0, false
@@ -81,11 +125,15 @@ func (s *network) serveUntil(what string, met func() bool) {
 		var conn net.Conn
 		var err error
 		s.hosts["client"].Do(s.T, func() { conn, err = net.DialTimeout("tcp", net.JoinHostPort(s.vip.String(), "80"), patience) })
+		if errors.Is(err, syscall.ECONNRESET) && !cut { // it was open, and cut before the client noticed that
+			cut = true
+			return false
+		}
 		if err != nil {
 			s.Fatalf("after %d requests: %v", count, err)
 		}
 		defer conn.Close()
-		if count++; repeated(s, conn) > 0 {
+		if count++; repeated(s, conn) > 0 && !s.mayWait {
 			s.Fatalf("until %s, the first packet of connection %d was lost", what, count)
 		}
 		_ = conn.SetDeadline(time.Now().Add(patience))

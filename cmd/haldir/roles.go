@@ -19,6 +19,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/director"
 	"github.com/haldir-lb/haldir/internal/firewall"
+	"github.com/haldir-lb/haldir/internal/nft"
 	"github.com/haldir-lb/haldir/internal/notify"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/process"
@@ -101,29 +102,30 @@ func newDirector(s *settings) *cobra.Command {
 				options.Known = known
 				return config.LoadTexts(texts, options)
 			},
-			Restarted:  process.Restarted(),
-			RunDir:     s.runDir,
-			StateDir:   s.stateDir,
-			UnitDir:    unitDir(),
-			Supervisor: in.Links[process.Supervisor],
-			Speaker:    in.Links[process.Speaker],
-			Checker:    in.Links[process.Checker],
-			Pulse:      in.Pulse,
-			Memory:     in.Memory,
-			Host:       host,
-			RunProgram: script.RunSafe,
-			Post:       notify.Post,
-			HowToOpen:  firewall.HowToOpen,
-			Examine:    func(ctx context.Context) error { return s.examineNext(ctx, next) },
-			Peers:      peer.NewUDP(log),
-			Streams:    peer.TCP{},
-			Keys:       func() ([]secret.Key, error) { return secret.ReadKeys(s.configFolder()) },
-			AdvertKeys: s.readAdvertKeys,
-			Listen:     control.Listen,
-			Ready:      func() { tellSystemd(log, daemon.SdNotifyReady) },
-			Reloading:  func() { tellSystemd(log, daemon.SdNotifyReloading) },
-			Release:    release(),
-			Log:        log,
+			Restarted:    process.Restarted(),
+			RunDir:       s.runDir,
+			StateDir:     s.stateDir,
+			UnitDir:      unitDir(),
+			Supervisor:   in.Links[process.Supervisor],
+			Speaker:      in.Links[process.Speaker],
+			Checker:      in.Links[process.Checker],
+			Pulse:        in.Pulse,
+			Memory:       in.Memory,
+			Host:         host,
+			RunProgram:   script.RunSafe,
+			DropRefusals: nft.DropRefusals,
+			Post:         notify.Post,
+			HowToOpen:    firewall.HowToOpen,
+			Examine:      func(ctx context.Context) error { return s.examineNext(ctx, next) },
+			Peers:        peer.NewUDP(log),
+			Streams:      peer.TCP{},
+			Keys:         func() ([]secret.Key, error) { return secret.ReadKeys(s.configFolder()) },
+			AdvertKeys:   s.readAdvertKeys,
+			Listen:       control.Listen,
+			Ready:        func() { tellSystemd(log, daemon.SdNotifyReady) },
+			Reloading:    func() { tellSystemd(log, daemon.SdNotifyReloading) },
+			Release:      release(),
+			Log:          log,
 		})
 		host.Announcer.Sure = d.Sure
 		return d.Run(ctx, in.Orphaned, reload)

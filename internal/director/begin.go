@@ -38,7 +38,7 @@ func (d *Director) begin(ctx context.Context) error {
 	if !replacement {
 		stop := func(ctx context.Context, names []string) error {
 			d.Pulse.Beat(process.Director, apply.UnitsBound+endBound)
-			return units.Systemd{Run: d.RunProgram}.Stop(ctx, names)
+			return errors.Join(units.Systemd{Run: d.RunProgram}.Stop(ctx, names), d.DropRefusals(nil))
 		}
 		if err := apply.RemoveLeftovers(ctx, d.RunDir, d.Host, stop, d.Log); err != nil {
 			return err

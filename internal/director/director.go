@@ -81,6 +81,8 @@ type Options struct {
 	Listen func(path string) (net.Listener, error)
 	// RunProgram runs a notify script; script.RunSafe outside tests.
 	RunProgram func(context.Context, script.Command) (script.Result, error)
+	// DropRefusals is nft.DropRefusals outside tests.
+	DropRefusals func([]netip.Addr) error
 	// Post delivers JSON to a URL; notify.Post outside tests.
 	Post func(ctx context.Context, url string, body []byte) error
 	// HowToOpen returns a command that opens the firewall; firewall.HowToOpen outside tests.
@@ -140,6 +142,7 @@ type Director struct {
 	movers     map[string]*mover   // by the name of the block
 	units      map[string]*unitSet // by the name of the block
 	taken      map[string]taken    // as saved, by the name of the block
+	refusals   refusals
 	counting   counting
 	firewall   ownFirewall
 
@@ -201,6 +204,7 @@ func New(o Options) *Director {
 		exchanges: rounds[[]control.Partnership]{run: d.exchangeOnce, start: d.parts.Go},
 	}
 	d.orders.saves = rounds[error]{run: d.saveAll, start: d.parts.Go}
+	d.refusals.changes = rounds[error]{run: d.applyRefusals, start: d.parts.Go}
 	d.peers.book.Expects = func(node string, from netip.Addr) bool {
 		return slices.Contains(d.index().nodes, node) || status.Proven(d.config, d.peers.masters, from)
 	}

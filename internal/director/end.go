@@ -42,5 +42,8 @@ func (d *Director) finish() error {
 func (d *Director) restoreHost() error {
 	ctx, cancel := context.WithTimeout(context.Background(), kernelBound)
 	defer cancel()
+	if len(d.units) > 0 {
+		_ = d.DropRefusals(nil) // applyRefusals has logged why the kernel does not support it
+	}
 	return errors.Join(d.applier.Restore(ctx), d.forgetLastConfig())
 }

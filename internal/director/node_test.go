@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -203,6 +204,8 @@ type node struct {
 	takes time.Duration // duration of each program; guarded by mu
 	// answer returns the result of a program that has started. It may be nil, and must not block.
 	answer func(script.Command) script.Result
+	// waiting is true while the host drops its refusals, so that clients wait for units.
+	waiting atomic.Bool
 }
 
 // run simulates a program that runs for n.takes.
@@ -331,7 +334,11 @@ func (n *node) startDirector() {
 		AdvertKeys: n.adverts,
 		Listen:     n.listen,
 		RunProgram: n.run,
-		Post:       func(context.Context, string, []byte) error { return applytest.ErrTest },
+		DropRefusals: func(addresses []netip.Addr) error {
+			n.waiting.Store(len(addresses) > 0)
+			return nil
+		},
+		Post: func(context.Context, string, []byte) error { return applytest.ErrTest },
 		HowToOpen: func(_ context.Context, paths ...firewall.Path) (string, error) {
 			return fmt.Sprint("open ", paths), nil
 		},

@@ -121,6 +121,7 @@ func (d *Director) followWithUnits(now time.Time) {
 			d.roles.advance(time.Now()) // the addresses may have waited for these units
 		})
 	}
+	d.followWithRefusals()
 	if len(d.units) > 0 {
 		for _, r := range d.routers() {
 			d.sendStanding(&r) // a master may have stopped its units, and can resign
@@ -188,6 +189,9 @@ func (d *Director) watchMaster(u *unitSet, role desired.Role, now time.Time) {
 // runUnits starts, stops or checks units.
 func (d *Director) runUnits(ctx context.Context, names []string, action follow.Action, goal follow.Goal) (problem string, lost bool) {
 	systemd := units.Systemd{Run: d.RunProgram}
+	if goal == follow.Away {
+		d.awaitRefusals(ctx)
+	}
 	var err error
 	switch {
 	case action == follow.Apply && goal == follow.Here:

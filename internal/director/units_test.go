@@ -24,14 +24,15 @@ import (
 
 // systemd simulates the service managers of two hosts. The address must be there when a unit starts and when it has stopped.
 type systemd struct {
-	mu    sync.Mutex
-	runs  map[string]map[string]bool // by host and unit
-	fails string                     // a unit that does not start
-	stuck string                     // a unit that does not stop
-	lacks string                     // a host without units
-	gone  bool                       // nobody answers systemctl
-	most  int                        // on how many hosts the same unit ran at the same time
-	bare  []string                   // what units did without the address
+	mu      sync.Mutex
+	runs    map[string]map[string]bool // by host and unit
+	fails   string                     // a unit that does not start
+	stuck   string                     // a unit that does not stop
+	lacks   string                     // a host without units
+	gone    bool                       // nobody answers systemctl
+	most    int                        // on how many hosts the same unit ran at the same time
+	bare    []string                   // what units did without the address
+	refused []string                   // what they did while their clients were refused
 }
 
 func newSystemd() *systemd {
@@ -58,6 +59,8 @@ func (s *systemd) of(n *node) func(script.Command) script.Result {
 			if start := c.Args[1] == "start"; start != s.runs[host][unit] {
 				if s.runs[host][unit] = start; !n.holds() {
 					s.bare = append(s.bare, host+" "+c.Args[1]+" "+unit)
+				} else if !n.waiting.Load() {
+					s.refused = append(s.refused, host+" "+c.Args[1]+" "+unit)
 				}
 			}
 		case c.Args[1] == "show":
@@ -87,6 +90,9 @@ func (s *systemd) orderly(t *testing.T) {
 	defer s.mu.Unlock()
 	if len(s.bare) > 0 {
 		t.Errorf("without the address: %q", s.bare)
+	}
+	if len(s.refused) > 0 {
+		t.Errorf("while clients were refused: %q", s.refused)
 	}
 	if s.most > 1 {
 		t.Error("a unit ran on both nodes at the same time")
@@ -132,6 +138,9 @@ func TestUnitsRunWhereTheAddressIs(t *testing.T) {
 		}
 		settle(5 * time.Second)
 		s.want(t, "after a failover", "", both)
+		if one, two := p.nodes["lvs1"].waiting.Load(), p.nodes["lvs2"].waiting.Load(); !one || two {
+			t.Errorf("refusals are dropped on the backup: %v, on the master: %v", one, two)
+		}
 		if _, err := p.nodes["lvs1"].director.Failback(t.Context()); err != nil {
 			t.Error(err)
 		}
@@ -170,6 +179,9 @@ func TestUnitsRunWhereTheAddressIs(t *testing.T) {
 		}
 		settle(10 * time.Second)
 		s.want(t, "after a stop", "", both)
+		if n.waiting.Load() {
+			t.Error("refusals are still dropped after a stop")
+		}
 		s.orderly(t)
 
 		// Without another node, this node becomes master again after a long silence.

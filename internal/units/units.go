@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/haldir-lb/haldir/internal/nft"
 	"github.com/haldir-lb/haldir/internal/script"
 )
 
@@ -70,6 +71,11 @@ func (s Systemd) Stop(ctx context.Context, units []string) error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// Cleanup stops the units of a node whose haldir has crashed, and ends nft.DropRefusals.
+func (s Systemd) Cleanup(ctx context.Context, units []string) error {
+	return errors.Join(s.Stop(ctx, units), nft.DropRefusals(nil))
 }
 
 // States returns the states of units, such as "active", "inactive" or "failed", in their order.

@@ -1,0 +1,55 @@
+package director
+
+import (
+	"context"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/follow"
+	"github.com/haldir-lb/haldir/internal/wake"
+)
+
+// refusals keeps clients from failing while units move to another node: as long as the units of a block do not run
+// here, this host does not refuse connections to its addresses. That begins before they stop, and a backup is
+// prepared before it gets the addresses. It ends when they have started, or have failed to.
+type refusals struct {
+	dropped []netip.Addr // replaced, never changed
+	changes rounds[error]
+	problem wake.LastError // belongs to changes
+}
+
+// followWithRefusals updates the addresses whose refusals are dropped.
+func (d *Director) followWithRefusals() {
+	var next []netip.Addr
+	for _, name := range slices.Sorted(maps.Keys(d.units)) {
+		if u := d.units[name]; u.Goal() < follow.Here || !u.Reached() && u.Problem == "" {
+			next = append(next, u.block.VIPs()...)
+		}
+	}
+	if !slices.Equal(next, d.refusals.dropped) {
+		d.refusals.dropped = next
+		d.refusals.changes.join()
+	}
+}
+
+// awaitRefusals waits until the kernel has the latest addresses. It also restores rules that another program has
+// removed. It must not run on the loop.
+func (d *Director) awaitRefusals(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, settleBound)
+	defer cancel()
+	_, _ = d.refusals.changes.wait(ctx) // the units matter more
+}
+
+// applyRefusals passes the latest addresses to the kernel. Only refusals.changes calls it.
+func (d *Director) applyRefusals() error {
+	var addresses []netip.Addr
+	if err := d.do(d.background, func() { addresses = d.refusals.dropped }); err != nil {
+		return err
+	}
+	err := d.DropRefusals(addresses)
+	if d.refusals.problem.Record(err) {
+		d.Log.Warn("clients may be refused while units move to another node", "error", err)
+	}
+	return err
+}
