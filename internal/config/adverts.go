@@ -29,73 +29,50 @@ func (b *vrrpBlock) checkAdverts() {
 
 const authenticationWarning = "simple-text authentication does not stop attackers: everyone on the link can read the password"
 
-func (l *loader) decodePeers(t *table, b *vrrpBlock) {
-	fields, good := t.strings("peers", peerLegal)
-	b.peersUnread = !good
-	seen := firsts[netip.Addr]{}
-	for _, f := range fields {
-		t.found.refuseTemplate(&f)
-		if !f.good {
-			continue
+// refusePeer returns why a peer does not fit the ones before it.
+func refusePeer(f listed[netip.Addr], before []listed[netip.Addr]) problem {
+	for _, p := range before {
+		switch {
+		case p.is.Is6() && f.is.Is6() && p.is.IsLinkLocalUnicast() != f.is.IsLinkLocalUnicast():
+			return problem{message: "link-local and other peers need different source addresses, but all adverts come from one", legal: "IPv6 peers of one kind: all link-local, or none"}
+		case p.is == f.is:
+			return problem{message: fmt.Sprintf("%s is already a peer, at %s", f.is, p.seenFrom(f.place))}
 		}
-		addr, what := parsePeer(f.value)
-		other := func(p listed[netip.Addr]) bool {
-			return p.is.Is6() && p.is.IsLinkLocalUnicast() != addr.IsLinkLocalUnicast()
-		}
-		if addr.Is6() && what.message == "" && slices.ContainsFunc(b.peers, other) {
-			what = problem{message: "link-local and other peers need different source addresses, but all adverts come from one", legal: "IPv6 peers of one kind: all link-local, or none"}
-		}
-		if what.message == "" {
-			if where, again := seen.recordPlace(addr, f.place); again {
-				what.message = fmt.Sprintf("%s is already a peer, at %s", addr, where)
-			}
-		}
-		if what.message != "" {
-			b.peersUnread = true
-			t.found.add(f.place, what)
-			continue
-		}
-		b.peers = append(b.peers, listed[netip.Addr]{f, addr})
-		b.Peers = append(b.Peers, addr)
 	}
+	return problem{}
 }
 
 // checkPeers checks that no peer is a virtual address, which moves between the directors.
-func (doc *document) checkPeers(b *vrrpBlock) (found findings) {
+func (doc *document) checkPeers(b *vrrpBlock) {
 	for _, f := range b.peers {
 		if doc.host.vips[f.is] {
-			found.add(f.place, problem{
+			doc.report.add(f.place, problem{
 				message: fmt.Sprintf("%s is a virtual address, which moves between the directors", f.is),
 				legal:   "the director's own address",
 			})
 		}
 	}
-	return found
 }
 
 // checkOwnPeer finds lists of peers in which this node is missing: there is a peer for each director,
 // but none is an address of the router's interface. The other directors drop adverts of this node then.
-func (doc *document) checkOwnPeer(b *vrrpBlock) (found findings) {
-	if len(b.peers) == 0 || b.peersUnread || b.Priorities.For(doc.node) == 0 || doc.opt.Addresses == nil {
-		return found
+func (doc *document) checkOwnPeer(b *vrrpBlock) {
+	if len(b.peers) == 0 || b.peersUnread || !doc.names(b) || !doc.host.loadedOwn() {
+		return
 	}
-	own, err := doc.host.own()
-	if err != nil {
-		return found
-	}
+	own, _ := doc.host.own()
 	for _, six := range []bool{false, true} {
 		peers := only(b.peers, func(p listed[netip.Addr]) bool { return p.is.Is6() == six })
 		if len(peers) == 0 {
 			continue
 		}
-		var here []netip.Addr
+		first := peers[0].is
+		here := only(doc.host.on(b.VRRP.Interface, first), func(a netip.Addr) bool {
+			return !doc.host.vips[a] && a.IsLinkLocalUnicast() == first.IsLinkLocalUnicast()
+		})
 		where := map[netip.Addr]string{}
 		for _, a := range own {
-			addr := a.Prefix.Addr()
-			if where[addr] = a.Interface.Name; a.Interface.Name == b.VRRP.Interface && addr.Is6() == six &&
-				addr.IsLinkLocalUnicast() == peers[0].is.IsLinkLocalUnicast() {
-				here = append(here, addr)
-			}
+			where[a.Prefix.Addr()] = a.Interface.Name
 		}
 		if len(here) == 0 || slices.ContainsFunc(peers, func(p listed[netip.Addr]) bool { return slices.Contains(here, p.is) }) {
 			continue
@@ -103,16 +80,15 @@ func (doc *document) checkOwnPeer(b *vrrpBlock) (found findings) {
 		const consequence = "the other directors drop its adverts, so there are several masters"
 		legal := fmt.Sprintf("this node's address on %s: %s", b.VRRP.Interface, shorten(list(sortedText(here, netip.Addr.Compare))))
 		if i := slices.IndexFunc(peers, func(p listed[netip.Addr]) bool { return where[p.is] != "" }); i >= 0 {
-			found.fault(peers[i].place, problem{
+			doc.report.fault(peers[i].place, problem{
 				message: fmt.Sprintf("this node has this address on %s, but sends adverts on %s: %s", where[peers[i].is], b.VRRP.Interface, consequence),
 				legal:   legal,
 			})
 		} else if nodes := len(b.Priorities.ByNode); nodes > 0 && len(peers) >= nodes {
-			found.fault(peers[0].place, problem{
+			doc.report.fault(peers[0].place, problem{
 				message: "there is a peer for each director, but none of them is this node: " + consequence,
 				legal:   legal,
 			})
 		}
 	}
-	return found
 }

@@ -47,8 +47,11 @@ func (b *serviceBlock) checkAttributes() {
 	if b.Attributes.OnePacket && b.sound("protocol") && b.Protocol != "udp" {
 		b.found.add(b.at("one_packet"), problem{message: "only UDP datagrams can be balanced one by one", legal: `only with protocol = "udp"`})
 	}
-	if n := b.child("tunnel"); n != nil && n.form == formTable {
-		b.checkTunnel(value{b.at("tunnel"), b.found}.table())
+	if b.child("receive") != nil && b.sound("forward") && b.Forward != "dr" {
+		b.found.add(b.at("receive"), problem{message: fmt.Sprintf("no effect with forward = %q", b.Forward), legal: `only with forward = "dr"`})
+	}
+	if t := b.inner("tunnel"); t != nil {
+		b.checkTunnel(t)
 	}
 }
 

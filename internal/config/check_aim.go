@@ -11,7 +11,7 @@ import (
 var datagramPorts = []uint16{69, 123, 161, 500, 1701, 1812, 1813, 4500, 51820}
 
 // warnCheckPorts warns of checks that an ordinary server cannot pass at their port.
-func (doc *document) warnCheckPorts(b *serviceBlock) (found findings) {
+func (doc *document) warnCheckPorts(b *serviceBlock) {
 	seen := map[*node]bool{}
 	for _, r := range b.real {
 		at := b.at("check")
@@ -28,11 +28,10 @@ func (doc *document) warnCheckPorts(b *serviceBlock) (found findings) {
 				if at.node.form == formList {
 					at.node = value{place: at}.elements()[i].node
 				}
-				found.warn(at.as(theBlock), what)
+				doc.report.warn(at.as(theBlock), what)
 			}
 		}
 	}
-	return found
 }
 
 // whyCheckFails returns why a check cannot pass at a port.

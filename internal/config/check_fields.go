@@ -8,9 +8,6 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 )
 
-// text reads any string.
-func (t *table) text(key, legal string) field[string] { return t.templated(key, legal) }
-
 // bytes reads the string called key, or the bytes of key_hex. Only one of them may be set.
 func (t *table) bytes(key string) field[healthcheck.Hex] {
 	const legal = "text; for other bytes use the key that ends in _hex"
@@ -124,11 +121,7 @@ func (t *table) statuses(key string) (ranges []healthcheck.StatusRange, good boo
 const hostNameLegal = "a host name of up to 253 letters, digits, '.', '_', '-'"
 
 func (t *table) hostName(key string) field[string] {
-	f := t.str(key, hostNameLegal)
-	bad := strings.ContainsFunc(f.value, func(r rune) bool { return r > 0x7f || !isBare(byte(r)) && r != '.' })
-	if f.good && (bad || f.value == "" || len(f.value) > 253) {
-		f.good = false
-		t.found.add(f.place, problem{message: "not a host name", legal: hostNameLegal})
-	}
-	return f
+	return read[string](t, key, matching(hostNameLegal, "not a host name", func(name string) bool {
+		return name != "" && len(name) <= 253 && !strings.ContainsFunc(name, func(r rune) bool { return r > 0x7f || !isBare(byte(r)) && r != '.' })
+	}))
 }

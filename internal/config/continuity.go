@@ -35,7 +35,7 @@ func (l *loader) decodeConnectionSync(t *table) {
 	b := &syncBlock{table: t}
 	connectionSyncKeys.presets(&b.ConnectionSync)
 	t.fill(connectionSyncKeys, &b.ConnectionSync)
-	b.iface = t.templated("interface", interfaceLegal)
+	b.iface = t.text("interface", interfaceLegal)
 	l.sync = b
 }
 
@@ -52,77 +52,56 @@ func parseGroup(text string) (netip.Addr, problem) {
 	return addr, problem{}
 }
 
-// resolveSync sets the interface of [connection_sync].
-func (l *loader) resolveSync() {
-	if l.sync != nil {
-		l.sync.Interface, l.sync.InterfaceTemplate = l.interfaceOf(&l.sync.iface)
-	}
-}
-
 // checkContinuity checks that connections survive a takeover.
-func (doc *document) checkContinuity(b *serviceBlock) (found findings) {
+func (doc *document) checkContinuity(b *serviceBlock) {
 	if doc.sync == nil || b.Service.Stateless || b.Service.LoadAlways || !b.sound("load") {
-		return nil
+		return
 	}
 	switch {
 	case b.Service.Forward == "tun" && b.sound("forward"):
-		found.add(b.at("load"), problem{
+		doc.report.add(b.at("load"), problem{
 			message: "a takeover would break tunnelled connections, because a backup learns them before its kernel has the real servers",
 			legal:   `load = "always" with [connection_sync] and forward = "tun"`,
 		})
 	case b.Service.Persistence > 0:
-		found.warn(b.at("load"), problem{
+		doc.report.warn(b.at("load"), problem{
 			message: "a takeover would end persistence, because a backup learns it before its kernel has the real servers",
 			legal:   `load = "always" with [connection_sync] and persistence`,
 		})
 	}
-	return found
 }
 
-func (doc *document) checkStateless(b *serviceBlock) (found findings) {
+func (doc *document) checkStateless(b *serviceBlock) {
 	if !b.Service.Stateless {
-		return nil
+		return
 	}
 	at := b.at("stateless")
 	hashing := []string{"mh", "sh"}
 	switch {
 	case b.Service.Forward == "nat":
-		found.add(at, problem{
+		doc.report.add(at, problem{
 			message: "with NAT a director needs the state of a connection to forward its answers",
 			legal:   `forward = "dr" or "tun"; with NAT, [connection_sync]`,
 		})
 	case b.isSet("scheduler") && !slices.Contains(hashing, b.Scheduler):
-		found.add(b.at("scheduler"), problem{
+		doc.report.add(b.at("scheduler"), problem{
 			message: "with stateless = true the scheduler has to choose the real server by the client's address",
 			legal:   list(hashing), suggestion: strconv.Quote(statelessScheduler),
 		})
 	}
 	if b.Service.Persistence > 0 {
-		found.add(at, problem{
+		doc.report.add(at, problem{
 			message: "only one director knows the persistence of its clients",
 			legal:   "stateless or persistence; mh and sh keep a client on its real server anyway",
 		})
 	}
-	return found
 }
 
-// checkSync checks [connection_sync] against the services and this host.
-func (doc *document) checkSync() (found findings) {
-	if doc.sync == nil || len(doc.vrrp) == 0 {
-		return nil
+// checkSync checks that [connection_sync] has something to synchronise.
+func (doc *document) checkSync() {
+	if doc.sync != nil && len(doc.vrrp) > 0 && len(doc.services) == 0 {
+		doc.report.add(doc.sync.place, problem{message: "there is no [[service]], so there are no connections to synchronise"})
 	}
-	if len(doc.services) == 0 {
-		found.add(doc.sync.place, problem{message: "there is no [[service]], so there are no connections to synchronise"})
-	}
-	if doc.opt.Interfaces == nil || !doc.sync.iface.good || doc.sync.Interface == "" || !slices.ContainsFunc(doc.vrrp, doc.takesPart) {
-		return found
-	}
-	interfaces, err := doc.opt.Interfaces()
-	if err != nil {
-		found.add(doc.sync.iface.place, problem{message: fmt.Sprintf("cannot list the interfaces of this host: %v", err)})
-		return found
-	}
-	return append(found, doc.checkPresent(doc.sync.iface, doc.sync.Interface, interfaces)...)
 }
 
 // takesPart reports whether this node is a director of a virtual router. Unless
@@ -131,24 +110,23 @@ func (doc *document) takesPart(b *vrrpBlock) bool {
 	return b.Priorities.For(doc.node) != 0 && (doc.opt.RequireDirector || b.Priorities.All == 0)
 }
 
-// checkPresent checks that this host has an interface. A missing one is an error unless the
+// checkPresent checks that this host has an interface, if one is named. A missing one is an error unless the
 // director may wait for it.
-func (doc *document) checkPresent(f field[string], name string, interfaces []string) (found findings) {
-	if slices.Contains(interfaces, name) {
-		return nil
+func (doc *document) checkPresent(at place, name string, interfaces []string) {
+	if name == "" || slices.Contains(interfaces, name) {
+		return
 	}
 	device, _, _ := strings.Cut(name, "@") // ip shows "eth0@if4"
 	what := problem{message: fmt.Sprintf("this host has no interface %q", name), legal: alternatives(interfaces), suggestion: nearestQuoted(device, interfaces)}
 	switch {
 	case doc.opt.KernelName != nil && doc.opt.KernelName(name) != name:
-		found.add(f.place, problem{message: name + " is an alternative name, which only the key interface accepts", legal: strconv.Quote(doc.opt.KernelName(name))})
+		doc.report.add(at, problem{message: name + " is an alternative name, which only the key interface accepts", legal: strconv.Quote(doc.opt.KernelName(name))})
 	case !doc.opt.RequireDirector || doc.opt.Awaited != nil && doc.opt.Awaited(name):
 		what.message += " now: haldir waits for it"
-		found.warn(f.place, what)
+		doc.report.warn(at, what)
 	default:
-		found.add(f.place, what)
+		doc.report.add(at, what)
 	}
-	return found
 }
 
 // alternatives lists the interfaces of this host. It is empty if there is only lo, because that cannot replace

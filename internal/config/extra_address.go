@@ -76,56 +76,21 @@ func (e *ExtraAddress) setBroadcast(value string) (what problem) {
 	return what
 }
 
-// listed is an element of a list with its place.
-type listed[T any] struct {
-	field[string]
-	is T
-}
-
-func meanings[T any](list []listed[T]) []T { return each(list, func(p listed[T]) T { return p.is }) }
-
-// readMoving reads a list of addresses, routes or rules that move with a router. It omits
-// elements with errors; good reports whether there are none. Templates are not allowed.
-func readMoving[T any](t *table, key, legal string, parse func(string) (T, problem)) (all []listed[T], good bool) {
-	fields, _ := t.strings(key, legal)
-	good = true
-	for _, f := range fields {
-		if t.found.refuseTemplate(&f); !f.good {
-			continue
-		}
-		is, what := parse(f.value)
-		if what.message != "" {
-			t.found.add(f.place, what)
-			good = false
-			continue
-		}
-		all = append(all, listed[T]{f, is})
-	}
-	return all, good
-}
-
 // checkDevices reports virtual addresses on lo and tunnel devices, where only real servers may have them.
-func (doc *document) checkDevices(b *vrrpBlock) (found findings) {
-	if what := deviceProblem(b.VRRP.Interface); what.message != "" && len(b.addresses) > 0 {
-		found.warn(b.iface.place, what)
-	}
-	for f := range b.moving {
-		if what := deviceProblem(f.is.Interface); what.message != "" {
-			found.fault(f.place, what)
+func (doc *document) checkDevices(b *vrrpBlock) {
+	check := func(report func(place, problem), at place, ifname string) {
+		if ifname == "lo" || slices.Contains(netif.TunnelDevices(), ifname) {
+			report(at, problem{
+				message: "directors cannot have a virtual address on " + ifname + ", which is for real servers",
+				legal:   "an interface of a network, or a dummy interface (ip link add vip0 type dummy)",
+			})
 		}
 	}
-	return found
-}
-
-// deviceProblem returns the problem of a director's address on lo or a tunnel device, or the
-// zero value for any other interface.
-func deviceProblem(ifname string) problem {
-	if ifname != "lo" && !slices.Contains(netif.TunnelDevices(), ifname) {
-		return problem{}
+	if len(b.addresses) > 0 {
+		check(doc.report.warn, b.iface.place, b.VRRP.Interface)
 	}
-	return problem{
-		message: "directors cannot have a virtual address on " + ifname + ", which is for real servers",
-		legal:   "an interface of a network, or a dummy interface (ip link add vip0 type dummy)",
+	for _, f := range b.moving {
+		check(doc.report.fault, f.place, f.is.Interface)
 	}
 }
 
@@ -149,11 +114,9 @@ func (v *VRRP) InterfaceOf(address netip.Addr) string {
 // Interfaces lists the interfaces with addresses of the router. The interface of its adverts comes first.
 func (v *VRRP) Interfaces() []string {
 	all := []string{v.Interface}
-	for _, list := range [][]ExtraAddress{v.Attributes, v.Also} {
-		for _, e := range list {
-			if e.Interface != "" && !slices.Contains(all, e.Interface) {
-				all = append(all, e.Interface)
-			}
+	for _, e := range slices.Concat(v.Attributes, v.Also) {
+		if e.Interface != "" && !slices.Contains(all, e.Interface) {
+			all = append(all, e.Interface)
 		}
 	}
 	return all

@@ -165,10 +165,10 @@ func (s Service) serves(listen netip.AddrPort) func(Real) bool {
 
 // checkFamilies checks that every listener has a real server that it can forward to, and that
 // every real server can serve a listener.
-func (doc *document) checkFamilies(b *serviceBlock) (found findings) {
+func (doc *document) checkFamilies(b *serviceBlock) {
 	unheld := func(f listenField) bool { return !doc.host.vips[f.at.Addr()] }
 	if !b.readWhole() || !b.sound("forward") || len(b.listen) == 0 || slices.ContainsFunc(b.listen, unheld) {
-		return nil
+		return
 	}
 	s := b.Service
 	idle := func(r Real) bool {
@@ -186,17 +186,15 @@ func (doc *document) checkFamilies(b *serviceBlock) (found findings) {
 		}
 		return what
 	}
-	for _, r := range b.real {
-		if idle(r.Real) {
-			found.add(r.place, fits(r.Real))
-		}
+	unused := only(b.real, func(r realField) bool { return idle(r.Real) })
+	for _, r := range unused {
+		doc.report.add(r.place, fits(r.Real))
 	}
-	reported := len(found) > 0
-	if sorry := b.sorry; sorry != nil && s.Pool.Sorry != nil && idle(sorry.Real) {
-		found.add(sorry.place, fits(sorry.Real))
+	if b.sorry != nil && idle(b.sorry.Real) {
+		doc.report.add(b.sorry.place, fits(b.sorry.Real))
 	}
-	if reported {
-		return found
+	if len(unused) > 0 {
+		return
 	}
 	for _, f := range b.listen {
 		if len(s.At(f.at).Real) > 0 {
@@ -210,26 +208,25 @@ func (doc *document) checkFamilies(b *serviceBlock) (found findings) {
 			what.message += fmt.Sprintf(", and %s cannot carry %s over %s", s.Forward, family(f.at.Addr()), family(s.Real[0].Address))
 			what.legal += `, or forward = "tun"`
 		}
-		found.add(f.place, what)
-		return found
+		doc.report.add(f.place, what)
+		return
 	}
 	// "The synchronization protocol is incompatible with mixed family services", says
 	// the kernel, and refuses such servers while a daemon runs.
 	if doc.sync == nil || s.Forward != "tun" {
-		return found
+		return
 	}
 	for _, f := range b.listen {
 		other := slices.IndexFunc(s.At(f.at).Real, func(r Real) bool { return r.Address.Is4() != f.at.Addr().Is4() })
 		if other >= 0 {
 			real := s.At(f.at).Real[other].Address
-			found.add(f.place, problem{
+			doc.report.add(f.place, problem{
 				message: fmt.Sprintf("an %s listener with %s servers, which the kernel refuses while it synchronises connections", family(f.at.Addr()), family(real)),
 				legal:   family(f.at.Addr()) + " real servers for it, or no [connection_sync]",
 			})
 			break
 		}
 	}
-	return found
 }
 
 func family(a netip.Addr) string {
@@ -240,45 +237,39 @@ func family(a netip.Addr) string {
 }
 
 // checkRouterFamilies checks the keys that depend on the families of a block's addresses.
-func (doc *document) checkRouterFamilies(b *vrrpBlock) (found findings) {
-	has := map[bool]bool{}
-	for _, f := range b.addresses {
-		if !f.known {
-			return nil
+func (doc *document) checkRouterFamilies(b *vrrpBlock) {
+	first := map[string]place{} // the first address of each family
+	for _, f := range slices.Backward(b.addresses) {
+		first[family(f.is.Prefix.Addr())] = f.place
+		if f.is.Prefix.Addr().Is6() && b.Version == 2 {
+			doc.report.add(f.place, problem{message: "version 2 supports only IPv4", legal: "version = 3"})
 		}
-		six := f.Prefix.Addr().Is6()
-		if six && b.Version == 2 {
-			found.add(f.place, problem{message: "version 2 supports only IPv4", legal: "version = 3"})
-		}
-		has[six] = true
 	}
-	if b.isSet("checksum") && len(has) > 0 && !has[false] {
-		found.add(b.at("checksum"), problem{message: "no effect without an IPv4 address: IPv6 has only one form of checksum", legal: "leave it out"})
+	if b.addressesUnread {
+		return
 	}
-	peers := map[bool]bool{}
+	if _, four := first["IPv4"]; b.isSet("checksum") && len(first) > 0 && !four {
+		doc.report.add(b.at("checksum"), problem{message: "no effect without an IPv4 address: IPv6 has only one form of checksum", legal: "leave it out"})
+	}
 	for _, p := range b.peers {
-		six := p.is.Is6()
-		peers[six] = true
-		if len(b.addresses) == 0 && six {
-			found.add(p.place, problem{message: "without addresses the election uses IPv4", legal: "the IPv4 addresses of the directors"})
-		}
-		if len(has) > 0 && !has[six] {
-			found.add(p.place, problem{
-				message: fmt.Sprintf("an %s peer, but no virtual address is %s", family(p.is), family(p.is)),
+		switch _, has := first[family(p.is)]; {
+		case len(first) == 0 && p.is.Is6():
+			doc.report.add(p.place, problem{message: "without addresses the election uses IPv4", legal: "the IPv4 addresses of the directors"})
+		case len(first) > 0 && !has:
+			doc.report.add(p.place, problem{
+				message: fmt.Sprintf("an %s peer, but no virtual address is %[1]s", family(p.is)),
 				legal:   "peers of the same families as the addresses",
 			})
 		}
 	}
-	for i, f := range b.addresses {
-		six := f.Prefix.Addr().Is6()
-		if !b.peersUnread && len(b.peers) > 0 && !peers[six] && i == slices.IndexFunc(b.addresses, func(o vipField) bool { return o.Prefix.Addr().Is6() == six }) {
-			found.add(f.place, problem{
-				message: fmt.Sprintf("an %s address, but no peer is %s", family(f.Prefix.Addr()), family(f.Prefix.Addr())),
+	for name, at := range first {
+		if !b.peersUnread && len(b.peers) > 0 && !slices.ContainsFunc(b.Peers, func(p netip.Addr) bool { return family(p) == name }) {
+			doc.report.add(at, problem{
+				message: fmt.Sprintf("an %s address, but no peer is %[1]s", name),
 				legal:   "peers of each family that has addresses, or none for multicast",
 			})
 		}
 	}
-	return found
 }
 
 // single returns the name of the block's only virtual router if the service also has listeners of

@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -12,63 +13,76 @@ import (
 // isTemplate reports whether text is a go-sockaddr template.
 func isTemplate(text string) bool { return strings.Contains(text, "{{") }
 
+// read reads the value of a key.
+func read[T any](t *table, key string, k kind) field[T] {
+	v, set := t.get(key)
+	if !set {
+		return field[T]{place: v.place}
+	}
+	var got T
+	good := t.found.accept(v.place, k.read(v, &got))
+	return field[T]{place: v.place, value: got, set: true, good: good}
+}
+
 // str reads a string that may not be a template.
 func (t *table) str(key, legal string) field[string] {
-	f := t.templated(key, legal)
-	t.found.refuseTemplate(&f)
-	return f
+	return read[string](t, key, matching(legal, "", func(string) bool { return true }))
 }
 
-func (found *reading) refuseTemplate(f *field[string]) {
-	if f.good && isTemplate(f.value) {
-		f.good = false
-		found.add(f.place, problem{
-			message: "templates are not allowed here",
-			legal:   "templates only in interface, addresses, listen and address",
-		})
-	}
-}
-
-// templated reads a string that may be a template.
-func (t *table) templated(key, legal string) field[string] {
+// text reads any string, or a reference to a secret if the key allows that.
+func (t *table) text(key, legal string) field[string] {
 	v, ok := t.get(key)
 	if !ok {
 		return field[string]{place: v.place}
 	}
-	return v.str(legal)
+	return v.text(legal)
 }
 
-func (v value) str(legal string) field[string] {
+func (v value) text(legal string) field[string] {
 	f := field[string]{place: v.place, set: true}
-	if v.node.form == formTable && v.node.takesReference() {
+	switch {
+	case v.node.form == formText:
+		f.value, f.good = strings.Clone(v.node.text), true // a part would keep the text of the whole file in memory
+	case v.node.form == formTable && v.node.takesReference():
 		f.value = v.reference()
 		f.good = f.value != ""
-		return f
-	}
-	if f.good = v.node.form == formText; !f.good {
+	default:
 		v.mismatch("a string", legal, "")
-		return f
 	}
-	f.value = strings.Clone(v.node.text) // a part would keep the text of the whole file in memory
 	return f
+}
+
+// string returns the content of a string, or an empty string for any other value.
+func (v value) string() string {
+	if v.node.form != formText {
+		return ""
+	}
+	return v.node.text
+}
+
+// plain returns a problem unless v is a string without a template.
+func (v value) plain(legal string) problem {
+	switch {
+	case v.node.form != formText:
+		return v.unlike("a string", legal, "")
+	case isTemplate(v.node.text):
+		return problem{message: "templates are not allowed here", legal: "templates only in interface, addresses, listen and address"}
+	}
+	return problem{}
 }
 
 // name reads the name of a block or a node.
-func (t *table) name(key string) field[string] {
-	f := t.str(key, nameLegal)
-	if f.good && !isName(f.value) {
-		f.good = false
-		t.found.add(f.place, notName(f.value))
-	}
-	return f
-}
+func (t *table) name(key string) field[string] { return read[string](t, key, name()) }
 
-func notName(text string) problem {
+func parseName(text string) (string, problem) {
+	if isName(text) {
+		return text, problem{}
+	}
 	what := problem{message: "not a name", legal: nameLegal}
 	if joined := strings.Join(strings.Fields(text), "-"); isName(joined) {
 		what.suggestion = strconv.Quote(joined)
 	}
-	return what
+	return "", what
 }
 
 const nameLegal = "1 to 63 letters, digits, dots, underscores and hyphens, starting with a letter or digit"
@@ -84,54 +98,13 @@ func isName(s string) bool {
 }
 
 // choice reads one of several words.
-func (t *table) choice(key string, words []string) field[string] {
-	v, ok := t.get(key)
-	f := field[string]{place: v.place, set: ok}
-	if ok {
-		oneOf(words).read(v, &f.value)
-		f.good = f.value != ""
-	}
-	return f
-}
+func (t *table) choice(key string, words oneOf) field[string] { return read[string](t, key, words) }
 
-func (t *table) truth(key string) field[bool] {
-	v, ok := t.get(key)
-	f := field[bool]{place: v.place, set: ok}
-	if ok {
-		truth{}.read(v, &f.value)
-		f.good = v.node.form == formTruth
-	}
-	return f
-}
+func (t *table) truth(key string) field[bool] { return read[bool](t, key, truth{}) }
 
 // number reads a whole number between low and high.
 func (t *table) number(key string, low, high int64) field[int64] {
-	v, ok := t.get(key)
-	if !ok {
-		return field[int64]{place: v.place}
-	}
-	return v.number(low, high)
-}
-
-func (v value) number(low, high int64) field[int64] {
-	f := field[int64]{place: v.place, set: true}
-	legal := fmt.Sprintf("%d to %d", low, high)
-	n, ok := v.node.whole()
-	switch {
-	case !ok:
-		suggestion := ""
-		if v.node.form == formText {
-			if n, err := strconv.ParseInt(v.node.text, 10, 64); err == nil && low <= n && n <= high {
-				suggestion = strconv.FormatInt(n, 10)
-			}
-		}
-		v.mismatch("a whole number", legal, suggestion)
-	case n < low || n > high:
-		v.found.add(v.place, problem{message: "out of range", legal: legal})
-	default:
-		f.value, f.good = n, true
-	}
-	return f
+	return read[int64](t, key, whole{low, high})
 }
 
 // span is the range of a duration.
@@ -168,30 +141,7 @@ func (s span) contains(d time.Duration) bool {
 
 // duration reads a string such as "100ms" within s.
 func (t *table) duration(key string, s span) field[time.Duration] {
-	v, ok := t.get(key)
-	if !ok {
-		return field[time.Duration]{place: v.place}
-	}
-	return v.duration(s)
-}
-
-func (v value) duration(s span) field[time.Duration] {
-	f := field[time.Duration]{place: v.place, set: true}
-	var what problem
-	switch v.node.form {
-	case formText:
-		f.value, what = parseDuration(v.node.text, s)
-	case formWhole, formFraction:
-		what = problem{"expected a duration with a unit", s.legal(), withUnit(v.node.text, s)}
-	default:
-		what = problem{"expected a duration, not " + v.node.form.String(), s.legal(), ""}
-	}
-	if what.message != "" {
-		v.found.add(f.place, what)
-		return f
-	}
-	f.good = true
-	return f
+	return read[time.Duration](t, key, s)
 }
 
 func parseDuration(text string, s span) (time.Duration, problem) {
@@ -251,11 +201,45 @@ func (t *table) strings(key, legal string) (fields []field[string], good bool) {
 		t.found.add(v.place, problem{message: "an empty list", legal: "at least one of: " + legal})
 		return nil, false
 	}
-	good = true
-	for _, element := range v.elements() {
-		f := element.str(legal)
-		good = good && f.good
-		fields = append(fields, f)
+	fields = each(v.elements(), func(element value) field[string] { return element.text(legal) })
+	return fields, !slices.ContainsFunc(fields, func(f field[string]) bool { return !f.good })
+}
+
+// listed is an element of a list with its place.
+type listed[T any] struct {
+	field[string]
+	is T
+}
+
+func meanings[T any](list []listed[T]) []T { return each(list, func(p listed[T]) T { return p.is }) }
+
+// readList reads a list of strings that may not be templates. It omits elements with errors; good
+// reports whether there are none. refuse, which may be nil, returns what is wrong with an element
+// after the ones before it.
+func readList[T any](t *table, key string, k kind, refuse func(f listed[T], before []listed[T]) problem) (all []listed[T], good bool) {
+	fields, _ := t.strings(key, k.legal())
+	for _, f := range fields {
+		if !f.good {
+			continue
+		}
+		element := listed[T]{field: f}
+		what := k.read(value{f.place, t.found}, &element.is)
+		if what.message == "" && refuse != nil {
+			what = refuse(element, all)
+		}
+		if t.found.accept(f.place, what) {
+			all = append(all, element)
+		}
 	}
-	return fields, good
+	return all, len(all) == len(fields)
+}
+
+// once returns a function for readList that refuses repeated elements.
+func once[T comparable](message, legal string) func(listed[T], []listed[T]) problem {
+	return func(f listed[T], before []listed[T]) problem {
+		if slices.Contains(meanings(before), f.is) {
+			return problem{message: message, legal: legal}
+		}
+		return problem{}
+	}
 }

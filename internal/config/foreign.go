@@ -67,7 +67,7 @@ var foreignValues = map[string]string{
 
 // unknownKey returns the problem of an unknown key, with the right key if it can be guessed.
 func (t *table) unknownKey(n *node) problem {
-	known := t.names()
+	known := t.known
 	if t.section == realKeys && n.key == "port" {
 		return problem{message: "the port of a real server is a part of its address", legal: t.withPort(n.text) + `; a port that differs from the service's needs forward = "nat" or receive = "redirect"`}
 	}
@@ -85,7 +85,7 @@ func (t *table) unknownKey(n *node) problem {
 	if t.section == vrrpKeys && n.key == "check" {
 		return t.checkOutside(n)
 	}
-	table := t.path()
+	table := t.header()
 	if keys := ofURL(n.text); n.form == formText && strings.HasSuffix("."+table, ".check") && keys != "" {
 		return problem{message: "unknown key: a check has no URL, but its parts", suggestion: keys}
 	}
@@ -93,12 +93,10 @@ func (t *table) unknownKey(n *node) problem {
 	if word := cmp.Or(there[strings.ToLower(n.key)], foreign[strings.ToLower(n.key)]); word != "" {
 		key, where, elsewhere := strings.Cut(word, " in ")
 		switch {
-		case strings.HasPrefix(word, "["):
-			return problem{message: "unknown key: in haldir it is " + word, suggestion: t.header(n, word)}
-		case slices.Contains(known, key) && (!elsewhere || where == "[service.check]" || where == "["+t.path()+"]"):
-			what := problem{message: "unknown key: in haldir it is called " + key, legal: t.ruleOf(key)}
-			what.suggestion = t.renamed(n, key)
-			return what
+		case strings.HasPrefix(word, "[") && n.start == n.end: // n has a header, which word can replace
+			return problem{message: "unknown key: in haldir it is " + word, suggestion: word}
+		case slices.Contains(known, key) && (!elsewhere || where == "[service.check]" || where == "["+table+"]"):
+			return t.renamed(n, key)
 		case strings.HasPrefix(word, "not needed"):
 			return problem{message: "unknown key: it is " + word}
 		case elsewhere || homeOf(key) == "":
@@ -123,9 +121,6 @@ func (t *table) unknownKey(n *node) problem {
 	return problem{message: "unknown key", legal: list(known)}
 }
 
-// path returns the TOML path of the table, such as service.check.
-func (t *table) path() string { return value{t.place, t.found}.header() }
-
 // reversed recognises the negation of a known key, such as nopreempt.
 func (t *table) reversed(n *node) (problem, bool) {
 	if t.section == nil {
@@ -146,64 +141,42 @@ func (t *table) reversed(n *node) (problem, bool) {
 	return problem{}, false
 }
 
-// header returns the header that should replace the header of n, or an empty string if n has none.
-func (t *table) header(n *node, header string) string {
-	if n.start != n.end {
-		return ""
+// renamed returns the problem of a key that haldir calls name. If possible, it suggests that key with a legal value.
+func (t *table) renamed(n *node, name string) problem {
+	what := problem{message: "unknown key: in haldir it is called " + name}
+	if t.section != nil {
+		k := t.section.find(name)
+		what.legal, what.suggestion = k.kind.legal(), k.suggest(t.valueOf(n))
+	} else if n.form == formText {
+		what.suggestion = name
 	}
-	return header
+	return what
 }
 
-func (t *table) ruleOf(name string) string {
-	if t.section == nil {
-		return ""
-	}
-	return t.section.find(name).kind.legal()
-}
-
-// renamed returns the key that the user probably meant, with a legal value, or an empty string
-// if there is none.
-func (t *table) renamed(n *node, name string) string {
-	if t.section == nil {
-		if n.form == formText {
-			return name
-		}
-		return ""
-	}
-	k := t.section.find(name)
+// suggest returns the name of k if v fits it, or else k with a corrected value, or else an empty string.
+func (k *key) suggest(v value) string {
 	if k.traits&secretive != 0 {
-		return name
+		return k.name
 	}
-	if _, ok := k.kind.(special); ok {
-		root, slip := parseTree("k = " + k.sample)
-		switch {
-		case slip != nil || root.first == nil:
-			return name
-		case root.first.form == n.form:
-			return name
-		case root.first.form == formList && n.form == formText:
-			if name == "addresses" { // keepalived accepts them without a prefix length
-				if _, what := parseVIP(n.text); what.suggestion != "" {
-					return name + " = [" + what.suggestion + "]"
-				}
-			}
-			if several := bracketed(n.text); several != "" {
-				return name + " = " + several
-			}
+	meant := ""
+	if _, ok := k.kind.(special); !ok {
+		what := k.kind.read(v, nil)
+		if what.message == "" {
+			return k.name
 		}
+		meant = what.suggestion
+	} else if root, slip := parseTree("k = " + k.sample); slip != nil || root.first.form == v.node.form {
+		return k.name
+	} else if root.first.form == formList && v.node.form == formText {
+		meant = bracketed(v.node.text)
+		if _, what := parseVIP(v.node.text); k.name == "addresses" && what.suggestion != "" {
+			meant = "[" + what.suggestion + "]" // keepalived accepts them without a prefix length
+		}
+	}
+	if meant == "" {
 		return ""
 	}
-	var trial reading
-	wrong := n.wrong
-	k.kind.read(value{place{src: t.src, node: n}, &trial}, nil)
-	n.wrong = wrong
-	switch {
-	case len(trial.findings) == 0:
-		return name
-	case trial.findings[0].suggestion != "":
-		return name + " = " + trial.findings[0].suggestion
-	}
-	return ""
+	return k.name + " = " + meant
 }
 
 // withPort returns the key address of a real server with a port.

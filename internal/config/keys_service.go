@@ -17,7 +17,7 @@ var persistenceSpan = span{low: time.Second, high: 31 * 24 * time.Hour, step: ti
 var serviceKeys = newSection("[[service]]",
 	key{name: "name", kind: name(), traits: must, sample: `"web"`, in: in(func(s *Service) *string { return &s.Name })},
 	key{
-		name: "listen", kind: special(listenLegal), traits: must | templated, sample: `["192.0.2.100:80", "[2001:db8::100]:80"]`,
+		name: "listen", kind: special(listenLegal), traits: must, sample: `["192.0.2.100:80", "[2001:db8::100]:80"]`,
 		value: valueOf(func(s *Service) any {
 			if s.FWMark == 0 {
 				return sortedText(s.Listen, netip.AddrPort.Compare)
@@ -149,7 +149,7 @@ var tunnelKeys = newSection("[service.tunnel]",
 
 var realKeys = newSection("[[service.real]]",
 	key{
-		name: "address", kind: special(realLegal), traits: must | templated, sample: `"192.0.2.11"`, value: valueOf(func(r *Real) any { return r.String() }),
+		name: "address", kind: special(realLegal), traits: must, sample: `"192.0.2.11"`, value: valueOf(func(r *Real) any { return r.String() }),
 		help: `The real server's own address. It serves the listeners of the same family. With NAT it may have a port: "192.0.2.11:8080", "[2001:db8::11]:8080". "local" is the master itself, with the program that listens there on the port of the service.`,
 	},
 	key{name: "weight", kind: whole{0, 65535}, preset: "1", in: in(func(r *Real) *uint32 { return &r.Weight }), help: "The server's share of connections. With 0 it gets no new ones."},

@@ -12,7 +12,7 @@ import (
 var vrrpKeys = newSection("[[vrrp]]",
 	key{name: "name", kind: name(), traits: must, sample: `"edge"`, in: in(func(v *VRRP) *string { return &v.Name })},
 	key{
-		name: "interface", kind: special(interfaceLegal), traits: must | templated, sample: `"eth0"`,
+		name: "interface", kind: special(interfaceLegal), traits: must, sample: `"eth0"`,
 		value: valueOf(func(v *VRRP) any { return cmp.Or(v.InterfaceTemplate, v.Interface) }),
 		help:  "The interface for the adverts and the addresses. If it is missing, the virtual router waits for it.",
 	},
@@ -62,7 +62,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 	},
 	key{name: "preempt_delay", kind: span{high: time.Hour}, preset: `"0s"`, traits: brief | implied, in: in(func(v *VRRP) *time.Duration { return &v.PreemptDelay })},
 	key{
-		name: "addresses", kind: special(vipLegal), traits: must | templated, sample: `["192.0.2.100/24", "2001:db8::100/64"]`,
+		name: "addresses", kind: special(vipLegal), traits: must, sample: `["192.0.2.100/24", "2001:db8::100/64"]`,
 		value: valueOf(func(v *VRRP) any {
 			all := []string{}
 			for _, prefix := range slices.SortedFunc(slices.Values(v.Addresses), netip.Prefix.Compare) {
@@ -164,7 +164,7 @@ var syncGroupKeys = newSection("[[sync_group]]",
 
 var connectionSyncKeys = newSection("[connection_sync]",
 	key{
-		name: "interface", kind: special(interfaceLegal), traits: must | templated, sample: `"eth1"`,
+		name: "interface", kind: special(interfaceLegal), traits: must, sample: `"eth1"`,
 		value: valueOf(func(s *ConnectionSync) any { return cmp.Or(s.InterfaceTemplate, s.Interface) }),
 		help:  "The interface for the messages. Use a network that only the directors can reach, because everyone who can send there can forge connections.",
 	},
@@ -221,7 +221,9 @@ type advertInterval struct{}
 
 func (advertInterval) legal() string { return intervalSpan(3).legal() }
 
-func (advertInterval) read(v value, into any) { intervalSpan(versionBeside(v.node)).read(v, into) }
+func (advertInterval) read(v value, into any) problem {
+	return intervalSpan(versionBeside(v.node)).read(v, into)
+}
 
 // versionBeside returns the version of VRRP in the table of a key, or zero if that is wrong.
 func versionBeside(n *node) uint8 {
@@ -238,15 +240,13 @@ func versionBeside(n *node) uint8 {
 // intervalSpan returns the range for a version of VRRP. For version 0, it includes the ranges of
 // all versions.
 func intervalSpan(version uint8) span {
-	s := span{low: 10 * time.Millisecond, high: 40950 * time.Millisecond, step: 10 * time.Millisecond}
 	switch version {
 	case 2:
-		s = span{low: time.Second, high: 255 * time.Second, step: time.Second, with: "version = 2"}
+		return span{low: time.Second, high: 255 * time.Second, step: time.Second, with: "version = 2"}
 	case 3:
-	default:
-		s.high = 255 * time.Second
+		return span{low: 10 * time.Millisecond, high: 40950 * time.Millisecond, step: 10 * time.Millisecond}
 	}
-	return s
+	return span{low: 10 * time.Millisecond, high: 255 * time.Second, step: 10 * time.Millisecond}
 }
 
 // password is the authentication of version 2.
@@ -254,25 +254,19 @@ type password struct{}
 
 func (password) legal() string { return authenticationLegal }
 
-func (k password) read(v value, into any) {
-	f := v.str(k.legal())
-	what := problem{legal: k.legal()}
+func (k password) read(v value, into any) problem {
+	f := v.text(k.legal())
 	switch text, known := v.found.reveal(f.value); {
 	case !f.good:
-		return
+		return problem{} // text has reported it
 	case versionBeside(v.node) == 3:
-		what = problem{message: "version 3 has no authentication", legal: "only with version = 2"}
+		return problem{message: "version 3 has no authentication", legal: "only with version = 2"}
 	case known && text == "":
-		what = problem{message: "the password is empty", legal: k.legal() + ", or no key to disable authentication"}
+		return problem{message: "the password is empty", legal: k.legal() + ", or no key to disable authentication"}
 	case len(text) > 8:
-		what = problem{message: "the password has " + strconv.Itoa(len(text)) + " octets", legal: k.legal() + "; keepalived uses only the first 8"}
+		return problem{message: "the password has " + strconv.Itoa(len(text)) + " octets", legal: k.legal() + "; keepalived uses only the first 8"}
 	case strings.Contains(text, "\x00"):
-		what.message = "the password contains a NUL character"
-	default:
-		if into != nil {
-			*into.(*Secret) = Secret(f.value)
-		}
-		return
+		return problem{message: "the password contains a NUL character", legal: k.legal()}
 	}
-	v.found.add(v.place, what)
+	return store(into, Secret(f.value))
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,9 +17,17 @@ import (
 type kind interface {
 	// legal describes the legal values, for messages and the reference.
 	legal() string
-	// read stores the value in into, or reports what is wrong with it. A nil into only checks
+	// read stores the value in into, or returns what is wrong with it. A nil into only checks
 	// the value.
-	read(v value, into any)
+	read(v value, into any) problem
+}
+
+// store ends a successful kind.read.
+func store[T any](into any, value T) problem {
+	if into != nil {
+		*into.(*T) = value
+	}
+	return problem{}
 }
 
 // truth is true or false.
@@ -26,23 +35,11 @@ type truth struct{}
 
 func (truth) legal() string { return "true, false" }
 
-func (k truth) read(v value, into any) {
-	if v.node.form != formTruth {
-		suggestion := ""
-		if v.node.form == formText {
-			suggestion = truths[strings.ToLower(v.node.text)]
-		}
-		v.mismatch("true or false", k.legal(), suggestion)
-	} else if into != nil {
-		*into.(*bool) = v.node.text == "true"
+func (k truth) read(v value, into any) problem {
+	if v.node.form == formTruth {
+		return store(into, v.node.text == "true")
 	}
-}
-
-// plain reads a string that may not be a template.
-func (v value) plain(legal string) field[string] {
-	f := v.str(legal)
-	v.found.refuseTemplate(&f)
-	return f
+	return v.unlike("true or false", k.legal(), truths[strings.ToLower(v.string())])
 }
 
 // truths are the words of other programs for true and false.
@@ -56,21 +53,24 @@ type whole struct{ low, high int64 }
 
 func (k whole) legal() string { return fmt.Sprintf("%d to %d", k.low, k.high) }
 
-func (k whole) read(v value, into any) {
-	f := v.number(k.low, k.high)
-	if !f.good {
-		return
+func (k whole) read(v value, into any) problem {
+	n, ok := v.node.whole()
+	if !ok {
+		what := v.unlike("a whole number", k.legal(), "")
+		if n, err := strconv.ParseInt(v.string(), 10, 64); err == nil && k.low <= n && n <= k.high {
+			what.suggestion = strconv.FormatInt(n, 10)
+		}
+		return what
 	}
-	switch into := into.(type) {
-	case *int:
-		*into = int(f.value)
-	case *uint8:
-		*into = uint8(f.value)
-	case *uint16:
-		*into = uint16(f.value)
-	case *uint32:
-		*into = uint32(f.value)
+	if n < k.low || n > k.high {
+		return problem{message: "out of range", legal: k.legal()}
 	}
+	if to := reflect.Indirect(reflect.ValueOf(into)); to.CanInt() {
+		to.SetInt(n)
+	} else if to.CanUint() {
+		to.SetUint(uint64(n))
+	}
+	return problem{}
 }
 
 // oneOf is one of a few words.
@@ -78,30 +78,19 @@ type oneOf []string
 
 func (k oneOf) legal() string { return list(k) }
 
-func (k oneOf) read(v value, into any) {
-	if i := k.index(v); i >= 0 && into != nil {
-		*into.(*string) = k[i] // shares memory
+func (k oneOf) read(v value, into any) problem {
+	if i := slices.Index(k, v.string()); i >= 0 {
+		return store(into, k[i]) // shares memory
 	}
-}
-
-func (k oneOf) index(v value) int {
 	if v.node.form == formList && v.node.size > 0 && v.node.key == "protocol" {
 		v.found.add(v.as(theBlock), problem{message: "a service has one protocol", legal: "a [[service]] for each"})
-		return -1
+		return problem{} // it is reported here, because the message does not show the list
 	}
-	f := v.plain(k.legal())
-	if !f.good {
-		return -1
+	suggestion := nearestQuoted(v.string(), k)
+	if known := foreignValues[strings.ToLower(v.string())]; slices.Contains(k, known) {
+		suggestion = strconv.Quote(known)
 	}
-	i := slices.Index(k, f.value)
-	if i < 0 {
-		suggestion := nearestQuoted(f.value, k)
-		if known := foreignValues[strings.ToLower(f.value)]; slices.Contains(k, known) {
-			suggestion = strconv.Quote(known)
-		}
-		v.found.add(v.place, problem{message: "unknown " + cmp.Or(v.node.key, "flag"), legal: k.legal(), suggestion: suggestion})
-	}
-	return i
+	return cmp.Or(v.plain(k.legal()), problem{"unknown " + cmp.Or(v.node.key, "flag"), k.legal(), suggestion})
 }
 
 // either is one of two words. The second sets a flag.
@@ -109,16 +98,25 @@ type either [2]string
 
 func (k either) legal() string { return list(k[:]) }
 
-func (k either) read(v value, into any) {
-	if i := oneOf(k[:]).index(v); i >= 0 && into != nil {
-		*into.(*bool) = i == 1
+func (k either) read(v value, into any) problem {
+	if what := oneOf(k[:]).read(v, nil); what.message != "" {
+		return what
 	}
+	return store(into, v.string() == k[1])
 }
 
-func (s span) read(v value, into any) {
-	if f := v.duration(s); f.good && into != nil {
-		*into.(*time.Duration) = f.value
+func (s span) read(v value, into any) problem {
+	switch v.node.form {
+	case formText:
+		d, what := parseDuration(v.node.text, s)
+		if what.message != "" {
+			return what
+		}
+		return store(into, d)
+	case formWhole, formFraction:
+		return problem{"expected a duration with a unit", s.legal(), withUnit(v.node.text, s)}
 	}
+	return v.unlike("a duration", s.legal(), "")
 }
 
 // parsed is a string that a function parses.
@@ -129,46 +127,44 @@ type parsed[T any] struct {
 
 func (k parsed[T]) legal() string { return k.rule }
 
-func (k parsed[T]) read(v value, into any) {
-	f := v.plain(k.rule)
-	if !f.good {
-		return
+func (k parsed[T]) read(v value, into any) problem {
+	got, what := k.parse(strings.Clone(v.string())) // a part would keep the text of the whole file in memory
+	if what = cmp.Or(v.plain(k.rule), what); what.message != "" {
+		return what
 	}
-	got, what := k.parse(f.value)
-	if what.message != "" {
-		v.found.add(v.place, what)
-	} else if into != nil {
-		*into.(*T) = got
-	}
+	return store(into, got)
 }
+
+// matching is a string that valid accepts. message is the error for any other.
+func matching(legal, message string, valid func(string) bool) parsed[string] {
+	return parsed[string]{legal, func(text string) (string, problem) {
+		if !valid(text) {
+			return "", problem{message: message, legal: legal}
+		}
+		return text, problem{}
+	}}
+}
+
+// name is the name of a block, a node or a user.
+func name() kind { return parsed[string]{nameLegal, parseName} }
 
 // group is a table with keys of its own.
 type group struct{ *section }
 
 func (k group) legal() string { return k.header + " followed by its keys" }
 
-func (k group) read(v value, into any) {
-	if v.node.form != formTable {
-		v.mismatch("a table", "["+v.header()+"] followed by its keys", "")
-		return
+func (k group) read(v value, into any) problem {
+	if t := v.table(); t != nil {
+		t.fill(k.section, into)
 	}
-	v.table().fill(k.section, into)
+	return problem{}
 }
 
 // special is a value that other code reads.
 type special string
 
-func (k special) legal() string { return string(k) }
-func (special) read(value, any) {}
-
-func name() kind {
-	return parsed[string]{nameLegal, func(text string) (string, problem) {
-		if !isName(text) {
-			return "", notName(text)
-		}
-		return text, problem{}
-	}}
-}
+func (k special) legal() string         { return string(k) }
+func (special) read(value, any) problem { return problem{} }
 
 // written returns the canonical form of a stored value.
 func written(k kind, from any) any {
@@ -184,17 +180,12 @@ func written(k kind, from any) any {
 		return string(*from)
 	case *time.Duration:
 		return plain.Duration(*from)
-	case *uint8:
-		if _, ok := k.(share); ok {
-			return fmt.Sprintf("%d%%", *from)
+	case *uint8, *uint16, *uint32, *int:
+		n := reflect.ValueOf(from).Elem().Convert(reflect.TypeFor[int64]()).Int()
+		if k == kind(share{}) {
+			return fmt.Sprintf("%d%%", n)
 		}
-		return int64(*from)
-	case *uint16:
-		return int64(*from)
-	case *uint32:
-		return int64(*from)
-	case *int:
-		return int64(*from)
+		return n
 	case *netip.Addr:
 		return from.String()
 	case *netip.AddrPort:
@@ -202,8 +193,6 @@ func written(k kind, from any) any {
 			return ""
 		}
 		return from.String()
-	case *[]string:
-		return *from
 	}
 	panic(fmt.Sprintf("unsupported type of a key: %T", from)) // the tests cover every key
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // checkListeners finds addresses and ports that belong to two services.
-func (doc *document) checkListeners() (found findings) {
+func (doc *document) checkListeners() {
 	type listener struct {
 		at       netip.Addr
 		protocol string
@@ -48,7 +48,7 @@ func (doc *document) checkListeners() (found findings) {
 				}
 			}
 			if taken {
-				found.add(f.place, problem{message: fmt.Sprintf("%s %s is already in use, at %s", key.protocol, f.at, first.seenFrom(f.place))})
+				doc.report.add(f.place, problem{message: fmt.Sprintf("%s %s is already in use, at %s", key.protocol, f.at, first.seenFrom(f.place))})
 				reported = f.node
 				continue
 			}
@@ -58,11 +58,10 @@ func (doc *document) checkListeners() (found findings) {
 			}
 		}
 	}
-	return found
 }
 
 // checkHeld checks that one virtual router holds all addresses of a service.
-func (doc *document) checkHeld(b *serviceBlock) (found findings) {
+func (doc *document) checkHeld(b *serviceBlock) {
 	var reported *node // a range gets one message
 	for _, f := range b.listen {
 		switch {
@@ -76,15 +75,14 @@ func (doc *document) checkHeld(b *serviceBlock) (found findings) {
 			if near := Nearest(f.at.Addr().String(), all); near != "" && len(all) > 1 {
 				what.suggestion = strconv.Quote(net.JoinHostPort(near, strconv.Itoa(int(f.at.Port()))))
 			}
-			found.add(f.place, what)
+			doc.report.add(f.place, what)
 			reported = f.node
 		case f.holder != nil && f.holder.VRRP.Name != b.Service.VRRP:
-			found.add(f.place, problem{
+			doc.report.add(f.place, problem{
 				message: fmt.Sprintf("this address belongs to vrrp %q, and an earlier listener to vrrp %q: they may have different masters", f.holder.VRRP.Name, b.Service.VRRP),
 				legal:   "a service for each",
 			})
 			reported = f.node
 		}
 	}
-	return found
 }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -63,7 +64,7 @@ func (c *Config) leaveOut(sources []*source, why error) {
 }
 
 // document is the whole configuration as it was read, with everything that follows from it.
-// Rules check it and do not change it.
+// Rules check it, and change only its report.
 type document struct {
 	opt  Options
 	host *host
@@ -81,6 +82,7 @@ type document struct {
 	programs []program
 	unread   findings      // secrets whose files or credentials could not be read
 	networks []HostAddress // see ownNetworks
+	report   findings      // of the rules
 
 	// An error can hide names and addresses. Rules then do not report these as missing, so that one
 	// mistake causes only one message.
@@ -112,7 +114,7 @@ func (l *loader) load(sources []*source) (*Config, error) {
 	if err := l.read(sources); err != nil {
 		return nil, err
 	}
-	found := append(l.found.findings, l.check(rules())...)
+	found := slices.Concat(l.found.findings, l.check(rules()), l.checkSecrets())
 	if wrong := found.diagnose(isError); len(wrong) > 0 {
 		return nil, wrong
 	}
@@ -128,9 +130,11 @@ func (l *loader) read(sources []*source) error {
 	l.readBlocks(sources)
 	l.resolveVIPs()
 	for _, b := range l.vrrp {
-		l.resolveInterface(b)
+		b.VRRP.Interface, b.VRRP.InterfaceTemplate = l.interfaceOf(&b.iface)
 	}
-	l.resolveSync()
+	if l.sync != nil {
+		l.sync.Interface, l.sync.InterfaceTemplate = l.interfaceOf(&l.sync.iface)
+	}
 	for _, t := range l.pending {
 		l.services = append(l.services, l.decodeService(t))
 	}
@@ -191,7 +195,9 @@ func (l *loader) readBlocks(sources []*source) {
 		}
 		single := func(name string, read func(*table)) {
 			if t := top.table(name); t != nil {
-				l.once(name, t.place)
+				if where, again := l.tables.recordPlace(name, t.place); again {
+					l.found.add(t.as(theBlock), problem{message: fmt.Sprintf("the table [%s] exists already, at %s", name, where)})
+				}
 				read(t)
 			}
 		}
@@ -223,20 +229,10 @@ func (l *loader) readBlocks(sources []*source) {
 	}
 }
 
-// once reports a table that another file has too.
-func (l *loader) once(name string, at place) {
-	if where, again := l.tables.recordPlace(name, at); again {
-		l.found.add(at.as(theBlock), problem{message: fmt.Sprintf("the table [%s] exists already, at %s", name, where)})
-	}
-}
-
 // nodeName returns Config.Node.
 func (l *loader) nodeName() (string, error) {
-	if l.opt.Node != "" {
-		return l.opt.Node, nil
-	}
-	if l.config.Node != "" {
-		return l.config.Node, nil
+	if name := cmp.Or(l.opt.Node, l.config.Node); name != "" {
+		return name, nil
 	}
 	l.config.NamedByHost = true
 	if l.opt.Known.Node != "" {

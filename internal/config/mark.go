@@ -222,39 +222,37 @@ func (b *serviceBlock) finishMark() {
 }
 
 // checkMark checks a firewall-mark service.
-func (doc *document) checkMark(b *serviceBlock) (found findings) {
+func (doc *document) checkMark(b *serviceBlock) {
 	if !b.isSet("fwmark") {
-		return nil
+		return
 	}
 	base := int64(doc.config.MarkBase)
 	if own := int64(b.FWMark); own >= base && own < base+MarkCount {
-		found.add(b.at("fwmark"), problem{
+		doc.report.add(b.at("fwmark"), problem{
 			message: fmt.Sprintf("the marks from %#x to %#x are reserved for checks through a virtual address", base, base+MarkCount-1),
 			legal:   "a different mark, or a different mark_base in [checks]",
 		})
 	}
 	if b.Service.Redirect {
-		found.add(b.at("receive"), problem{message: "a redirect needs the ports of the service, and a service by fwmark has none", legal: receiveAddress})
+		doc.report.add(b.at("receive"), problem{message: "a redirect needs the ports of the service, and a service by fwmark has none", legal: receiveAddress})
 	} else if b.withoutPort != "" {
-		found.add(b.place, problem{message: fmt.Sprintf("a check of type %s needs a port, because the service has several", b.withoutPort), legal: "port in [service.check]"})
+		doc.report.add(b.place, problem{message: fmt.Sprintf("a check of type %s needs a port, because the service has several", b.withoutPort), legal: "port in [service.check]"})
 	}
 	through := func(c Check) bool { return c.ThroughVIP }
 	if slices.ContainsFunc(b.Service.Real, func(r Real) bool { return slices.ContainsFunc(b.Service.ChecksOf(r), through) }) {
-		found.add(b.at("fwmark"), problem{message: `a check with via = "vip" does not work for a service by fwmark`, legal: `listen without fwmark, or via = "real"`})
+		doc.report.add(b.at("fwmark"), problem{message: `a check with via = "vip" does not work for a service by fwmark`, legal: `listen without fwmark, or via = "real"`})
 	}
-	return found
 }
 
 // checkMarks finds services with the same mark.
-func (doc *document) checkMarks() (found findings) {
+func (doc *document) checkMarks() {
 	seen := firsts[uint32]{}
 	for _, b := range doc.services {
 		if !b.isSet("fwmark") {
 			continue
 		}
 		if where, again := seen.recordPlace(b.FWMark, b.at("fwmark")); again {
-			found.add(b.at("fwmark"), problem{message: fmt.Sprintf("another [[service]] block has this mark, at %s", where), legal: "a mark for each service"})
+			doc.report.add(b.at("fwmark"), problem{message: fmt.Sprintf("another [[service]] block has this mark, at %s", where), legal: "a mark for each service"})
 		}
 	}
-	return found
 }

@@ -2,7 +2,6 @@ package config
 
 import (
 	"html"
-	"regexp"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -20,22 +19,20 @@ type mender struct {
 	open  []byte // the brackets that are open
 	value bool   // whether a value was written last, so that a comma or the end must follow
 	list  bool   // whether there are several values without brackets
-	truth bool   // whether the key takes true or false
-	// number matches leading digits. It is nil unless the key takes a whole number.
-	number *regexp.Regexp
-	cause  problem
+	kind  kind   // of the key; nil if it is unknown
+	cause problem
 }
 
 var leadingDigits = lazy.Regexp(`^\d+`)
 
 // mend returns the corrected value of a key, or an empty string, and what is wrong with it.
 func mend(text, key string) (string, problem) {
-	m := &mender{in: html.UnescapeString(text), truth: wantsTruth(key)}
+	m := &mender{in: html.UnescapeString(text)}
 	if m.in != text {
 		m.blame("this was copied from the source of a web page", `plain characters: "text"`)
 	}
-	if wantsNumber(key) {
-		m.number = leadingDigits()
+	if k := keyCalled(key); k != nil {
+		m.kind = k.kind
 	}
 	for m.at < len(m.in) && m.step() {
 	}
@@ -187,18 +184,19 @@ func (m *mender) word() {
 	m.value = true
 	plain := strings.TrimSpace(strings.TrimRight(word, ";"))
 	lower := strings.ToLower(plain)
+	_, number := m.kind.(whole)
 	switch {
 	case readable(word):
 		m.out.WriteString(word)
-	case m.truth:
+	case m.kind == kind(truth{}):
 		m.blame("expected true or false", "true, false")
 		m.out.WriteString(map[string]string{"yes": "true", "on": "true", "true": "true", "no": "false", "off": "false", "false": "false"}[lower])
 	case plain != word && readable(plain):
 		m.blame("unexpected text after the value", "only a value, or a comment after it")
 		m.out.WriteString(plain)
-	case m.number != nil && m.number.MatchString(plain):
+	case number && leadingDigits().MatchString(plain):
 		m.blame("expected a whole number", "only digits")
-		m.out.WriteString(m.number.FindString(plain))
+		m.out.WriteString(leadingDigits().FindString(plain))
 	default:
 		m.blame("a string needs quotes", "\"text\"")
 		m.quote(visible(strings.Trim(plain, `"'`)))

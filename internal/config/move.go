@@ -2,7 +2,6 @@ package config
 
 import (
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/plain"
@@ -42,36 +41,12 @@ func (l *loader) decodeMove(t *table, own bool) *Move {
 	m := &Move{}
 	moveKeys.presets(m)
 	c.fill(moveKeys, m)
-	for _, program := range []struct {
-		key  string
-		into *secret.Command
-	}{{"take", &m.Take}, {"here", &m.Here}} {
-		if c.child(program.key) != nil {
-			*program.into = l.decodeProgram(c, program.key, m.User)
-		}
+	m.Take, m.Here = l.decodeProgram(c, "take", m.User), l.decodeProgram(c, "here", m.User)
+	if c.child("addresses") == nil && !own && c.unknown == 0 {
+		c.found.add(c.as(theBlock), problem{message: "the virtual router has no addresses, so the ones that clients use are missing", legal: `addresses = ["203.0.113.10"] in this table`})
 	}
-	if c.child("addresses") == nil {
-		if !own && c.unknown == 0 {
-			c.found.add(c.as(theBlock), problem{message: "the virtual router has no addresses, so the ones that clients use are missing", legal: `addresses = ["203.0.113.10"] in this table`})
-		}
-		return m
-	}
-	fields, _ := c.strings("addresses", movedLegal)
-	for _, f := range fields {
-		c.found.refuseTemplate(&f)
-		if !f.good {
-			continue
-		}
-		address, what := parseMoved(f.value)
-		if what.message == "" && slices.Contains(m.Addresses, address) {
-			what = problem{message: "this address occurs twice", legal: movedLegal}
-		}
-		if what.message != "" {
-			c.found.add(f.place, what)
-			continue
-		}
-		m.Addresses = append(m.Addresses, address)
-	}
+	addresses, _ := readList(c, "addresses", parsed[netip.Addr]{movedLegal, parseMoved}, once[netip.Addr]("this address occurs twice", movedLegal))
+	m.Addresses = meanings(addresses)
 	return m
 }
 

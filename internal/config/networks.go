@@ -31,69 +31,66 @@ func on(iface string) func(HostAddress) bool {
 }
 
 // warnNetworks warns of virtual addresses and peers whose network is on another interface.
-func (doc *document) warnNetworks(b *vrrpBlock) (found findings) {
+func (doc *document) warnNetworks(b *vrrpBlock) {
 	networks := doc.networks
 	if len(networks) == 0 || b.VRRP.Interface == "" || !doc.takesPart(b) {
-		return found
+		return
 	}
 	inside := false
-	for f := range b.moving {
+	for _, f := range b.moving {
 		iface, near := cmp.Or(f.is.Interface, b.VRRP.Interface), with(networks, f.is.Prefix.Addr())
 		inside = inside || len(near) > 0
 		if here := only(near, on(iface)); len(here) > 0 {
 			if f.is.Interface != "" || !b.VMAC { // with vmac, the address adds no route
-				found = append(found, doc.warnLength(f, here)...)
+				doc.warnLength(f, here)
 			}
 		} else if len(near) > 0 && slices.ContainsFunc(networks, on(iface)) {
-			found.warn(f.place, problem{
+			doc.report.warn(f.place, problem{
 				message: fmt.Sprintf("this network is on %s, but the address would be on %s", near[0].Interface.Name, iface),
 				legal:   fmt.Sprintf(`interface = %q, or "%s dev %s"`, near[0].Interface.Name, f.is.Prefix, near[0].Interface.Name),
 			})
 		}
 	}
 	if !inside {
-		found = append(found, doc.warnForeignNetwork(b, networks)...)
+		doc.warnForeignNetwork(b, networks)
 	}
 	for _, f := range b.routes {
-		found = append(found, doc.warnRoute(b, f, networks)...)
+		doc.warnRoute(b, f, networks)
 	}
 	for _, p := range b.peers {
 		if near := with(networks, p.is); len(near) > 0 && !slices.ContainsFunc(near, on(b.VRRP.Interface)) {
-			found.warn(p.place, problem{
+			doc.report.warn(p.place, problem{
 				message: fmt.Sprintf("the network of this peer is on %s, but adverts are sent on %s and do not reach it", near[0].Interface.Name, b.VRRP.Interface),
 				legal:   "the address of the other director on " + b.VRRP.Interface,
 			})
 		}
 	}
-	return found
 }
 
 // warnRoute warns of a route that the kernel refuses, because its gateway is not a neighbour or
 // this host does not have its source address.
-func (doc *document) warnRoute(b *vrrpBlock, f listed[Route], networks []HostAddress) (found findings) {
+func (doc *document) warnRoute(b *vrrpBlock, f listed[Route], networks []HostAddress) {
 	gateway, source := f.is.Gateway, f.is.Source
-	neighbour := func(o listed[Route]) bool { return !o.is.Gateway.IsValid() && o.is.Destination.Contains(gateway) }
 	switch {
-	case gateway.IsValid() && !f.is.OnLink && !gateway.IsLinkLocalUnicast() && !b.gateway(gateway, nil) && len(with(networks, gateway)) == 0 && !slices.ContainsFunc(b.routes, neighbour):
-		found.warn(f.place, problem{
+	case gateway.IsValid() && !f.is.OnLink && !gateway.IsLinkLocalUnicast() && !b.gateway(gateway, nil) && len(with(networks, gateway)) == 0 && !b.isDirect(gateway):
+		doc.report.warn(f.place, problem{
 			message: fmt.Sprintf("the kernel refuses the gateway %s, because it is not in a network of this host", gateway),
 			legal:   "a gateway in " + describe(networks) + "; or onlink",
 		})
-	case source.IsValid() && !doc.host.vips[source] && !slices.ContainsFunc(doc.host.addresses, func(a HostAddress) bool { return a.Prefix.Addr() == source }):
-		found.warn(f.place, problem{
+	case source.IsValid() && doc.host.lacks(source):
+		doc.report.warn(f.place, problem{
 			message: fmt.Sprintf("the kernel refuses src %s, because it is neither a virtual address nor an address of this host", source),
 			legal:   "an address of this block as src",
 		})
 	}
-	return found
 }
 
 // warnLength warns of a virtual address whose prefix length differs from its network. The
 // prefix gives the master a route.
-func (doc *document) warnLength(f listed[ExtraAddress], here []HostAddress) (found findings) {
+func (doc *document) warnLength(f listed[ExtraAddress], here []HostAddress) {
 	own, prefix := here[0].Prefix, f.is.Prefix
 	if prefix.IsSingleIP() || slices.ContainsFunc(here, func(a HostAddress) bool { return a.Prefix.Bits() == prefix.Bits() }) {
-		return found
+		return
 	}
 	message := fmt.Sprintf("the network is %s on this host: ", own.Masked())
 	switch {
@@ -102,7 +99,7 @@ func (doc *document) warnLength(f listed[ExtraAddress], here []HostAddress) (fou
 	case prefix.Addr().Is4():
 		message += fmt.Sprintf("the master would use the virtual address to connect to %s, and real servers that have it too would not answer", prefix.Masked())
 	default: // the kernel never chooses a virtual IPv6 address as source
-		return found
+		return
 	}
 	what := problem{message: message, legal: fmt.Sprintf("/%d", own.Bits())}
 	if !isTemplate(f.value) {
@@ -110,40 +107,31 @@ func (doc *document) warnLength(f listed[ExtraAddress], here []HostAddress) (fou
 		meant.Prefix = netip.PrefixFrom(prefix.Addr(), own.Bits())
 		what.suggestion = strconv.Quote(meant.text())
 	}
-	found.warn(f.place, what)
-	return found
+	doc.report.warn(f.place, what)
 }
 
 // warnForeignNetwork warns of a block without any address in a network of this host. It accepts public
 // addresses on a host with private ones, and single addresses, which a router may have a route to.
-func (doc *document) warnForeignNetwork(b *vrrpBlock, networks []HostAddress) (found findings) {
+func (doc *document) warnForeignNetwork(b *vrrpBlock, networks []HostAddress) {
 	for _, f := range b.addresses {
-		if !f.known || f.Prefix.IsSingleIP() || f.Prefix.Addr().IsLinkLocalUnicast() {
-			continue
-		}
-		iface := cmp.Or(f.Interface, b.VRRP.Interface)
+		iface, prefix := cmp.Or(f.is.Interface, b.VRRP.Interface), f.is.Prefix
 		i := slices.IndexFunc(networks, func(n HostAddress) bool {
-			return n.Interface.Name == iface && n.Prefix.Addr().Is4() == f.Prefix.Addr().Is4() && n.Prefix.Addr().IsPrivate() == f.Prefix.Addr().IsPrivate()
+			return n.Interface.Name == iface && n.Prefix.Addr().Is4() == prefix.Addr().Is4() && n.Prefix.Addr().IsPrivate() == prefix.Addr().IsPrivate()
 		})
-		if i < 0 {
-			continue
+		if i >= 0 && !prefix.IsSingleIP() && !prefix.Addr().IsLinkLocalUnicast() {
+			doc.report.warn(f.place, problem{
+				message: fmt.Sprintf("the network on %s is %s: its hosts cannot find this address", iface, networks[i].Prefix.Masked()),
+				legal:   fmt.Sprintf("an address in %s, unless %s is on this link too", networks[i].Prefix.Masked(), prefix.Masked()),
+			})
+			return
 		}
-		found.warn(f.place, problem{
-			message: fmt.Sprintf("the network on %s is %s: its hosts cannot find this address", iface, networks[i].Prefix.Masked()),
-			legal:   fmt.Sprintf("an address in %s, unless %s is on this link too", networks[i].Prefix.Masked(), f.Prefix.Masked()),
-		})
-		return found
 	}
-	return found
 }
 
 // checkTrackedAddress finds virtual routers that depend on their own address. All nodes would ask the master there, so
 // they would fail together, with or without a weight.
-func (doc *document) checkTrackedAddress(b *vrrpBlock) (found findings) {
-	own := slices.Clone(b.Moved())
-	for f := range b.moving {
-		own = append(own, f.is.Prefix.Addr())
-	}
+func (doc *document) checkTrackedAddress(b *vrrpBlock) {
+	own := slices.Concat(b.Moved(), b.VIPs())
 	track := slices.Clone(b.track)
 	for _, g := range doc.groups {
 		if slices.Contains(g.Members, b.Name) {
@@ -161,17 +149,16 @@ func (doc *document) checkTrackedAddress(b *vrrpBlock) (found findings) {
 		if tracked.Kind == TrackCheck {
 			what.legal = "no address, so that each node checks its own server, which has to listen on all addresses"
 		}
-		found.fault(tracked.subject, what)
+		doc.report.fault(tracked.subject, what)
 	}
-	return found
 }
 
 // warnUnreachableReals warns of real servers that DR cannot reach, or whose answers do not return through
 // the master with NAT. Each service gets only one warning.
-func (doc *document) warnUnreachableReals(b *serviceBlock) (found findings) {
+func (doc *document) warnUnreachableReals(b *serviceBlock) {
 	networks := doc.networks
 	reals := b.real
-	if b.sorry != nil && b.Service.Pool.Sorry != nil {
+	if b.sorry != nil {
 		reals = append(slices.Clip(reals), *b.sorry)
 	}
 	for _, r := range reals {
@@ -184,22 +171,16 @@ func (doc *document) warnUnreachableReals(b *serviceBlock) (found findings) {
 			what = doc.noReturnPath(b.VRRP, r.Address, networks)
 		}
 		if what.message != "" {
-			found.warn(r.place, what)
-			return found
+			doc.report.warn(r.place, what)
+			return
 		}
 	}
-	return found
 }
 
 // unreachable returns the problem of a real server behind a router, which DR cannot reach.
 func (doc *document) unreachable(real netip.Addr, networks []HostAddress) problem {
 	routed := func(b *vrrpBlock) bool {
-		for f := range b.moving {
-			if f.is.Prefix.Contains(real) {
-				return true
-			}
-		}
-		return slices.ContainsFunc(b.routes, func(f listed[Route]) bool { return !f.is.Gateway.IsValid() && f.is.Destination.Contains(real) })
+		return b.isDirect(real) || slices.ContainsFunc(b.moving, func(f listed[ExtraAddress]) bool { return f.is.Prefix.Contains(real) })
 	}
 	if len(with(networks, real)) > 0 || slices.ContainsFunc(doc.vrrp, routed) {
 		return problem{}
@@ -243,30 +224,18 @@ func (doc *document) noReturnPath(router string, real netip.Addr, networks []Hos
 // gateway reports whether a block has an address that a host can use as its gateway, because it is
 // in the same network.
 func (b *vrrpBlock) gateway(host netip.Addr, near []HostAddress) bool {
-	for f := range b.moving {
+	return slices.ContainsFunc(b.moving, func(f listed[ExtraAddress]) bool {
 		a := f.is.Prefix.Addr()
-		if a.Is6() == host.Is6() && (a.IsLinkLocalUnicast() || f.is.Prefix.Contains(host) || len(with(near, a)) > 0) {
-			return true
-		}
-	}
-	return false
-}
-
-// moving yields every address that moves with the virtual router.
-func (b *vrrpBlock) moving(yield func(listed[ExtraAddress]) bool) {
-	for _, f := range b.addresses {
-		if f.known && !yield(listed[ExtraAddress]{f.field, f.ExtraAddress}) {
-			return
-		}
-	}
-	for _, f := range b.extra {
-		if !yield(f) {
-			return
-		}
-	}
+		return a.Is6() == host.Is6() && (a.IsLinkLocalUnicast() || f.is.Prefix.Contains(host) || len(with(near, a)) > 0)
+	})
 }
 
 // grouped reports whether two virtual routers are in the same group.
 func (doc *document) grouped(a, b string) bool {
 	return slices.ContainsFunc(doc.groups, func(g *groupBlock) bool { return slices.Contains(g.Members, a) && slices.Contains(g.Members, b) })
+}
+
+// isDirect reports whether the block has a route to an address without a gateway.
+func (b *vrrpBlock) isDirect(a netip.Addr) bool {
+	return slices.ContainsFunc(b.Routes, func(r Route) bool { return !r.Gateway.IsValid() && r.Destination.Contains(a) })
 }

@@ -11,8 +11,8 @@ import (
 var roleNames = []string{"master", "backup", "primary", "secondary", "active", "passive", "standby", "main", "slave"}
 
 // warnNodes finds node names in priorities that do not match any host.
-func (doc *document) warnNodes() (found findings) {
-	node := doc.node
+func (doc *document) warnNodes() {
+	node, before := doc.node, len(doc.report)
 	var names []string // in the order of the tables
 	for _, b := range doc.vrrp {
 		listed := b.Priorities.Nodes()
@@ -21,36 +21,35 @@ func (doc *document) warnNodes() (found findings) {
 				names = append(names, name)
 			}
 			if _, err := netip.ParseAddr(name); err == nil && name != node {
-				found.fault(b.byNode[name].as(theKey), problem{message: "expected the name of a node, not an address: no host recognises itself by this", legal: "short host names, such as lvs1"})
+				doc.report.fault(b.byNode[name].as(theKey), problem{message: "expected the name of a node, not an address: no host recognises itself by this", legal: "short host names, such as lvs1"})
 			}
 			if slices.Contains(roleNames, strings.ToLower(name)) && !slices.Contains(listed, node) {
-				report := found.warn
+				report := doc.report.warn
 				if doc.near(b) && !slices.ContainsFunc(doc.vrrp, doc.names) {
-					report = found.fault
+					report = doc.report.fault
 				}
 				report(b.byNode[name].as(theKey), problem{message: "expected the name of a node, not its role: no host recognises itself by this", legal: fmt.Sprintf("short host names; this host is %s", node)})
 			}
 		}
 		if len(listed) == 1 && b.byNode[listed[0]].good {
-			found.warn(b.at("priority"), problem{message: "this lists only " + listed[0] + ", so no node can take over from it", legal: "a priority for each director: { lvs1 = 150, lvs2 = 100 }"})
+			doc.report.warn(b.at("priority"), problem{message: "this lists only " + listed[0] + ", so no node can take over from it", legal: "a priority for each director: { lvs1 = 150, lvs2 = 100 }"})
 		}
 	}
-	if len(found) == 0 {
-		found = append(found, doc.warnPart(names)...)
+	if len(doc.report) == before {
+		doc.warnPart(names)
 	}
 	for i, name := range names {
 		if !slices.Contains(names, node) {
-			found = append(found, doc.warnName(name, node, fmt.Sprintf("this node is %q, which no priority lists", node))...)
+			doc.warnName(name, node, fmt.Sprintf("this node is %q, which no priority lists", node))
 		}
 		for _, other := range names[:i] {
 			wrong, right := name, other
 			if usual(name) && !usual(other) {
 				wrong, right = other, name
 			}
-			found = append(found, doc.warnName(wrong, right, fmt.Sprintf("another priority has %s: haldir takes these for two nodes, and neither can be backup of both routers", right))...)
+			doc.warnName(wrong, right, fmt.Sprintf("another priority has %s: haldir takes these for two nodes, and neither can be backup of both routers", right))
 		}
 	}
-	return found
 }
 
 // names reports whether this host has a priority in a block.
@@ -66,10 +65,10 @@ func (doc *document) near(b *vrrpBlock) bool {
 
 // warnPart reports an error if no priority names this host although it is on the network of the addresses, and
 // warns if a priority for all nodes is probably meant for one.
-func (doc *document) warnPart(names []string) (found findings) {
+func (doc *document) warnPart(names []string) {
 	for _, b := range doc.vrrp {
 		if p := b.Priorities.All; b.isSet("priority") && p != 0 && p != defaultPriority && p != 255 {
-			found.warn(b.at("priority"), problem{
+			doc.report.warn(b.at("priority"), problem{
 				message: "a number is the priority of all nodes, also of the other one", legal: fmt.Sprintf("the same table on all nodes: { %s = 150, … = 100 }", doc.node),
 			})
 		}
@@ -80,29 +79,27 @@ func (doc *document) warnPart(names []string) (found findings) {
 			return sameHost(name, doc.node) || mistyped(name, doc.node) || mistyped(doc.node, name)
 		})
 		if !misspelt {
-			found.fault(b.at("priority").as(theKey), problem{message: fmt.Sprintf("this host is %s, which has no priority, so it takes no part", doc.node), legal: "the host names of both nodes; to check the file for another host, haldir check --node NAME"})
+			doc.report.fault(b.at("priority").as(theKey), problem{message: fmt.Sprintf("this host is %s, which has no priority, so it takes no part", doc.node), legal: "the host names of both nodes; to check the file for another host, haldir check --node NAME"})
 		}
 	}
-	return found
 }
 
 // warnName reports a name that is probably a misspelt form of another one.
-func (doc *document) warnName(name, meant, message string) (found findings) {
+func (doc *document) warnName(name, meant, message string) {
 	same := sameHost(name, meant)
 	if name == meant || !same && !mistyped(name, meant) && !mistyped(meant, name) {
-		return found
+		return
 	}
 	for _, b := range doc.vrrp {
 		f, has := b.byNode[name]
 		switch _, both := b.byNode[meant]; {
 		case !has || both:
 		case same:
-			found.fault(f.as(theKey), problem{message: message, suggestion: meant})
+			doc.report.fault(f.as(theKey), problem{message: message, suggestion: meant})
 		default:
-			found.warn(f.as(theKey), problem{message: message, suggestion: meant})
+			doc.report.warn(f.as(theKey), problem{message: message, suggestion: meant})
 		}
 	}
-	return found
 }
 
 // usual reports whether a name looks like a short host name.
@@ -128,13 +125,12 @@ func mistyped(typed, meant string) bool {
 }
 
 // warnOwnName warns if [node] name makes this host a different node than its host name.
-func (doc *document) warnOwnName() (found findings) {
+func (doc *document) warnOwnName() {
 	if doc.head == nil || !doc.head.isSet("name") || doc.opt.Node != "" || doc.opt.Hostname == nil && doc.opt.Addresses == nil {
-		return found
+		return
 	}
 	host, err := doc.opt.shortHostname()
 	if err == nil && host != doc.node && slices.Contains(doc.config.Nodes(), host) {
-		found.warn(doc.head.at("name"), problem{message: fmt.Sprintf("the host name of this node is %s, which has a priority, but this makes it %s: two nodes may have the same priority now", host, doc.node), legal: "no name in a file that several nodes share"})
+		doc.report.warn(doc.head.at("name"), problem{message: fmt.Sprintf("the host name of this node is %s, which has a priority, but this makes it %s: two nodes may have the same priority now", host, doc.node), legal: "no name in a file that several nodes share"})
 	}
-	return found
 }

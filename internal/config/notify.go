@@ -129,11 +129,10 @@ func (l *loader) decodeProgram(t *table, key, user string) (command []string) {
 	return command
 }
 
-func (doc *document) checkPrograms() (found findings) {
+func (doc *document) checkPrograms() {
 	for _, p := range doc.programs {
-		found = append(found, doc.checkProgram(p.place, p.command, p.user, isFault)...)
+		doc.checkProgram(p.place, p.command, p.user, isFault)
 	}
-	return found
 }
 
 // canonicalNotify returns the form of the file.

@@ -96,15 +96,14 @@ func (c *Config) ineffective(v VRRP) []string {
 }
 
 // warnIneffective warns of trackers that can have no effect.
-func (doc *document) warnIneffective() (found findings) {
+func (doc *document) warnIneffective() {
 	for i, b := range doc.vrrp {
 		at := b.place
 		if len(b.track) > 0 {
 			at = b.track[0].head
 		}
 		for _, message := range doc.config.ineffective(doc.config.VRRP[i]) {
-			found.warn(at, problem{message: message})
+			doc.report.warn(at, problem{message: message})
 		}
 	}
-	return found
 }

@@ -79,7 +79,7 @@ func TestReferenceComplete(t *testing.T) {
 		}
 		_, legal, _ := strings.Cut(err.Error(), "zzzzzzzzzzzz: unknown key (legal: ")
 		legal, _, _ = strings.Cut(legal, ")")
-		got, want := strings.Split(legal, ", "), s.names()
+		got, want := strings.Split(legal, ", "), slices.Clone(s.names)
 		slices.Sort(got)
 		slices.Sort(want)
 		if diff := cmp.Diff(want, got); diff != "" {

@@ -7,9 +7,9 @@ import (
 	"slices"
 )
 
-// rule checks one aspect of a document. It may not change the document, so the order of the
-// rules has no effect.
-type rule func(*document) findings
+// rule checks one aspect of a document, and adds what it finds to the report. It changes nothing else,
+// so the order of the rules has no effect.
+type rule func(*document)
 
 // rules are all checks that need more than one block, or this host.
 //
@@ -28,55 +28,54 @@ func rules() []rule {
 	return []rule{
 		(*document).checkNames, (*document).checkRouterIDs, (*document).checkVIPs, (*document).checkRouting, (*document).checkListeners,
 		(*document).checkMarks, (*document).checkGroups, (*document).checkSync, (*document).checkMember, (*document).checkInterfaces,
-		(*document).checkEmpty, (*document).checkTracks, (*document).checkPrograms, (*document).checkSecrets, (*document).warnMissing, (*document).warnNodes,
+		(*document).checkEmpty, (*document).checkTracks, (*document).checkPrograms, (*document).warnMissing, (*document).warnNodes,
 		(*document).warnOwnName, (*document).warnIneffective,
 		routers((*document).checkPeers), routers((*document).checkRouterFamilies), routers((*document).checkOwnPeer),
 		routers((*document).checkDevices), routers((*document).checkTrackedAddress), routers((*document).warnEqual),
 		routers((*document).warnSeparateInterface), routers((*document).warnAddresses), routers((*document).warnLabels),
 		routers((*document).warnNetworks),
-		services((*document).checkHeld), services((*document).checkReceive), services((*document).checkReals), services((*document).checkMark),
+		services((*document).checkHeld), services((*document).warnReals), services((*document).checkMark),
 		services((*document).checkPool), services((*document).checkContinuity), services((*document).checkStateless),
 		services((*document).checkFamilies), services((*document).warnPersistence), services((*document).warnUnreachableReals),
 		services((*document).warnCheckPorts),
 	}
 }
 
-func (doc *document) check(rules []rule) (found findings) {
+// check applies rules, and returns their findings.
+func (doc *document) check(rules []rule) findings {
+	doc.report = nil
 	for _, rule := range rules {
-		found = append(found, rule(doc)...)
+		rule(doc)
 	}
-	return found
+	return doc.report
 }
 
 // routers makes a rule of a check of one [[vrrp]] block.
-func routers(check func(*document, *vrrpBlock) findings) rule {
-	return func(doc *document) (found findings) {
+func routers(check func(*document, *vrrpBlock)) rule {
+	return func(doc *document) {
 		for _, b := range doc.vrrp {
-			found = append(found, check(doc, b)...)
+			check(doc, b)
 		}
-		return found
 	}
 }
 
 // services makes a rule of a check of one [[service]] block.
-func services(check func(*document, *serviceBlock) findings) rule {
-	return func(doc *document) (found findings) {
+func services(check func(*document, *serviceBlock)) rule {
+	return func(doc *document) {
 		for _, b := range doc.services {
-			found = append(found, check(doc, b)...)
+			check(doc, b)
 		}
-		return found
 	}
 }
 
-func (doc *document) checkEmpty() (found findings) {
+func (doc *document) checkEmpty() {
 	if len(doc.vrrp) == 0 && len(doc.services) == 0 && !doc.readErrors {
-		found.add(place{src: doc.main}, problem{message: "there is no [[vrrp]] block"})
+		doc.report.add(place{src: doc.main}, problem{message: "there is no [[vrrp]] block"})
 	}
-	return found
 }
 
 // checkNames finds blocks of one kind with the same name.
-func (doc *document) checkNames() (found findings) {
+func (doc *document) checkNames() {
 	check := func(kind string, tables []*table) {
 		seen := firsts[string]{}
 		for _, t := range tables {
@@ -84,19 +83,18 @@ func (doc *document) checkNames() (found findings) {
 				continue
 			}
 			if where, again := seen.recordPlace(t.child("name").text, t.at("name")); again {
-				found.add(t.at("name"), problem{message: fmt.Sprintf("another %s has this name, at %s", kind, where)})
+				doc.report.add(t.at("name"), problem{message: fmt.Sprintf("another %s has this name, at %s", kind, where)})
 			}
 		}
 	}
 	check("[[vrrp]] block", each(doc.vrrp, func(b *vrrpBlock) *table { return b.table }))
 	check("[[service]] block", each(doc.services, func(b *serviceBlock) *table { return b.table }))
 	check("[[sync_group]]", each(doc.groups, func(b *groupBlock) *table { return b.table }))
-	return found
 }
 
 // checkRouterIDs finds virtual routers with the same ID on the same interface. Those of IPv4 and
 // IPv6 are different ones (RFC 9568, section 1).
-func (doc *document) checkRouterIDs() (found findings) {
+func (doc *document) checkRouterIDs() {
 	type router struct {
 		iface string
 		id    uint8
@@ -108,12 +106,9 @@ func (doc *document) checkRouterIDs() (found findings) {
 		if !b.iface.good || !b.isSet("router_id") {
 			continue
 		}
-		for _, six := range []bool{false, true} {
-			if !slices.ContainsFunc(b.VRRP.Addresses, func(p netip.Prefix) bool { return p.Addr().Is6() == six }) && (six || len(b.VRRP.Addresses) > 0) {
-				continue
-			}
-			if where, again := seen.recordPlace(router{iface, b.RouterID, six}, b.at("router_id")); again {
-				found.add(b.at("router_id"), problem{
+		for _, r := range b.VRRP.appendRouters(nil) {
+			if where, again := seen.recordPlace(router{iface, b.RouterID, r.Six()}, b.at("router_id")); again {
+				doc.report.add(b.at("router_id"), problem{
 					message: fmt.Sprintf("another [[vrrp]] block uses this router_id on the same interface, at %s", where),
 					legal:   "one router_id for each block on an interface",
 				})
@@ -121,29 +116,23 @@ func (doc *document) checkRouterIDs() (found findings) {
 			}
 		}
 	}
-	return found
 }
 
 // warnSeparateInterface warns of an election on an interface without any of the addresses. This is
 // usually a cable between the nodes, where each node loses its carrier when the other is switched off.
-func (doc *document) warnSeparateInterface(b *vrrpBlock) (found findings) {
-	for _, f := range b.addresses {
-		if !f.known || f.Interface == "" || f.Interface == b.VRRP.Interface {
-			return found
-		}
+func (doc *document) warnSeparateInterface(b *vrrpBlock) {
+	here := func(f listed[ExtraAddress]) bool { return f.is.Interface == "" || f.is.Interface == b.VRRP.Interface }
+	if b.child("without_carrier") != nil || len(b.addresses) == 0 || slices.ContainsFunc(b.addresses, here) {
+		return
 	}
-	if b.child("without_carrier") != nil || len(b.addresses) == 0 {
-		return found
-	}
-	found.warn(b.iface.place, problem{
+	doc.report.warn(b.iface.place, problem{
 		message: "none of the addresses is on this interface, but the node gives them up if it loses its carrier. " +
 			"A cable to the other node loses it when that node is switched off",
 		legal: "without_carrier = true for such a cable, or false for a switch",
 	})
-	return found
 }
 
-func (doc *document) checkVIPs() (found findings) {
+func (doc *document) checkVIPs() {
 	// The same link-local address may be on several interfaces.
 	type held struct {
 		netip.Addr
@@ -157,14 +146,14 @@ func (doc *document) checkVIPs() (found findings) {
 		}
 		where, again := seen.recordPlace(key, at)
 		if again {
-			found.add(at, problem{message: fmt.Sprintf("%s is already a virtual address, at %s", key.Addr, where)})
+			doc.report.add(at, problem{message: fmt.Sprintf("%s is already a virtual address, at %s", key.Addr, where)})
 		}
 		return again
 	}
 	for _, b := range doc.vrrp {
 		for _, f := range b.addresses {
-			if f.known && !taken(b, f.ExtraAddress, f.place) && b.VMAC && f.Interface != "" {
-				found.add(f.place, problem{
+			if !taken(b, f.is, f.place) && b.VMAC && f.is.Interface != "" {
+				doc.report.add(f.place, problem{
 					message: "with vmac all advertised addresses are on the interface with the virtual MAC address",
 					legal:   "an address without dev, or in the key also",
 				})
@@ -176,11 +165,10 @@ func (doc *document) checkVIPs() (found findings) {
 			taken(b, f.is, f.place)
 		}
 	}
-	return found
 }
 
 // checkRouting finds routes and rules that the kernel can have only once.
-func (doc *document) checkRouting() (found findings) {
+func (doc *document) checkRouting() {
 	type slot struct {
 		destination   netip.Prefix
 		table, metric int
@@ -189,7 +177,7 @@ func (doc *document) checkRouting() (found findings) {
 	for _, b := range doc.vrrp {
 		for _, f := range b.routes {
 			if where, again := routes.recordPlace(slot{f.is.Destination, f.is.Table, f.is.Metric}, f.place); again {
-				found.add(f.place, problem{
+				doc.report.add(f.place, problem{
 					message: fmt.Sprintf("another route has this destination, table and metric, at %s", where),
 					legal:   "a different metric or table",
 				})
@@ -197,76 +185,69 @@ func (doc *document) checkRouting() (found findings) {
 		}
 		for _, f := range b.rules {
 			if where, again := rules.recordPlace(f.is, f.place); again {
-				found.add(f.place, problem{message: fmt.Sprintf("this rule exists already, at %s", where)})
+				doc.report.add(f.place, problem{message: fmt.Sprintf("this rule exists already, at %s", where)})
 			}
 		}
 	}
-	return found
 }
 
 // warnEqual warns of nodes with the same priority. That is legal, because the higher source address
 // decides then (RFC 9568, section 6.4.3), but rarely intended.
-func (doc *document) warnEqual(b *vrrpBlock) (found findings) {
+func (doc *document) warnEqual(b *vrrpBlock) {
 	first := map[int64]string{}
 	for _, node := range b.Priorities.Nodes() {
-		f, ok := b.byNode[node]
-		if !ok {
-			continue
-		}
-		other, equal := first[f.value]
-		if !equal {
+		f := b.byNode[node]
+		if other, equal := first[f.value]; !equal {
 			first[f.value] = node
-			continue
+		} else if f.good {
+			doc.report.warn(f.place, problem{message: fmt.Sprintf("the same priority as %s: the first master stays, and if they start together, the higher address wins", other)})
 		}
-		found.warn(f.place, problem{message: fmt.Sprintf("the same priority as %s: the first master stays, and if they start together, the higher address wins", other)})
 	}
 	if b.Priorities.All == 255 {
-		found.warn(b.at("priority"), problem{message: "255 makes every node an address owner: set 255 for only one node"})
+		doc.report.warn(b.at("priority"), problem{message: "255 makes every node an address owner: set 255 for only one node"})
 	}
-	return found
 }
 
-// checkInterfaces checks that this host has the interfaces of its virtual routers.
-func (doc *document) checkInterfaces() (found findings) {
+// checkInterfaces checks that this host has the interfaces of its virtual routers and of [connection_sync].
+func (doc *document) checkInterfaces() {
 	if doc.opt.Interfaces == nil {
-		return found
+		return
 	}
 	interfaces, err := doc.opt.Interfaces()
 	for _, b := range doc.vrrp {
-		if !b.iface.good || b.VRRP.Interface == "" || !doc.takesPart(b) {
+		if b.VRRP.Interface == "" || !doc.takesPart(b) {
 			continue
 		}
 		if err != nil {
-			found.add(b.iface.place, problem{message: fmt.Sprintf("cannot list the interfaces of this host: %v", err)})
-			return found
+			doc.report.add(b.iface.place, problem{message: fmt.Sprintf("cannot list the interfaces of this host: %v", err)})
+			return
 		}
-		found = append(found, doc.checkPresent(b.iface, b.VRRP.Interface, interfaces)...)
+		doc.checkPresent(b.iface.place, b.VRRP.Interface, interfaces)
 		if slices.Contains(interfaces, b.VRRP.Interface) {
-			found = append(found, doc.warnSource(b)...)
+			doc.warnSource(b)
 		}
 		for _, f := range b.addresses {
-			if f.Interface != "" {
-				found = append(found, doc.checkPresent(f.field, f.Interface, interfaces)...)
-			}
+			doc.checkPresent(f.place, f.is.Interface, interfaces)
 		}
 	}
-	return found
+	if doc.sync != nil && err == nil && slices.ContainsFunc(doc.vrrp, doc.takesPart) {
+		doc.checkPresent(doc.sync.iface.place, doc.sync.Interface, interfaces)
+	}
 }
 
 // checkMember checks that a priority names this node, if it has to be a director.
-func (doc *document) checkMember() (found findings) {
+func (doc *document) checkMember() {
 	if !doc.opt.RequireDirector || doc.nodesUnknown || len(doc.vrrp) == 0 || slices.ContainsFunc(doc.vrrp, doc.names) ||
 		doc.opt.Node == "" && doc.head != nil && !doc.head.sound("name") {
-		return nil
+		return
 	}
 	at := doc.vrrp[0].at("priority")
 	if doc.opt.Node == "" && doc.head != nil && doc.head.isSet("name") {
 		at = doc.head.at("name")
 	}
 	names := doc.config.Nodes()
-	found.add(at, problem{
+	doc.report.add(at, problem{
 		message: fmt.Sprintf("no priority names this node, %q", doc.node),
 		legal:   "known nodes: " + list(names), suggestion: Nearest(doc.node, names),
 	})
-	return found
 }

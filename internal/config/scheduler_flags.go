@@ -35,27 +35,11 @@ func (s *Service) SchedulerBits() ipvsctl.SchedFlags {
 
 // schedulerFlags reads the flags and checks that the scheduler has them.
 func (b *serviceBlock) schedulerFlags() []string {
-	fields, _ := b.strings("scheduler_flags", schedulerFlags.legal())
-	var flags []string
-	for _, f := range fields {
-		b.found.refuseTemplate(&f)
-		if !f.good {
-			continue
+	flags, _ := readList(b.table, "scheduler_flags", schedulerFlags, func(f listed[string], before []listed[string]) problem {
+		if scheduler, _, _ := strings.Cut(f.is, "-"); b.sound("scheduler") && scheduler != b.Scheduler {
+			return problem{message: fmt.Sprintf("scheduler %s does not have this flag", b.Scheduler), legal: "only with scheduler = " + strconv.Quote(scheduler)}
 		}
-		i := schedulerFlags.index(value{f.place, b.found})
-		if i < 0 {
-			continue
-		}
-		flag := schedulerFlags[i]
-		switch scheduler, _, _ := strings.Cut(flag, "-"); {
-		case b.sound("scheduler") && scheduler != b.Scheduler:
-			b.found.add(f.place, problem{message: fmt.Sprintf("scheduler %s does not have this flag", b.Scheduler), legal: "only with scheduler = " + strconv.Quote(scheduler)})
-		case slices.Contains(flags, flag):
-			b.found.add(f.place, problem{message: "this flag is already in the list", legal: "each flag once"})
-		default:
-			flags = append(flags, flag)
-		}
-	}
-	slices.Sort(flags)
-	return flags
+		return once[string]("this flag is already in the list", "each flag once")(f, before)
+	})
+	return slices.Sorted(slices.Values(meanings(flags)))
 }

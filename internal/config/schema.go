@@ -31,7 +31,6 @@ type traits uint8
 const (
 	must      traits = 1 << iota // required
 	secretive                    // may be a secret; keys in a table have their own traits
-	templated                    // may be a template
 	brief                        // omitted in the canonical text if it is empty
 	implied                      // omitted there if it equals the preset
 	late                         // omitted in the digest too if it is empty, because earlier versions lack it
@@ -51,21 +50,23 @@ func valueOf[T any](text func(*T) any) func(any) any {
 type section struct {
 	header string // as in a file: [[service]]
 	keys   []key
+	// names has the names of all keys, and required those of the required ones.
+	names, required []string
 }
 
-func newSection(header string, keys ...key) *section { return &section{header, keys} }
+func newSection(header string, keys ...key) *section {
+	name := func(k key) string { return k.name }
+	required := only(keys, func(k key) bool { return k.traits&must != 0 })
+	return &section{header, keys, each(keys, name), each(required, name)}
+}
 
 // find returns the key of a name, or nil.
 func (s *section) find(name string) *key {
-	i := slices.IndexFunc(s.keys, func(k key) bool { return k.name == name })
+	i := slices.Index(s.names, name)
 	if i < 0 {
 		return nil
 	}
 	return &s.keys[i]
-}
-
-func (s *section) names() []string {
-	return each(s.keys, func(k key) string { return k.name })
 }
 
 // presets sets the defaults.
@@ -74,23 +75,19 @@ func (s *section) presets(block any) {
 		if k.preset == "" || k.in == nil {
 			continue
 		}
-		src := &source{text: k.name + " = " + k.preset}
-		root, _ := parseTree(src.text)
-		k.kind.read(value{place{src: src, node: root.first}, &reading{}}, k.in(block))
+		root, _ := parseTree(k.name + " = " + k.preset)
+		k.kind.read(value{place: place{node: root.first}}, k.in(block))
 	}
 }
 
 // fill reads the keys of a table into a block, which has the defaults. It reports unknown keys and
 // missing ones.
 func (t *table) fill(s *section, block any) {
-	t.section = s
+	t.section, t.known, t.needed = s, s.names, s.required
 	for n := t.node.first; n != nil; n = n.next {
-		k := s.find(n.key)
-		if k == nil {
-			continue
-		}
-		if k.in != nil {
-			k.kind.read(value{place{src: t.src, node: n}, t.found}, k.in(block))
+		if k := s.find(n.key); k != nil && k.in != nil {
+			v := t.valueOf(n)
+			t.found.accept(v.place, k.kind.read(v, k.in(block)))
 		}
 	}
 	t.finish()
@@ -186,21 +183,6 @@ func sectionAt(path string) *section {
 		}
 	}
 	return nil
-}
-
-// wantsTruth reports whether a key takes true or false.
-func wantsTruth(key string) bool {
-	k := keyCalled(key)
-	return k != nil && k.kind == kind(truth{})
-}
-
-func wantsNumber(key string) bool {
-	k := keyCalled(key)
-	if k == nil {
-		return false
-	}
-	_, is := k.kind.(whole)
-	return is
 }
 
 // keyCalled returns the first key with a name, or nil.

@@ -15,8 +15,8 @@ type serviceBlock struct {
 	*table
 	listen []listenField
 	real   []realField
-	unread bool       // some real server is not in real
-	sorry  *realField // nil if there is none
+	unread bool       // some real server has an error
+	sorry  *realField // nil if there is none, or if it has an error
 	marked []Range
 	// withoutPort is the type of a check that lacks a port but needs one; empty if there is no such check.
 	withoutPort string
@@ -33,7 +33,6 @@ type listenField struct {
 type realField struct {
 	field[string]
 	Real
-	wrong problem // an error that depends on the rest of the configuration
 }
 
 var defaultService = sync.OnceValue(func() (s Service) {
@@ -56,7 +55,6 @@ func (l *loader) decodeService(t *table) *serviceBlock {
 	if b.Forward != "tun" {
 		b.Attributes.Tunnel = Tunnel{}
 	}
-	b.decodeSorry()
 	checks, alone := l.decodeChecks(t, nil, false)
 	b.Service.Checks = checks
 	b.Service.Notify = l.decodeNotify(t, serviceNotifyKeys, ServiceNotifyStates())
@@ -73,19 +71,15 @@ func (l *loader) decodeReals(t *table, b *serviceBlock, check *table) {
 		rt.fill(realKeys, &r)
 		rt.checkThresholds(r)
 		r.Checks, _ = l.decodeChecks(rt, check, true)
-		address := rt.templated("address", realLegal)
-		if !address.good {
-			b.unread = true
-			continue
+		address := rt.text("address", realLegal)
+		if address.good {
+			if at, ok := resolve(l, address, parseReal); ok {
+				r.Address, r.Port = at.Addr(), at.Port()
+				b.real = append(b.real, realField{field: address, Real: r})
+			}
 		}
-		at, ok := resolve(l, address, parseReal)
-		if !ok {
-			b.unread = true
-			continue
-		}
-		r.Address, r.Port = at.Addr(), at.Port()
-		b.real = append(b.real, realField{field: address, Real: r})
 	}
+	b.unread = len(b.real) < len(reals)
 }
 
 func (t *table) checkThresholds(r Real) {
@@ -118,23 +112,24 @@ func (l *loader) finishService(b *serviceBlock, holders map[netip.Addr]*vrrpBloc
 	b.finishMark()
 }
 
-// finishReals adds the real servers to the result, and notes what is wrong with them.
+// finishReals adds the real servers to the result, and reports what is wrong with them.
 func (l *loader) finishReals(b *serviceBlock) {
 	seen := make(firsts[netip.AddrPort], len(b.real)*len(b.listen))
 	b.Service.Real = make([]Real, 0, len(b.real))
 	for i := range b.real {
 		r := &b.real[i]
-		r.wrong = b.finishReal(l.host, r)
+		what := b.finishReal(l.host, r)
 		for _, listen := range b.listen {
-			if r.wrong.message != "" {
+			if what.message != "" {
 				break
 			}
 			key := netip.AddrPortFrom(r.Address, b.portOf(r.Real, listen.at))
 			if first, ok := seen[key]; ok && first.node != r.node {
-				r.wrong.message = fmt.Sprintf("%s is already a real server of this service, at %s", key, first.seenFrom(r.place))
+				what.message = fmt.Sprintf("%s is already a real server of this service, at %s", key, first.seenFrom(r.place))
 			}
 			seen[key] = r.place
 		}
+		b.unread = !l.found.accept(r.place, what) || b.unread
 		b.Service.Real = append(b.Service.Real, r.Real)
 	}
 }
@@ -151,46 +146,23 @@ func (b *serviceBlock) finishReal(h *host, r *realField) problem {
 	if r.Port == 0 || !b.sound("forward") {
 		return problem{}
 	}
-	same := true
-	for _, listen := range b.listen {
-		if listen.at.Port() == r.Port {
-			continue
+	switch i := slices.IndexFunc(b.listen, func(f listenField) bool { return f.at.Port() != r.Port }); {
+	case i < 0:
+		r.Port = 0
+	case !b.mapsPorts() && b.sound("receive"):
+		return problem{
+			message: fmt.Sprintf("port %d differs from port %d of the service, and %s cannot change ports", r.Port, b.listen[i].at.Port(), b.Forward),
+			legal:   b.portLegal(),
+			// The address without its port is what works with this forwarding mode.
+			suggestion: strconv.Quote(r.Address.String()),
 		}
-		same = false
-		if !b.mapsPorts() && b.sound("receive") && !b.misplacedReceive() {
-			return problem{
-				message: fmt.Sprintf("port %d differs from port %d of the service, and %s cannot change ports", r.Port, listen.at.Port(), b.Forward),
-				legal:   b.portLegal(),
-				// The address without its port is what works with this forwarding mode.
-				suggestion: strconv.Quote(r.Address.String()),
-			}
-		}
-	}
-	if same {
-		r.Real.Port = 0
 	}
 	r.Redirects = b.Service.Redirect && r.Real.Port != 0
 	return problem{}
 }
 
 // readWhole reports whether all real servers were read and nothing is wrong with them.
-func (b *serviceBlock) readWhole() bool {
-	return len(b.real) > 0 && !b.unread && !slices.ContainsFunc(b.real, func(r realField) bool { return r.wrong.message != "" })
-}
-
-func (doc *document) checkReals(b *serviceBlock) (found findings) {
-	for _, r := range b.real {
-		if r.wrong.message != "" {
-			found.add(r.place, r.wrong)
-		} else {
-			found = append(found, b.warnReal(r)...)
-		}
-	}
-	if b.readWhole() && b.totalWeight() == 0 {
-		found.warn(b.place, problem{message: "all real servers have weight 0: the service accepts no connections"})
-	}
-	return found
-}
+func (b *serviceBlock) readWhole() bool { return len(b.real) > 0 && !b.unread }
 
 // totalWeight is the sum of all real servers' weights.
 func (b *serviceBlock) totalWeight() (sum uint64) {
@@ -206,18 +178,6 @@ const (
 	receiveAddress  = "address"
 	receiveRedirect = "redirect"
 )
-
-// misplacedReceive reports whether the key receive is set for a service that does not use DR.
-func (b *serviceBlock) misplacedReceive() bool {
-	return b.sound("forward") && b.Forward != "dr" && b.child("receive") != nil
-}
-
-func (doc *document) checkReceive(b *serviceBlock) (found findings) {
-	if b.misplacedReceive() {
-		found.add(b.at("receive"), problem{message: fmt.Sprintf("no effect with forward = %q", b.Forward), legal: `only with forward = "dr"`})
-	}
-	return found
-}
 
 // mapsPorts reports whether real servers may have a port of their own.
 func (b *serviceBlock) mapsPorts() bool { return b.Service.Forward == "nat" || b.Service.Redirect }

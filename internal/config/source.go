@@ -78,7 +78,7 @@ func (p place) offset() int {
 
 // seenFrom formats p for a message about q: "line 7", or "file:7" if the files differ.
 func (p place) seenFrom(q place) string {
-	line, _ := p.src.position(p.offset())
+	line := p.src.line(p.offset())
 	if p.src == q.src {
 		return "line " + strconv.Itoa(line)
 	}
@@ -155,6 +155,14 @@ func (r *reading) add(p place, what problem) {
 		p.node.wrong = true
 	}
 	r.findings.add(p, what)
+}
+
+// accept reports whether what is the zero value. If it is not, accept adds it as an error.
+func (r *reading) accept(p place, what problem) bool {
+	if what.message != "" {
+		r.add(p, what)
+	}
+	return what.message == ""
 }
 
 func (f finding) diagnostic() Diagnostic {

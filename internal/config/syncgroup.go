@@ -82,7 +82,7 @@ func (l *loader) decodeGroup(t *table) *groupBlock {
 }
 
 // checkGroups checks the members of all groups.
-func (doc *document) checkGroups() (found findings) {
+func (doc *document) checkGroups() {
 	member := firsts[string]{}
 	for _, g := range doc.groups {
 		var blocks []*vrrpBlock
@@ -91,31 +91,29 @@ func (doc *document) checkGroups() (found findings) {
 				continue
 			}
 			if where, again := member.recordPlace(m.value, m.place); again {
-				found.add(m.place, problem{message: fmt.Sprintf("already a member of a group, at %s", where), legal: "each [[vrrp]] in one group"})
+				doc.report.add(m.place, problem{message: fmt.Sprintf("already a member of a group, at %s", where), legal: "each [[vrrp]] in one group"})
 				continue
 			}
 			names := each(doc.vrrp, func(b *vrrpBlock) string { return b.VRRP.Name })
 			i := slices.Index(names, m.value)
 			if i < 0 {
-				found.add(m.place, problem{message: "there is no [[vrrp]] with this name", legal: shorten(list(names)), suggestion: nearestQuoted(m.value, names)})
+				doc.report.add(m.place, problem{message: "there is no [[vrrp]] with this name", legal: shorten(list(names)), suggestion: nearestQuoted(m.value, names)})
 				continue
 			}
 			for _, other := range blocks {
-				if differences := doc.compareMembers(m.place, doc.vrrp[i], other); len(differences) > 0 {
-					found = append(found, differences...)
+				if doc.reportDifference(m.place, doc.vrrp[i], other) {
 					break
 				}
 			}
 			blocks = append(blocks, doc.vrrp[i])
 		}
 	}
-	return found
 }
 
-// compareMembers returns the first difference that matters between two members.
-func (doc *document) compareMembers(at place, b, other *vrrpBlock) (found findings) {
+// reportDifference reports the first difference that matters between two members. It returns false if there is none.
+func (doc *document) reportDifference(at place, b, other *vrrpBlock) bool {
 	if doc.nodesUnknown {
-		return nil
+		return false
 	}
 	nodes := doc.config.Nodes()
 	for _, node := range nodes {
@@ -124,26 +122,26 @@ func (doc *document) compareMembers(at place, b, other *vrrpBlock) (found findin
 			if b.Priorities.For(node) == 0 {
 				with, without = other, b
 			}
-			found.add(at, problem{
+			doc.report.add(at, problem{
 				message: fmt.Sprintf("%s has a priority in vrrp %q but none in vrrp %q", node, with.VRRP.Name, without.VRRP.Name),
 				legal:   "members with the same nodes",
 			})
-			return found
+			return true
 		}
 	}
 	for i, x := range nodes {
 		for _, y := range nodes[i+1:] {
 			if order(b, x, y) != order(other, x, y) {
-				found.warn(at, problem{message: fmt.Sprintf("%s and %s have a different order in vrrp %q: the order in vrrp %q counts",
+				doc.report.warn(at, problem{message: fmt.Sprintf("%s and %s have a different order in vrrp %q: the order in vrrp %q counts",
 					x, y, other.VRRP.Name, min(b.VRRP.Name, other.VRRP.Name))})
-				return found
+				return true
 			}
 		}
 	}
 	if b.VRRP.Preempt != other.VRRP.Preempt {
-		found.warn(at, problem{message: fmt.Sprintf("preempt differs from vrrp %q: the group preempts only if all members do", other.VRRP.Name)})
+		doc.report.warn(at, problem{message: fmt.Sprintf("preempt differs from vrrp %q: the group preempts only if all members do", other.VRRP.Name)})
 	}
-	return found
+	return b.VRRP.Preempt != other.VRRP.Preempt
 }
 
 // order compares the priorities of two nodes.

@@ -12,8 +12,8 @@ type table struct {
 	place
 	found   *reading
 	section *section
-	known   []string
-	needed  []string
+	known   []string // the keys that it may have; shared with section, if that is set
+	needed  []string // the keys that it must have; also shared
 	unknown int      // the number of unknown keys
 	meant   []string // the correct names of misspelt unknown keys
 	// base has the values of keys that are missing in this table. It may be nil.
@@ -60,16 +60,13 @@ func (t *table) get(key string) (value, bool) {
 	if n == nil {
 		return value{t.place, t.found}, false
 	}
-	return value{place{src: t.src, node: n}, t.found}, true
+	return t.valueOf(n), true
 }
 
+func (t *table) valueOf(n *node) value { return value{place{src: t.src, node: n}, t.found} }
+
 // child returns the value of key in the table itself, or nil.
-func (t *table) child(key string) *node {
-	if t.node == nil {
-		return nil
-	}
-	return t.node.child(key)
-}
+func (t *table) child(key string) *node { return t.node.child(key) }
 
 // at returns the place of a key, or of the table if the key is missing.
 func (t *table) at(key string) place {
@@ -100,53 +97,31 @@ func (t *table) keys() []string {
 // require notes that key must be present.
 func (t *table) require(key string) { t.needed = append(t.needed, key) }
 
-// names returns the keys that the table may have.
-func (t *table) names() []string {
-	if t.section != nil {
-		return t.section.names()
-	}
-	return t.known
-}
-
 // finish reports unknown and missing keys.
 func (t *table) finish() {
-	var meant []string
 	for n := t.node.first; n != nil; n = n.next {
-		if t.section != nil && t.section.find(n.key) != nil || slices.Contains(t.known, n.key) {
+		if slices.Contains(t.known, n.key) {
 			continue
 		}
 		t.unknown++
 		what := t.unknownKey(n)
-		if what.suggestion != "" {
-			for part := range strings.SplitSeq(what.suggestion, ", ") {
-				name, _, _ := strings.Cut(part, " ")
-				meant = append(meant, strings.Trim(name, "[]"))
-			}
+		for part := range strings.SplitSeq(what.suggestion, ", ") {
+			name, _, _ := strings.Cut(part, " ")
+			t.meant = append(t.meant, strings.Trim(name, "[]"))
 		}
 		t.found.add(t.at(n.key).as(theKey), what)
 	}
-	missing := func(key string) {
-		if !t.has(key) && !slices.Contains(meant, key) && !t.belongsToParent(key) {
+	for _, key := range t.needed {
+		if !t.has(key) && !slices.Contains(t.meant, key) && !t.belongsToParent(key) {
 			t.found.add(t.as(theBlock), problem{message: fmt.Sprintf("the key %q is missing", key)})
 		}
 	}
-	for _, key := range t.needed {
-		missing(key)
-	}
-	if t.section != nil {
-		for i := range t.section.keys {
-			if k := &t.section.keys[i]; k.traits&must != 0 {
-				missing(k.name)
-			}
-		}
-	}
-	t.meant = meant
 }
 
 // misnamed reports whether the table probably has key under a misspelt name.
 func (t *table) misnamed(key string) bool {
 	for n := t.node.first; n != nil; n = n.next {
-		if !slices.Contains(t.names(), n.key) && strings.Trim(t.unknownKey(n).suggestion, "[]") == key {
+		if !slices.Contains(t.known, n.key) && strings.Trim(t.unknownKey(n).suggestion, "[]") == key {
 			return true
 		}
 	}
@@ -156,9 +131,6 @@ func (t *table) misnamed(key string) bool {
 // belongsToParent reports whether a key is in a table below this one by mistake.
 func (t *table) belongsToParent(key string) bool {
 	for n := t.node.first; n != nil; n = n.next {
-		if n.form != formTable {
-			continue
-		}
 		if c := n.child(key); c != nil && (c.wrong || n.key == "priority" && isStray(c)) {
 			return true
 		}
@@ -171,9 +143,14 @@ func (t *table) has(key string) bool {
 	return t.child(key) != nil || t.base != nil && t.base.has(key)
 }
 
+// unlike returns the problem of a value that has the wrong type.
+func (v value) unlike(wanted, legal, suggestion string) problem {
+	return problem{"expected " + wanted + ", not " + v.node.form.String(), legal, suggestion}
+}
+
 // mismatch reports that v has the wrong type.
 func (v value) mismatch(wanted, legal, suggestion string) {
-	v.found.add(v.place, problem{"expected " + wanted + ", not " + v.node.form.String(), legal, suggestion})
+	v.found.add(v.place, v.unlike(wanted, legal, suggestion))
 }
 
 // written returns the text of the value in the file.
@@ -181,18 +158,28 @@ func (v value) written() string { return v.src.text[v.node.start:v.node.end] }
 
 // table returns the table called key, or nil if there is none.
 func (t *table) table(key string) *table {
-	v, present := t.get(key)
-	if !present {
-		return nil
+	if v, present := t.get(key); present {
+		return v.table()
 	}
+	return nil
+}
+
+// inner returns a table that fill has read already, or nil if it is missing or no table.
+func (t *table) inner(key string) *table {
+	if n := t.child(key); n != nil && n.form == formTable {
+		return t.valueOf(n).table()
+	}
+	return nil
+}
+
+// table returns v as a table. If it is none, table reports that and returns nil.
+func (v value) table() *table {
 	if v.node.form != formTable {
 		v.mismatch("a table", "["+v.header()+"] followed by its keys", "")
 		return nil
 	}
-	return v.table()
+	return &table{place: v.place, found: v.found}
 }
-
-func (v value) table() *table { return &table{place: v.place, found: v.found} }
 
 // tables returns the tables of the array of tables called key.
 func (t *table) tables(key string) (tables []*table, ok bool) {
@@ -231,10 +218,7 @@ func (t *table) tables(key string) (tables []*table, ok bool) {
 
 // oneOrMore returns the table called key, or all tables if it is a list.
 func (t *table) oneOrMore(key string) []*table {
-	switch n := t.child(key); {
-	case n == nil: // the usual case
-		return nil
-	case n.form == formList:
+	if n := t.child(key); n != nil && n.form == formList {
 		tables, _ := t.tables(key)
 		return tables
 	}
@@ -244,10 +228,10 @@ func (t *table) oneOrMore(key string) []*table {
 	return nil
 }
 
-// header returns the TOML path of v without indices, such as service.real.
-func (v value) header() string {
+// header returns the TOML path of p without indices, such as service.real.
+func (p place) header() string {
 	header := ""
-	for n := v.node; n.parent != nil; n = n.parent {
+	for n := p.node; n.parent != nil; n = n.parent {
 		if n.parent.form == formTable {
 			header = "." + keyText(n.key) + header
 		}

@@ -263,11 +263,10 @@ func trackers(blocks []trackBlock) []Tracker {
 }
 
 // checkTracks checks the trackers of each virtual router and each group.
-func (doc *document) checkTracks() (found findings) {
+func (doc *document) checkTracks() {
 	for blocks, primary := range doc.tracks {
-		found = append(found, doc.checkTrack(blocks, primary)...)
+		doc.checkTrack(blocks, primary)
 	}
-	return found
 }
 
 // tracks yields the trackers of each virtual router with its interface, and the trackers of each group.
@@ -286,7 +285,7 @@ func (doc *document) tracks(yield func(blocks []trackBlock, primary string) bool
 
 // checkTrack checks trackers against one another, the services and this host. primary is the
 // interface of the virtual router.
-func (doc *document) checkTrack(blocks []trackBlock, primary string) (found findings) {
+func (doc *document) checkTrack(blocks []trackBlock, primary string) {
 	seen := firsts[string]{}
 	for _, b := range blocks {
 		if where, again := seen.recordPlace(b.Name()+strings.Join(b.command, " "), b.subject); again {
@@ -294,7 +293,7 @@ func (doc *document) checkTrack(blocks []trackBlock, primary string) (found find
 			if b.Kind == TrackCheck {
 				what.legal = "a different name for each, if the checks differ"
 			}
-			found.add(b.subject, what)
+			doc.report.add(b.subject, what)
 			continue
 		}
 		switch b.Kind {
@@ -306,30 +305,28 @@ func (doc *document) checkTrack(blocks []trackBlock, primary string) (found find
 			if b.DownDelay > 0 {
 				what.message += ", without down_delay"
 			}
-			found.warn(b.subject, what)
+			doc.report.warn(b.subject, what)
 		case TrackService:
-			found = append(found, doc.checkTrackedService(b)...)
+			doc.checkTrackedService(b)
 		case TrackScript:
-			found = append(found, doc.checkProgram(b.subject, b.command, b.user, isError)...)
+			doc.checkProgram(b.subject, b.command, b.user, isError)
 		}
 	}
-	return found
 }
 
-func (doc *document) checkTrackedService(b trackBlock) (found findings) {
+func (doc *document) checkTrackedService(b trackBlock) {
 	names := each(doc.services, func(s *serviceBlock) string { return s.Service.Name })
 	switch {
 	case len(names) == 0:
-		found.add(b.subject, problem{message: "there is no [[service]]", legal: `process = "haproxy" for a program on this host`})
+		doc.report.add(b.subject, problem{message: "there is no [[service]]", legal: `process = "haproxy" for a program on this host`})
 	case !slices.Contains(names, b.Subject):
-		found.add(b.subject, problem{message: "there is no [[service]] with this name", legal: shorten(list(names)), suggestion: nearestQuoted(b.Subject, names)})
+		doc.report.add(b.subject, problem{message: "there is no [[service]] with this name", legal: shorten(list(names)), suggestion: nearestQuoted(b.Subject, names)})
 	}
-	return found
 }
 
 // checkProgram checks that a user can run a program, and that no other user can change it; unsafe is how severe that is. On a
 // host that need not be a director it is only a warning, and a configuration that has been accepted stays so.
-func (doc *document) checkProgram(at place, command []string, user string, unsafe severity) (found findings) {
+func (doc *document) checkProgram(at place, command []string, user string, unsafe severity) {
 	var err error
 	if doc.opt.Program != nil {
 		err = doc.opt.Program(command, user)
@@ -340,15 +337,15 @@ func (doc *document) checkProgram(at place, command []string, user string, unsaf
 		if errors.Is(err, script.ErrUnsafe) && !known {
 			severity = unsafe
 		}
-		return findings{{at, problem{message: err.Error(), legal: programLegal}, severity}}
+		doc.report = append(doc.report, finding{at, problem{message: err.Error(), legal: programLegal}, severity})
+		return
 	}
 	if err == nil && doc.opt.Runnable != nil && len(command) > 0 {
 		err = doc.opt.Runnable(command[0], user)
 	}
 	if err != nil {
-		found.warn(at, problem{message: "on this host: " + err.Error()})
+		doc.report.warn(at, problem{message: "on this host: " + err.Error()})
 	}
-	return found
 }
 
 const programLegal = "a program that only root can change, in folders that only root can change"

@@ -21,7 +21,7 @@ func besideCheck() []string { return []string{"name", "weight", "every", "timeou
 func (t *table) insideCheck() string {
 	var inside, beside []string
 	for n := t.node.first; n != nil; n = n.next {
-		text := n.key + " = " + (value{place: place{src: t.src, node: n}}).written()
+		text := n.key + " = " + t.valueOf(n).written()
 		switch {
 		case slices.Contains(besideCheck(), n.key):
 			beside = append(beside, text)
@@ -65,7 +65,7 @@ func (t *table) checkOutside(n *node) problem {
 	if n.form != formTable {
 		return what
 	}
-	check := (&table{place: place{src: t.src, node: n}, found: t.found}).insideCheck()
+	check := t.valueOf(n).table().insideCheck()
 	switch {
 	case check == "":
 	case n.start == n.end:

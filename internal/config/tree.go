@@ -352,7 +352,7 @@ func (g *treeBuilder) twice(old *node, at uint32) error {
 
 // secondHeader returns the error of a header whose name is already in use.
 func (g *treeBuilder) secondHeader(old *node, at uint32, list bool) error {
-	name := value{place: place{node: old}}.header()
+	name := place{node: old}.header()
 	single, each := "["+name+"]", "[["+name+"]]"
 	slip := &syntaxError{at: int(at), end: int(at) + strings.IndexByte(g.text[at:]+"\n", '\n')}
 	slip.end = int(at) + len(withoutComment(g.text[at:slip.end]))

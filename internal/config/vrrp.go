@@ -19,16 +19,17 @@ type vrrpBlock struct {
 	VRRP
 	*table
 	iface     field[string]
-	addresses []vipField
+	addresses []listed[ExtraAddress]
 	peers     []listed[netip.Addr]
 	extra     []listed[ExtraAddress]
+	moving    []listed[ExtraAddress] // addresses, then extra
 	routes    []listed[Route]
 	rules     []listed[Rule]
 	byNode    map[string]field[int64]
 	track     []trackBlock
 	only      string // the name of its virtual router, if it has only one
-	// peersUnread is true if peers lacks some because of errors.
-	peersUnread bool
+	// These are true if addresses or peers lacks some because of errors.
+	addressesUnread, peersUnread bool
 }
 
 // defaultPriority is from RFC 9568, section 5.2.4.
@@ -36,13 +37,6 @@ const defaultPriority = 100
 
 // byNetwork is an example of a template, which finds an interface by its network.
 const byNetwork = `: '{{ GetAllInterfaces | include "network" "192.0.2.0/24" | attr "name" }}'`
-
-// vipField is one element of addresses.
-type vipField struct {
-	field[string]
-	ExtraAddress
-	known bool // ExtraAddress is valid
-}
 
 var defaultVRRP = sync.OnceValue(func() (v VRRP) {
 	vrrpKeys.presets(&v)
@@ -57,9 +51,10 @@ func (l *loader) decodeVRRP(t *table) *vrrpBlock {
 	if n := t.child("interface"); n != nil && n.form == formTable {
 		legal += "; if the nodes have different ones, a template" + byNetwork
 	}
-	b.iface = t.templated("interface", legal)
+	b.iface = t.text("interface", legal)
 	b.checkAdverts()
-	l.decodePeers(t, b)
+	peers, peersRead := readList(t, "peers", parsed[netip.Addr]{peerLegal, parsePeer}, refusePeer)
+	b.peers, b.Peers, b.peersUnread = peers, meanings(peers), !peersRead
 	l.decodePriority(t, b)
 	var addresses []field[string]
 	complete := true
@@ -70,11 +65,11 @@ func (l *loader) decodeVRRP(t *table) *vrrpBlock {
 		t.found.add(addresses[255].place, problem{message: "an advert can contain only 255 addresses", legal: "at most 255, and any others in the key also"})
 		addresses, complete = addresses[:255], false
 	}
-	b.addresses = each(addresses, func(f field[string]) vipField { return vipField{field: f} })
-	extra, extraRead := readMoving(t, "also", alsoLegal, parseExtraAddress)
+	b.addresses = each(addresses, func(f field[string]) listed[ExtraAddress] { return listed[ExtraAddress]{field: f} })
+	extra, extraRead := readList[ExtraAddress](t, "also", parsed[ExtraAddress]{alsoLegal, parseExtraAddress}, nil)
 	b.extra = extra
-	b.routes, _ = readMoving(t, "routes", routeLegal, parseRoute)
-	b.rules, _ = readMoving(t, "rules", ruleLegal, parseRule)
+	b.routes, _ = readList[Route](t, "routes", parsed[Route]{routeLegal, parseRoute}, nil)
+	b.rules, _ = readList[Rule](t, "rules", parsed[Rule]{ruleLegal, parseRule}, nil)
 	for _, f := range b.extra {
 		l.name(f.field, f.is.Interface, "the address is missing")
 	}
@@ -84,7 +79,8 @@ func (l *loader) decodeVRRP(t *table) *vrrpBlock {
 	b.checkGARP()
 	b.track = l.decodeTrack(t)
 	b.VRRP.Notify = l.decodeNotify(t, vrrpNotifyKeys, NotifyStates())
-	b.VRRP.Units = t.decodeUnits()
+	units, _ := readList(t, "units", parsed[string]{unitLegal, parseUnit}, once[string]("this unit occurs twice", unitLegal))
+	b.VRRP.Units = meanings(units)
 	b.VRRP.Move = l.decodeMove(t, !complete || len(addresses)+len(b.extra) > 0)
 	l.vipsUnknown = l.vipsUnknown || !complete || !extraRead
 	if t.child("peers") != nil && b.VMAC {
@@ -116,11 +112,9 @@ func (l *loader) decodePriority(t *table, b *vrrpBlock) {
 	case v.node.form == formTable:
 		l.decodePriorities(v, b)
 	case v.node.form == formWhole:
-		if f := v.number(1, 255); f.good {
-			b.Priorities.All = uint8(f.value)
-		} else {
-			l.nodesUnknown = true
-		}
+		f := t.number("priority", 1, 255)
+		b.Priorities.All = uint8(f.value)
+		l.nodesUnknown = l.nodesUnknown || !f.good
 	default:
 		l.nodesUnknown = true
 		v.mismatch("a number or a table of nodes", "1 to 255, or { lvs1 = 150, lvs2 = 100 }", "")
@@ -175,12 +169,8 @@ func isStray(n *node) bool { return vrrpKeys.find(n.key) != nil }
 
 // checkGARP checks that each burst of announcements ends before the next one.
 func (b *vrrpBlock) checkGARP() {
-	n := b.child("garp")
-	if n == nil || n.form != formTable {
-		return
-	}
-	t, g := value{b.at("garp"), b.found}.table(), b.GARP
-	if !t.sound("burst") || !t.sound("spacing") {
+	t, g := b.inner("garp"), b.GARP
+	if t == nil || !t.sound("burst") || !t.sound("spacing") {
 		return
 	}
 	length := time.Duration(g.Burst-1) * g.Spacing
@@ -208,32 +198,27 @@ func (b *vrrpBlock) checkGARP() {
 // virtual addresses.
 func (l *loader) resolveVIPs() {
 	for _, templates := range []bool{false, true} {
+		var vips []netip.Addr
 		for _, b := range l.vrrp {
 			for i := range b.addresses {
-				f := &b.addresses[i]
-				if f.good && isTemplate(f.value) == templates {
-					f.ExtraAddress, f.known = resolve(l, f.field, b.parseAddress(l))
-					l.vipsUnknown = l.vipsUnknown || !f.known
+				if f := &b.addresses[i]; f.good && isTemplate(f.value) == templates {
+					if f.is, f.good = resolve(l, f.field, b.parseAddress(l)); f.good {
+						vips = append(vips, f.is.Prefix.Addr())
+					}
 				}
 			}
 		}
-		for _, b := range l.vrrp {
-			for _, f := range b.addresses {
-				if f.known {
-					l.host.vips[f.Prefix.Addr()] = true
-				}
-			}
+		for _, a := range vips {
+			l.host.vips[a] = true
 		}
 	}
 	for _, b := range l.vrrp {
-		for _, f := range b.addresses {
-			if f.known {
-				b.VRRP.Addresses = append(b.VRRP.Addresses, f.Prefix)
-				if f.ExtraAddress != (ExtraAddress{Prefix: f.Prefix}) {
-					b.VRRP.Attributes = append(b.VRRP.Attributes, f.ExtraAddress)
-				}
-			}
-		}
+		good := only(b.addresses, func(f listed[ExtraAddress]) bool { return f.good })
+		b.addressesUnread = len(good) < len(b.addresses)
+		l.vipsUnknown = l.vipsUnknown || b.addressesUnread
+		b.addresses, b.moving = good, slices.Concat(good, b.extra)
+		b.VRRP.Addresses = each(good, func(f listed[ExtraAddress]) netip.Prefix { return f.is.Prefix })
+		b.VRRP.Attributes = only(meanings(good), func(e ExtraAddress) bool { return e != ExtraAddress{Prefix: e.Prefix} })
 	}
 }
 
@@ -268,11 +253,6 @@ func (b *vrrpBlock) networkLength(l *loader, address netip.Addr) int {
 		}
 	}
 	return 0
-}
-
-// resolveInterface sets the interface of b.
-func (l *loader) resolveInterface(b *vrrpBlock) {
-	b.VRRP.Interface, b.VRRP.InterfaceTemplate = l.interfaceOf(&b.iface)
 }
 
 // dotted reports names with dots but without quotes, which TOML reads as tables.

@@ -138,51 +138,40 @@ func searchedProcess(words []string) string {
 
 // warnAddresses warns of a virtual address that is the host's only address on the interface.
 // Only the address owner can send adverts from it.
-func (doc *document) warnAddresses(b *vrrpBlock) (found findings) {
+func (doc *document) warnAddresses(b *vrrpBlock) {
 	if !doc.host.loadedOwn() || b.Priorities.For(doc.node) == 255 {
-		return found
+		return
 	}
 	for _, f := range b.addresses {
-		var held, other bool
-		for _, a := range doc.host.addresses {
-			if a.Interface.Name != b.Interface || a.Prefix.Addr().Is4() != f.Prefix.Addr().Is4() {
-				continue
-			}
-			if a.Prefix.Addr() == f.Prefix.Addr() {
-				held = true
-			} else if !a.Prefix.Addr().IsLinkLocalUnicast() {
-				other = true
-			}
-		}
-		if f.known && held && !other {
-			found.fault(f.place, problem{
-				message: fmt.Sprintf("%s is the only address of this host on %s: another master would take it away", f.Prefix.Addr(), b.Interface),
+		vip := f.is.Prefix.Addr()
+		own := doc.host.on(b.Interface, vip)
+		other := func(a netip.Addr) bool { return a != vip && !a.IsLinkLocalUnicast() }
+		if slices.Contains(own, vip) && !slices.ContainsFunc(own, other) {
+			doc.report.fault(f.place, problem{
+				message: fmt.Sprintf("%s is the only address of this host on %s: another master would take it away", vip, b.Interface),
 				legal:   "an address that does not belong to any host",
 			})
 		}
 	}
-	return found
 }
 
 // warnSource warns of an interface without an address to send adverts from.
-func (doc *document) warnSource(b *vrrpBlock) (found findings) {
-	if !doc.host.loadedOwn() {
-		return found
-	}
-	for _, f := range b.addresses {
-		six := f.known && f.Prefix.Addr().Is6()
-		if !f.known || slices.ContainsFunc(doc.host.addresses, func(a HostAddress) bool {
-			return a.Interface.Name == b.VRRP.Interface && a.Prefix.Addr().Is6() == six
-		}) {
-			continue
+func (doc *document) warnSource(b *vrrpBlock) {
+	for _, p := range b.VRRP.Addresses {
+		if doc.host.loadedOwn() && len(doc.host.on(b.Interface, p.Addr())) == 0 {
+			doc.report.warn(b.iface.place, problem{
+				message: fmt.Sprintf("this host has no %s address on this interface to send adverts from, so it cannot become master", family(p.Addr())),
+				legal:   "an interface with an address of its own",
+			})
+			return
 		}
-		found.warn(b.iface.place, problem{
-			message: fmt.Sprintf("this host has no %s address on this interface to send adverts from, so it cannot become master", map[bool]string{false: "IPv4", true: "IPv6"}[six]),
-			legal:   "an interface with an address of its own",
-		})
-		return found
 	}
-	return found
+}
+
+// on returns the addresses of this host on an interface that have the same family as like.
+func (h *host) on(ifname string, like netip.Addr) []netip.Addr {
+	own := only(h.addresses, func(a HostAddress) bool { return a.Interface.Name == ifname && a.Prefix.Addr().Is4() == like.Is4() })
+	return each(own, func(a HostAddress) netip.Addr { return a.Prefix.Addr() })
 }
 
 // loadedOwn reads the addresses of this host, and reports whether that worked.
@@ -195,56 +184,47 @@ func (h *host) loadedOwn() bool {
 }
 
 // warnLabels warns of labels that ifconfig does not show.
-func (doc *document) warnLabels(b *vrrpBlock) (found findings) {
+func (doc *document) warnLabels(b *vrrpBlock) {
 	for _, f := range b.addresses {
-		if f.known && f.Label != "" && f.Interface == "" && b.Interface != "" && f.Label != b.Interface && !strings.HasPrefix(f.Label, b.Interface+":") {
-			found.warn(f.place, problem{
-				message: "label " + f.Label + " does not begin with the name of the interface, so ifconfig does not show it", legal: alsoLegal,
-				suggestion: strconv.Quote(strings.Replace(f.value, "label "+f.Label, "label "+b.Interface+":"+f.Label, 1)),
+		if label := f.is.Label; label != "" && f.is.Interface == "" && b.Interface != "" && label != b.Interface && !strings.HasPrefix(label, b.Interface+":") {
+			doc.report.warn(f.place, problem{
+				message: "label " + label + " does not begin with the name of the interface, so ifconfig does not show it", legal: alsoLegal,
+				suggestion: strconv.Quote(strings.Replace(f.value, "label "+label, "label "+b.Interface+":"+label, 1)),
 			})
 		}
 	}
-	return found
 }
 
-// warnReal warns of IPv6 addresses whose last group looks like a port.
-func (b *serviceBlock) warnReal(r realField) (found findings) {
-	if !r.Address.Is6() || r.Port != 0 {
-		return found
+// warnReals warns of IPv6 addresses whose last group looks like a port, and of a service without any weight.
+func (doc *document) warnReals(b *serviceBlock) {
+	for _, r := range b.real {
+		if !r.Address.Is6() || r.Port != 0 {
+			continue
+		}
+		host, port, ok := portWithoutBrackets(r.value)
+		listens := slices.ContainsFunc(b.listen, func(f listenField) bool { return f.at.Port() == port })
+		if ok && (listens || slices.Contains([]uint16{80, 443, 8080, 8443}, port)) {
+			doc.report.warn(r.place, problem{
+				message: fmt.Sprintf("this is the address %s without a port", r.Address),
+				legal:   strconv.Quote(netip.AddrPortFrom(host, port).String()) + " for an address with a port",
+			})
+		}
 	}
-	host, port, ok := portWithoutBrackets(r.value)
-	if !ok {
-		return found
+	if b.readWhole() && b.totalWeight() == 0 {
+		doc.report.warn(b.place, problem{message: "all real servers have weight 0: the service accepts no connections"})
 	}
-	usual := port == 80 || port == 443 || port == 8080 || port == 8443
-	for _, f := range b.listen {
-		usual = usual || port == f.at.Port()
-	}
-	if usual {
-		found.warn(r.place, problem{
-			message: fmt.Sprintf("this is the address %s without a port", r.Address),
-			legal:   strconv.Quote(netip.AddrPortFrom(host, port).String()) + " for an address with a port",
-		})
-	}
-	return found
 }
 
 // warnPersistence warns of masks for a family without listeners.
-func (doc *document) warnPersistence(b *serviceBlock) (found findings) {
-	var has [2]bool
-	for _, f := range b.listen {
-		has[map[bool]int{true: 1}[f.at.Addr().Is6()]] = true
+func (doc *document) warnPersistence(b *serviceBlock) {
+	four := slices.ContainsFunc(b.Listen, func(at netip.AddrPort) bool { return at.Addr().Is4() })
+	six := slices.ContainsFunc(b.Listen, func(at netip.AddrPort) bool { return at.Addr().Is6() })
+	if b.isSet("persistence_prefix") && !six {
+		doc.report.warn(b.at("persistence_prefix"), problem{message: "no effect: this is for IPv6, and all listeners use IPv4", legal: fmt.Sprintf(`persistence_mask = "/%d"`, min(b.Attributes.PersistencePrefix6, 32))})
 	}
-	if !has[0] && !has[1] {
-		return found
+	if b.isSet("persistence_mask") && !four {
+		doc.report.warn(b.at("persistence_mask"), problem{message: "no effect: this is for IPv4, and all listeners use IPv6", legal: "persistence_prefix"})
 	}
-	if b.isSet("persistence_prefix") && !has[1] {
-		found.warn(b.at("persistence_prefix"), problem{message: "no effect: this is for IPv6, and all listeners use IPv4", legal: fmt.Sprintf(`persistence_mask = "/%d"`, min(b.Attributes.PersistencePrefix6, 32))})
-	}
-	if b.isSet("persistence_mask") && !has[0] {
-		found.warn(b.at("persistence_mask"), problem{message: "no effect: this is for IPv4, and all listeners use IPv6", legal: "persistence_prefix"})
-	}
-	return found
 }
 
 // escape matches an escape sequence, which works only in double quotes.
