@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"net"
 	"net/netip"
 	"strconv"
@@ -37,14 +38,10 @@ func parseVIP(text string) (netip.Prefix, problem) {
 		return netip.Prefix{}, problem{"not an address with prefix length" + reason(err), vipLegal, ""}
 	}
 	addr := prefix.Addr()
-	if what := checkForm(addr, vipLegal); what.message != "" {
-		what.suggestion = ""
-		return netip.Prefix{}, what
-	}
 	network := prefix.Bits() < addr.BitLen()-1 && addr == prefix.Masked().Addr()
-	switch {
-	case !isHost(addr):
-		return netip.Prefix{}, problem{"no host can have this address", vipLegal, ""}
+	switch what := checkHost(addr, vipLegal); {
+	case what.message != "":
+		return netip.Prefix{}, problem{what.message, what.legal, ""}
 	case prefix.Bits() == 0:
 		return netip.Prefix{}, problem{"the prefix length must not be 0", vipLegal, ""}
 	case network && addr.Is6():
@@ -70,6 +67,14 @@ func checkForm(addr netip.Addr, legal string) problem {
 	return problem{}
 }
 
+// checkHost is checkForm for the address of a host.
+func checkHost(addr netip.Addr, legal string) problem {
+	if what := checkForm(addr, legal); what.message != "" || isHost(addr) {
+		return what
+	}
+	return problem{"no host can have this address", legal, ""}
+}
+
 // parseListen reads the address and port of a listener.
 func parseListen(text string) (netip.AddrPort, problem) {
 	listen, err := netip.ParseAddrPort(text)
@@ -89,11 +94,9 @@ func parseListen(text string) (netip.AddrPort, problem) {
 		}
 		return netip.AddrPort{}, problem{"not an address and port" + reason(err), listenLegal, ""}
 	}
-	if what := checkForm(listen.Addr(), listenLegal); what.message != "" {
-		what.suggestion = ""
-		return netip.AddrPort{}, what
-	}
-	switch {
+	switch what := checkForm(listen.Addr(), listenLegal); {
+	case what.message != "":
+		return netip.AddrPort{}, problem{what.message, what.legal, ""}
 	case listen.Addr().Is6() && listen.Addr().IsLinkLocalUnicast():
 		return netip.AddrPort{}, problem{"IPVS does not support link-local addresses", listenLegal, ""}
 	case listen.Port() == 0:
@@ -133,7 +136,7 @@ func parseReal(text string) (netip.AddrPort, problem) {
 		withPort, portErr := netip.ParseAddrPort(text)
 		switch {
 		case portErr != nil && strings.Contains(text, "/"):
-			return netip.AddrPort{}, problem{"a real server has no prefix length", realLegal, quoteIf(strings.Cut(text, "/"))}
+			return netip.AddrPort{}, problem{"a real server has no prefix length", realLegal, withoutLength(text)}
 		case portErr != nil && strings.Contains(text, ":"):
 			return netip.AddrPort{}, problem{"not an address and port" + reason(portErr), realLegal, ""}
 		case portErr != nil && isName(text) && strings.ContainsFunc(text, unicode.IsLetter):
@@ -171,29 +174,21 @@ func loopback(six bool) netip.Addr {
 func parsePeer(text string) (netip.Addr, problem) {
 	addr, err := netip.ParseAddr(text)
 	_, portErr := netip.ParseAddrPort(text)
-	if what := bracketsAlone(text, peerLegal); what.message != "" {
-		return addr, what
-	}
 	switch {
-	case err != nil && strings.Contains(text, "/"):
-		return addr, problem{"a peer has no prefix length", peerLegal, quoteIf(strings.Cut(text, "/"))}
-	case err != nil && portErr == nil:
+	case err == nil:
+		return addr, checkHost(addr, peerLegal)
+	case strings.Contains(text, "/"):
+		return addr, problem{"a peer has no prefix length", peerLegal, withoutLength(text)}
+	case portErr == nil:
 		return addr, problem{"a peer has no port", peerLegal, ""}
-	case err != nil:
-		return addr, problem{"not an address" + reason(err), peerLegal, ""}
 	}
-	what := checkForm(addr, peerLegal)
-	switch {
-	case what.message != "":
-		return addr, what
-	case !isHost(addr):
-		return addr, problem{"no host can have this address", peerLegal, ""}
-	}
-	return addr, problem{}
+	return addr, cmp.Or(bracketsAlone(text, peerLegal), problem{"not an address" + reason(err), peerLegal, ""})
 }
 
-func quoteIf(before, _ string, found bool) string {
-	if _, err := netip.ParseAddr(before); !found || err != nil {
+// withoutLength returns the address before a slash in quotes, or an empty string if there is none.
+func withoutLength(text string) string {
+	before, _, _ := strings.Cut(text, "/")
+	if _, err := netip.ParseAddr(before); err != nil {
 		return ""
 	}
 	return strconv.Quote(before)
@@ -218,6 +213,11 @@ func isHost(addr netip.Addr) bool {
 		addr != netip.AddrFrom4([4]byte{255, 255, 255, 255})
 }
 
+// isUnicast reports whether packets can be sent to addr. Unlike isHost, it accepts loopback addresses.
+func isUnicast(addr netip.Addr) bool {
+	return addr.IsValid() && !addr.IsUnspecified() && !addr.IsMulticast() && addr.Zone() == ""
+}
+
 // broadcast is the last address of an IPv4 network.
 func broadcast(p netip.Prefix) netip.Addr {
 	a := p.Masked().Addr().As4()
@@ -231,11 +231,7 @@ const interfaceLegal = "an interface name of 1 to 15 characters without slashes 
 
 // iface reads the name of an interface.
 func (t *table) iface() field[string] {
-	f := t.str("interface", interfaceLegal)
-	if what := checkInterface(f.value); f.good && what.message != "" {
-		t.found.add(f.place, what)
-	}
-	return f
+	return read[string](t, "interface", parsed[string]{interfaceLegal, func(name string) (string, problem) { return name, checkInterface(name) }})
 }
 
 // checkInterface returns what is wrong with an interface name, by the rules of the

@@ -22,16 +22,10 @@ func Changes(old, next *Config) []string {
 			c.value(what+": interface", "", a.Interface, b.Interface)
 		}
 	})
-	both(&c, `sync group "%s"`, old.SyncGroups, next.SyncGroups, func(g *SyncGroup) string { return g.Name }, func(what string, a, b *SyncGroup) {
-		c.keys(what, syncGroupKeys, a, b)
-	})
+	blocks(&c, `sync group "%s"`, syncGroupKeys, old.SyncGroups, next.SyncGroups, func(g *SyncGroup) string { return g.Name })
 	was, now := Different(old, next)
-	both(&c, `service "%s"`, was, now, func(s *Service) string { return s.Name }, func(what string, a, b *Service) {
-		c.keys(what, serviceKeys, a, b)
-	})
-	both(&c, "connection_sync%s", present(old.Sync), present(next.Sync), func(*ConnectionSync) string { return "" }, func(what string, a, b *ConnectionSync) {
-		c.keys(what, connectionSyncKeys, a, b)
-	})
+	blocks(&c, `service "%s"`, serviceKeys, was, now, func(s *Service) string { return s.Name })
+	blocks(&c, "connection_sync%s", connectionSyncKeys, present(old.Sync), present(next.Sync), func(*ConnectionSync) string { return "" })
 	c.keys("ipvs timeouts", timeoutKeys, &old.Timeouts, &next.Timeouts)
 	c.keys("checks", marksKeys, old, next)
 	c.keys("api", apiKeys, &old.API, &next.API)
@@ -52,7 +46,8 @@ func (c *changes) keys(what string, s *section, old, next any) {
 	a, b := s.canonical(old), s.canonical(next)
 	for i := range s.keys {
 		k := &s.keys[i]
-		if c.parts(what, k.name, old, next) {
+		if k.parts != nil {
+			c.parts(what, k.name, k.parts(old), k.parts(next))
 			continue
 		}
 		name := what + ": " + k.name
@@ -71,56 +66,20 @@ func (c *changes) keys(what string, s *section, old, next any) {
 	}
 }
 
-// parts compares a key whose value has named parts, or whose canonical form differs from the file.
-// It reports whether key is one of these.
-func (c *changes) parts(what, key string, old, next any) bool {
-	switch a := old.(type) {
-	case *VRRP:
-		b := next.(*VRRP)
-		switch key {
-		case "also":
-			c.value(what+": also", "", each(a.Also, ExtraAddress.text), each(b.Also, ExtraAddress.text))
-		case "routes":
-			c.value(what+": routes", "", each(a.Routes, Route.text), each(b.Routes, Route.text))
-		case "rules":
-			c.value(what+": rules", "", each(a.Rules, Rule.text), each(b.Rules, Rule.text))
-		case "track":
-			c.trackers(what, a.Track, b.Track)
-		default:
-			return false
-		}
-		return true
-	case *SyncGroup:
-		if key == "track" {
-			c.trackers(what, a.Track, next.(*SyncGroup).Track)
-			return true
-		}
-	case *Service:
-		b := next.(*Service)
-		switch key {
-		case "check":
-			c.checks(what, a.Checks, b.Checks)
-		case "real":
-			both(c, what+": real server %s", a.Real, b.Real, func(r *Real) string { return r.String() }, func(what string, a, b *Real) {
-				c.keys(what, realKeys, a, b)
-			})
-		default:
-			return false
-		}
-		return true
-	case *Real:
-		if key == "check" {
-			c.checks(what, a.Checks, next.(*Real).Checks)
-			return true
-		}
+// parts compares two results of key.parts.
+func (c *changes) parts(what, key string, old, next any) {
+	switch old := old.(type) {
+	case []Tracker:
+		both(c, what+": tracker %s", old, next.([]Tracker), (*Tracker).Name, func(what string, a, b *Tracker) {
+			c.table(what+":", a.Kind, a.canonical(), b.canonical())
+		})
+	case []Check:
+		c.checks(what, old, next.([]Check))
+	case []Real:
+		blocks(c, what+": real server %s", realKeys, old, next.([]Real), (*Real).String)
+	default:
+		c.value(what+": "+key, "", old, next)
 	}
-	return false
-}
-
-func (c *changes) trackers(what string, old, next []Tracker) {
-	both(c, what+": tracker %s", old, next, func(t *Tracker) string { return t.Name() }, func(what string, a, b *Tracker) {
-		c.table(what+":", a.Kind, a.canonical(), b.canonical())
-	})
 }
 
 func (c *changes) checks(what string, old, next []Check) {
@@ -167,10 +126,8 @@ func (c *changes) value(what, kind string, old, next any) {
 }
 
 func (c *changes) table(what, kind string, old, next map[string]any) {
-	keys := maps.Clone(old)
-	if keys == nil {
-		keys = map[string]any{}
-	}
+	keys := map[string]any{}
+	maps.Copy(keys, old)
 	maps.Copy(keys, next)
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
 		if partIsSecret(kind, key) {
@@ -281,6 +238,11 @@ func each[T, U any](values []T, of func(T) U) []U {
 		all = append(all, of(v))
 	}
 	return all
+}
+
+// blocks is both for blocks with the keys of a section.
+func blocks[T any](c *changes, format string, s *section, old, next []T, name func(*T) string) {
+	both(c, format, old, next, name, func(what string, a, b *T) { c.keys(what, s, a, b) })
 }
 
 // both matches two lists by name, reports elements that are only in one of them, and compares the

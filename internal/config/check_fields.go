@@ -33,24 +33,17 @@ func (t *table) bytes(key string) field[healthcheck.Hex] {
 	return f
 }
 
-// words reads a table of strings with any keys. wrong returns what is wrong with an entry, if
-// anything.
-func (t *table) words(key string, wrong func(name, value string) string) map[string]string {
+// words reads a table of strings with any keys. valid checks each entry.
+func (t *table) words(key string, valid func(name, value string) error) map[string]string {
 	c := t.table(key)
 	if c == nil {
 		return nil
 	}
 	words := make(map[string]string)
 	for _, name := range c.keys() {
-		f := c.text(name, "a string")
-		if !f.good {
-			continue
+		if f := c.text(name, "a string"); f.good && t.found.accept(f.place, problemOf(valid(name, f.value), "")) {
+			words[name] = f.value
 		}
-		if message := wrong(name, f.value); message != "" {
-			t.found.add(f.place, problem{message: message})
-			continue
-		}
-		words[name] = f.value
 	}
 	return words
 }
@@ -69,8 +62,7 @@ func readJSONFields(t *table, method string) map[string]any {
 	fields := make(map[string]any)
 	for _, path := range c.keys() {
 		v, _ := c.get(path)
-		if err := healthcheck.ValidJSONPath(path); err != nil {
-			t.found.add(v.place, problem{message: err.Error(), legal: "names of fields and indices, with dots between them"})
+		if !t.found.accept(v.place, problemOf(healthcheck.ValidJSONPath(path), "names of fields and indices, with dots between them")) {
 			continue
 		}
 		switch v.node.form {
@@ -87,35 +79,32 @@ func readJSONFields(t *table, method string) map[string]any {
 	return fields
 }
 
-// statuses reads a list of HTTP status codes and ranges of them.
-func (t *table) statuses(key string) (ranges []healthcheck.StatusRange, good bool) {
+// statuses reads a list of HTTP status codes and ranges of them. It returns nil if that is missing or wrong.
+func (t *table) statuses(key string) (ranges []healthcheck.StatusRange) {
 	const legal = `codes from 100 to 599 such as 200, ranges of them such as "200-299"`
 	v, ok := t.get(key)
-	if !ok {
-		return nil, false
-	}
 	switch {
+	case !ok:
+		return nil
 	case v.node.form != formList:
 		v.mismatch("a list", legal, "["+v.written()+"]")
-		return nil, false
+		return nil
 	case v.node.size == 0:
 		t.found.add(v.place, problem{message: "an empty list", legal: legal})
-		return nil, false
 	}
 	for _, element := range v.elements() {
-		if element.node.form != formText && element.node.form != formWhole {
-			element.mismatch("a status", legal, "")
-			return nil, false
-		}
 		var r healthcheck.StatusRange
-		if err := r.UnmarshalText([]byte(element.node.text)); err != nil {
-			t.found.add(element.place, problem{message: err.Error(), legal: legal})
-			return nil, false
+		what := element.unlike("a status", legal, "")
+		if element.node.form == formText || element.node.form == formWhole {
+			what = problemOf(r.UnmarshalText([]byte(element.node.text)), legal)
+		}
+		if !t.found.accept(element.place, what) {
+			return nil
 		}
 		ranges = append(ranges, r)
 	}
 	slices.SortFunc(ranges, healthcheck.StatusRange.Compare)
-	return slices.Compact(ranges), true
+	return slices.Compact(ranges)
 }
 
 const hostNameLegal = "a host name of up to 253 letters, digits, '.', '_', '-'"

@@ -24,29 +24,22 @@ func readHTTP(t *table) healthcheck.HTTP {
 		t.found.add(f.place, problem{message: "not a path", legal: pathLegal, suggestion: strconv.Quote("/" + f.value)})
 	}
 	host := t.str("host", "the value of the Host header")
-	headers := t.words("headers", func(name, value string) string {
-		if err := healthcheck.ValidHeader(name, value); err != nil {
-			return err.Error()
-		}
-		return ""
-	})
+	headers := t.words("headers", healthcheck.ValidHeader)
 	body := t.text("body", "the request's body")
-	spec := healthcheck.HTTP{
-		Method: method.or("GET"), Path: path.or("/"), Host: host.or(""), Headers: headers, Body: body.or(""),
+	t.checkHTTP(method, healthcheck.HTTP{Method: method.value}, "GET, HEAD, POST, OPTIONS or another method")
+	t.checkHTTP(path, healthcheck.HTTP{Path: path.value}, pathLegal)
+	t.checkHTTP(host, healthcheck.HTTP{Host: host.value}, "a host name, optionally with a port")
+	return healthcheck.HTTP{
+		Method: method.or("GET"), Path: path.or("/"), Host: host.value, Headers: headers, Body: body.value,
+		Expect: readExpect(t, method.value),
 	}
-	check := func(f field[string], one healthcheck.HTTP, legal string) {
-		if !f.good {
-			return
-		}
-		if err := healthcheck.Encode(one).Validate("http"); err != nil {
-			t.found.add(f.place, problem{message: innermost(err), legal: legal})
-		}
+}
+
+// checkHTTP reports f if spec, which has only its value, is invalid.
+func (t *table) checkHTTP(f field[string], spec healthcheck.HTTP, legal string) {
+	if f.good {
+		t.found.accept(f.place, problemOf(healthcheck.Encode(spec).Validate("http"), legal))
 	}
-	check(method, healthcheck.HTTP{Method: method.value}, "GET, HEAD, POST, OPTIONS or another method")
-	check(path, healthcheck.HTTP{Path: path.value}, pathLegal)
-	check(host, healthcheck.HTTP{Host: host.value}, "a host name, optionally with a port")
-	spec.Expect = readExpect(t, method.or("GET"))
-	return spec
 }
 
 const pathLegal = `a path that begins with one "/", optionally with a query`
@@ -61,44 +54,42 @@ func readExpect(parent *table, method string) healthcheck.HTTPExpect {
 	if t == nil {
 		return e
 	}
-	if status, ok := t.statuses("status"); ok {
+	if status := t.statuses("status"); status != nil {
 		e.Status = status
 	}
 	body := t.text("body", "text")
-	pattern := t.text("body_regexp", "a regular expression in Go's syntax (RE2)")
-	if f := pattern; f.good {
-		if err := healthcheck.Encode(healthcheck.HTTP{Expect: healthcheck.HTTPExpect{BodyRegexp: f.value}}).Validate("http"); err != nil {
-			t.found.add(f.place, problem{message: innermost(err), legal: "a regular expression in Go's syntax (RE2)"})
-		}
-	}
+	const regexpLegal = "a regular expression in Go's syntax (RE2)"
+	pattern := t.text("body_regexp", regexpLegal)
+	t.checkHTTP(pattern, healthcheck.HTTP{Expect: healthcheck.HTTPExpect{BodyRegexp: pattern.value}}, regexpLegal)
 	e.JSON = readJSONFields(t, method)
 	for _, f := range []field[string]{body, pattern} {
 		if f.good && f.value != "" && method == "HEAD" {
 			t.found.add(f.place, problem{message: "an answer to HEAD has no body"})
 		}
 	}
-	e.Body, e.BodyRegexp = body.or(""), pattern.or("")
-	e.Headers = t.words("headers", func(name, _ string) string {
-		if err := healthcheck.Encode(healthcheck.HTTP{Expect: healthcheck.HTTPExpect{Headers: map[string]string{name: ""}}}).Validate("http"); err != nil {
-			return innermost(err)
-		}
-		return ""
+	e.Body, e.BodyRegexp = body.value, pattern.value
+	e.Headers = t.words("headers", func(name, _ string) error {
+		return healthcheck.Encode(healthcheck.HTTP{Expect: healthcheck.HTTPExpect{Headers: map[string]string{name: ""}}}).Validate("http")
 	})
 	t.finish()
 	return e
 }
 
 func readHTTPS(t *table) healthcheck.Spec {
-	return healthcheck.HTTPS{HTTP: readHTTP(t), TLS: readTLS(t), HTTP2: t.truth("http2").or(false)}
+	return healthcheck.HTTPS{HTTP: readHTTP(t), TLS: readTLS(t), HTTP2: t.truth("http2").value}
 }
 
-// innermost returns the last message of err. The place of the finding shows the rest.
-func innermost(err error) string {
+// problemOf converts an error of package healthcheck, which may be nil. It keeps only the last message, because the
+// place of the finding shows the rest.
+func problemOf(err error, legal string) problem {
+	if err == nil {
+		return problem{}
+	}
 	text := err.Error()
 	for _, prefix := range []string{`options of type "http": `, "expect: ", "headers: ", "body_regexp: "} {
 		text = strings.TrimPrefix(text, prefix)
 	}
-	return text
+	return problem{message: text, legal: legal}
 }
 
 func readTLSHandshake(t *table) healthcheck.Spec {
@@ -133,24 +124,15 @@ func (t *table) warnCertificate(read healthcheck.TLS) {
 func readTLSKeys(t *table) healthcheck.TLS {
 	sni := t.hostName("sni")
 	skip := t.truth("skip_verify")
-	ca := t.str("ca", "an absolute path")
-	const pem = "the absolute path of a PEM file"
-	certificate, key := t.str("certificate", pem), t.str("key", pem)
-	for _, f := range []field[string]{certificate, key} {
-		if f.good && !filepath.IsAbs(f.value) {
-			t.found.add(f.place, problem{message: "not an absolute path", legal: pem})
-		}
-	}
+	pem := matching("the absolute path of a PEM file", "not an absolute path", filepath.IsAbs)
+	ca, certificate, key := read[string](t, "ca", pem), read[string](t, "certificate", pem), read[string](t, "key", pem)
 	if key.good && !certificate.set {
 		t.found.add(key.place, problem{message: "a key without its certificate", legal: "set certificate too"})
 	}
 	version := t.choice("min_version", healthcheck.TLSVersions())
 	warning := t.duration("expiry_warning", expirySpan())
 	failure := t.duration("expiry_failure", expirySpan())
-	switch {
-	case ca.good && !filepath.IsAbs(ca.value):
-		t.found.add(ca.place, problem{message: "not an absolute path", legal: "the absolute path of a PEM file"})
-	case ca.good && skip.or(false):
+	if ca.good && skip.value {
 		t.found.add(ca.place, problem{message: "no effect with skip_verify = true", legal: "ca or skip_verify = true"})
 	}
 	if warning.good && failure.good && warning.value != 0 && warning.value <= failure.value {
@@ -160,10 +142,10 @@ func readTLSKeys(t *table) healthcheck.TLS {
 		})
 	}
 	return healthcheck.TLS{
-		SNI: sni.or(""), SkipVerify: skip.or(false), CA: ca.or(""),
-		Certificate: certificate.or(""), Key: key.or(""), MinVersion: version.or("1.2"),
-		ExpiryWarning: healthcheck.Span(warning.or(max(defaultExpiryWarning, 2*failure.or(0)))),
-		ExpiryFailure: healthcheck.Span(failure.or(0)),
+		SNI: sni.value, SkipVerify: skip.value, CA: ca.value,
+		Certificate: certificate.value, Key: key.value, MinVersion: version.or("1.2"),
+		ExpiryWarning: healthcheck.Span(warning.or(max(defaultExpiryWarning, 2*failure.value))),
+		ExpiryFailure: healthcheck.Span(failure.value),
 	}
 }
 

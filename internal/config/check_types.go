@@ -62,9 +62,9 @@ func checkKinds() []checkKind {
 // passable reports whether the type can be checked through the virtual address.
 func (k checkKind) passable() bool { return slices.Contains(healthcheck.MarkedTypes(), k.name) }
 
-func checkTypes() []string {
-	return each(checkKinds(), func(k checkKind) string { return k.name })
-}
+func (k checkKind) String() string { return k.name }
+
+func checkTypes() []string { return each(checkKinds(), checkKind.String) }
 
 func kindOfCheck(name string) checkKind {
 	kinds := checkKinds()
@@ -76,24 +76,22 @@ func checkHome(key string) string {
 	if slices.Contains(sharedCheckKeys(), key) {
 		return "[service.check]"
 	}
-	var types []string
-	for _, k := range checkKinds() {
-		if slices.Contains(k.keys, key) {
-			types = append(types, k.name)
-		}
-	}
-	if len(types) == 0 {
+	kinds := only(checkKinds(), func(k checkKind) bool { return slices.Contains(k.keys, key) })
+	if len(kinds) == 0 {
 		return ""
 	}
-	return "[service.check] of type " + list(types)
+	return "[service.check] of type " + list(each(kinds, checkKind.String))
 }
 
-// readOptions reads the keys of the check's type.
-func (k checkKind) readOptions(t *table) healthcheck.Options {
+// readOptions reads the keys of a type of check.
+func (l *loader) readOptions(k checkKind, t *table) healthcheck.Options {
 	before := len(t.found.findings)
 	options := healthcheck.Encode(k.read(t))
 	if err := healthcheck.Options(t.found.secrets.RevealJSON(string(options))).Validate(k.name); err != nil && !t.found.findings[before:].haveErrors() {
 		t.found.add(t.as(theBlock), problem{message: err.Error()})
+	}
+	if k.name == "exec" {
+		l.warnExec(t)
 	}
 	return options
 }
@@ -120,7 +118,7 @@ func readUDP(t *table) healthcheck.Spec {
 	if f := send; f.good && len(f.value) > 65507 {
 		t.found.add(f.place, problem{message: "too long for a datagram", legal: "up to 65507 bytes"})
 	}
-	return healthcheck.UDP{Send: send.value, Expect: expect.value, SilencePasses: silence.or(false)}
+	return healthcheck.UDP{Send: send.value, Expect: expect.value, SilencePasses: silence.value}
 }
 
 func readDNS(t *table) healthcheck.Spec {
@@ -135,7 +133,7 @@ func readDNS(t *table) healthcheck.Spec {
 	t.refuse(name, "dns", healthcheck.DNS{Name: name.value}, "not a domain name", nameLegal)
 	spec := healthcheck.DNS{
 		// Each name has one form, so that the digest is the same.
-		Name: strings.TrimSuffix(strings.ToLower(name.or("")), ".") + ".", Record: record.or("SOA"), TCP: tcp.or(false),
+		Name: strings.TrimSuffix(strings.ToLower(name.value), ".") + ".", Record: record.or("SOA"), TCP: tcp.value,
 	}
 	for _, f := range expect {
 		if !f.good {
@@ -159,7 +157,7 @@ func readGRPC(t *table) healthcheck.GRPC {
 	host := t.str("host", legal)
 	t.refuse(service, "grpc", healthcheck.GRPC{Service: service.value}, "too long", "up to 1024 bytes")
 	t.refuse(host, "grpc", healthcheck.GRPC{Host: host.value}, "not a host name", legal)
-	return healthcheck.GRPC{Service: service.or(""), Host: host.or("")}
+	return healthcheck.GRPC{Service: service.value, Host: host.value}
 }
 
 func readGRPCS(t *table) healthcheck.Spec {
@@ -167,10 +165,10 @@ func readGRPCS(t *table) healthcheck.Spec {
 }
 
 func readSMTP(t *table) healthcheck.Spec {
-	spec := healthcheck.SMTP{Helo: t.hostName("helo").or("")}
+	spec := healthcheck.SMTP{Helo: t.hostName("helo").value}
 	starttls := t.truth("starttls")
 	secure := readTLSKeys(t)
-	if starttls.or(false) {
+	if starttls.value {
 		t.warnCertificate(secure)
 		spec.StartTLS, spec.TLS = true, secure
 		return spec
@@ -196,7 +194,7 @@ func readPostgreSQL(t *table) healthcheck.Spec {
 	if f := database; f.good && (f.value == "" || healthcheck.Encode(healthcheck.PostgreSQL{Database: f.value}).Validate("postgresql") != nil) {
 		t.found.add(f.place, problem{message: "not the name of a database", legal: "1 to 63 bytes"})
 	}
-	return healthcheck.PostgreSQL{User: readUser(t), Database: database.or("")}
+	return healthcheck.PostgreSQL{User: readUser(t), Database: database.value}
 }
 
 func readFile(t *table) healthcheck.Spec {
@@ -210,17 +208,14 @@ func readFile(t *table) healthcheck.Spec {
 }
 
 func readExec(t *table) healthcheck.Spec {
-	const legal = commandLegal
 	t.require("command")
 	command := t.command("command")
-	user := t.name("user")
-	weight := t.truth("exit_weight")
-	spec := healthcheck.Exec{Command: []string{"/"}, User: user.or("nobody"), ExitWeight: weight.or(false)}
-	for i, f := range command {
-		if i == 0 && f.good && !filepath.IsAbs(f.value) {
-			t.found.add(f.place, problem{message: "not an absolute path", legal: legal})
-		}
-		spec.Command = append(spec.Command[:i], f.value)
+	if len(command) > 0 && command[0].good && !filepath.IsAbs(command[0].value) {
+		t.found.add(command[0].place, problem{message: "not an absolute path", legal: commandLegal})
+	}
+	spec := healthcheck.Exec{Command: each(command, field[string].text), User: t.name("user").or("nobody"), ExitWeight: t.truth("exit_weight").value}
+	if len(command) == 0 {
+		spec.Command = []string{"/"} // finish reports the missing key
 	}
 	return spec
 }

@@ -305,11 +305,9 @@ func (r Real) String() string {
 
 // Nodes returns the names of all nodes that have a priority by name, sorted.
 func (c *Config) Nodes() []string {
-	names := map[string]bool{}
+	names := map[string]uint8{}
 	for _, v := range c.VRRP {
-		for name := range v.Priorities.ByNode {
-			names[name] = true
-		}
+		maps.Copy(names, v.Priorities.ByNode)
 	}
 	return slices.Sorted(maps.Keys(names))
 }

@@ -24,20 +24,14 @@ type Diagnostic struct {
 // Error formats d on one line:
 // "file:line:column: path = value: message (legal: …; did you mean …?)".
 func (d Diagnostic) Error() string {
-	var b strings.Builder
-	b.WriteString(d.File)
+	text := d.File
 	if d.Line > 0 {
-		fmt.Fprintf(&b, ":%d:%d", d.Line, d.Column)
+		text += fmt.Sprintf(":%d:%d", d.Line, d.Column)
 	}
-	b.WriteString(": ")
 	if d.Path != "" {
-		b.WriteString(d.Path)
-		if d.Value != "" {
-			b.WriteString(" = " + d.Value)
-		}
-		b.WriteString(": ")
+		text += ": " + d.Path + given(d.Value != "", "=", d.Value)
 	}
-	b.WriteString(d.Message)
+	text += ": " + d.Message
 	var hints []string
 	if d.Legal != "" {
 		hints = append(hints, "legal: "+d.Legal)
@@ -46,9 +40,9 @@ func (d Diagnostic) Error() string {
 		hints = append(hints, "did you mean "+d.Suggestion+"?")
 	}
 	if len(hints) > 0 {
-		b.WriteString(" (" + strings.Join(hints, "; ") + ")")
+		text += " (" + strings.Join(hints, "; ") + ")"
 	}
-	return b.String()
+	return text
 }
 
 // Diagnostics are several problems in the order of the files.
@@ -59,10 +53,7 @@ const MostShown = 100
 
 // Error formats each problem on its own line. It only counts those after the first MostShown.
 func (ds Diagnostics) Error() string {
-	lines := make([]string, 0, min(len(ds), MostShown+1))
-	for _, d := range ds[:min(len(ds), MostShown)] {
-		lines = append(lines, d.Error())
-	}
+	lines := each(ds[:min(len(ds), MostShown)], Diagnostic.Error)
 	if more := len(ds) - MostShown; more > 0 {
 		lines = append(lines, fmt.Sprintf("… and %d more", more))
 	}
@@ -70,13 +61,7 @@ func (ds Diagnostics) Error() string {
 }
 
 // Unwrap lets errors.As find each Diagnostic.
-func (ds Diagnostics) Unwrap() []error {
-	errs := make([]error, len(ds))
-	for i, d := range ds {
-		errs[i] = d
-	}
-	return errs
-}
+func (ds Diagnostics) Unwrap() []error { return each(ds, func(d Diagnostic) error { return d }) }
 
 func (ds Diagnostics) sort() {
 	slices.SortStableFunc(ds, func(a, b Diagnostic) int {

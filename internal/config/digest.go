@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -28,7 +29,7 @@ func (c *Config) makeDigest() string {
 	head := sumOf(c.canonicalHead())
 	h := sha256.New()
 	h.Write(head[:])
-	for _, s := range slices.SortedFunc(slices.Values(c.Services), func(a, b Service) int { return strings.Compare(a.Name, b.Name) }) {
+	for _, s := range sortedBy(c.Services, func(s Service) string { return s.Name }) {
 		sum := sumOf(serviceKeys.canonical(&s))
 		h.Write(sum[:])
 	}
@@ -57,10 +58,10 @@ type canonicalConfig struct {
 // canonicalHead returns the canonical form without the services.
 func (c *Config) canonicalHead() canonicalConfig {
 	var doc canonicalConfig
-	for _, v := range slices.SortedFunc(slices.Values(c.VRRP), func(a, b VRRP) int { return strings.Compare(a.Name, b.Name) }) {
+	for _, v := range sortedBy(c.VRRP, func(v VRRP) string { return v.Name }) {
 		doc.VRRP = append(doc.VRRP, vrrpKeys.canonical(&v))
 	}
-	for _, g := range slices.SortedFunc(slices.Values(c.SyncGroups), func(a, b SyncGroup) int { return strings.Compare(a.Name, b.Name) }) {
+	for _, g := range sortedBy(c.SyncGroups, func(g SyncGroup) string { return g.Name }) {
 		doc.Groups = append(doc.Groups, syncGroupKeys.canonical(&g))
 	}
 	if c.Sync != nil {
@@ -74,8 +75,15 @@ func (c *Config) canonicalHead() canonicalConfig {
 	return doc
 }
 
-func cmpText[T interface{ String() string }](a, b T) int {
-	return strings.Compare(a.String(), b.String())
+// sortedBy returns a copy of values that is sorted by a text of each.
+func sortedBy[T any](values []T, text func(T) string) []T {
+	return slices.SortedFunc(slices.Values(values), func(a, b T) int { return strings.Compare(text(a), text(b)) })
+}
+
+// withoutEmpty removes the keys with empty values from a canonical table, and returns it.
+func withoutEmpty(table map[string]any) map[string]any {
+	maps.DeleteFunc(table, func(_ string, value any) bool { return empty(value) })
+	return table
 }
 
 // plainTexts returns all fields of each value as text, sorted.
@@ -85,13 +93,9 @@ func plainTexts[T any](values []T) []string {
 	return texts
 }
 
-func sortedText[T interface{ String() string }](values []T, compare func(a, b T) int) []string {
-	sorted := slices.SortedFunc(slices.Values(values), compare)
-	text := make([]string, len(sorted))
-	for i, v := range sorted {
-		text[i] = v.String()
-	}
-	return text
+// sortedText returns the texts of values in the order of compare. It never returns nil, which has a different digest.
+func sortedText[T fmt.Stringer](values []T, compare func(a, b T) int) []string {
+	return append([]string{}, each(slices.SortedFunc(slices.Values(values), compare), T.String)...)
 }
 
 // Different returns the services that differ between two configurations: was has those in old, and

@@ -80,12 +80,7 @@ func fileNames(path string) ([]string, error) {
 		return names, nil
 	}
 	dropIns, err := inDropInFolder(main)
-	for _, name := range dropIns {
-		if strings.HasSuffix(name, ".toml") {
-			names = append(names, name)
-		}
-	}
-	return names, err
+	return append(names, only(dropIns, func(name string) bool { return strings.HasSuffix(name, ".toml") })...), err
 }
 
 // inDropInFolder lists the files in dropInFolder next to main, sorted. It omits hidden files,

@@ -2,6 +2,7 @@ package config
 
 import (
 	"cmp"
+	"fmt"
 	"net"
 	"slices"
 	"strings"
@@ -79,8 +80,8 @@ func (t *table) unknownKey(n *node) problem {
 	if n.form == formTable && (t.section == nodeKeys || t.section == vrrpKeys && t.child("priority") != nil && t.child("priority").form == formTable && t.child("priority").child(n.key) != nil) {
 		return problem{message: "there are no tables for single nodes", legal: "priority = { lvs1 = 150, lvs2 = 100 } in [[vrrp]]; if interface or addresses differ between nodes, a template" + byNetwork}
 	}
-	if what, ok := t.reversed(n); ok {
-		return what
+	if opposite := t.opposite(n); opposite != "" {
+		return problem{message: "unknown key: haldir has a key for the opposite", suggestion: opposite}
 	}
 	if t.section == vrrpKeys && n.key == "check" {
 		return t.checkOutside(n)
@@ -121,24 +122,17 @@ func (t *table) unknownKey(n *node) problem {
 	return problem{message: "unknown key", legal: list(known)}
 }
 
-// reversed recognises the negation of a known key, such as nopreempt.
-func (t *table) reversed(n *node) (problem, bool) {
-	if t.section == nil {
-		return problem{}, false
-	}
-	for _, k := range t.section.keys {
-		_, isTruth := k.kind.(truth)
-		for _, prefix := range []string{"no", "no_", "not_", "disable_", "without_"} {
-			if isTruth && strings.EqualFold(n.key, prefix+k.name) {
-				inverse := " = false"
-				if truths[strings.ToLower(n.text)] == "false" {
-					inverse = " = true"
-				}
-				return problem{message: "unknown key: haldir has a key for the opposite", suggestion: k.name + inverse}, true
+// opposite recognises the negation of a known key, such as nopreempt. It returns that key with the value that n
+// means, or an empty string.
+func (t *table) opposite(n *node) string {
+	for _, prefix := range []string{"no", "no_", "not_", "disable_", "without_"} {
+		if name, negated := strings.CutPrefix(strings.ToLower(n.key), prefix); negated && t.section != nil {
+			if k := t.section.find(name); k != nil && k.kind == kind(truth{}) {
+				return fmt.Sprintf("%s = %t", name, truths[strings.ToLower(n.text)] == "false")
 			}
 		}
 	}
-	return problem{}, false
+	return ""
 }
 
 // renamed returns the problem of a key that haldir calls name. If possible, it suggests that key with a legal value.

@@ -3,8 +3,10 @@ package config
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -46,22 +48,8 @@ func (c Check) String() string { return c.text(c.Options.Shown(c.Type)) }
 func (c Check) identity() string { return c.text(string(c.Options)) }
 
 func (c Check) text(options string) string {
-	text := c.Type
-	if c.Address.IsValid() {
-		text += " of " + c.Address.String()
-	}
-	if c.Port != 0 {
-		text += fmt.Sprintf(" at port %d", c.Port)
-	}
-	if c.ThroughVIP {
-		text += " through the virtual address"
-	}
-	if c.Source != "" {
-		text += " from " + c.Source
-	}
-	if c.Reset {
-		text += " with resets"
-	}
+	text := c.Type + given(c.Address.IsValid(), "of", c.Address.String()) + given(c.Port != 0, "at port", strconv.Itoa(int(c.Port))) +
+		given(c.ThroughVIP, "through", "the virtual address") + given(c.Source != "", "from", c.Source) + given(c.Reset, "with", "resets")
 	text += fmt.Sprintf(" every %s (in doubt %s, down %s, steady %s), timeout %s, rise %d, fall %d",
 		plain.Duration(c.Every), plain.Duration(c.EveryDoubt), plain.Duration(c.EveryDown), plain.Duration(c.EverySteady), plain.Duration(c.Timeout), c.Rise, c.Fall)
 	if !c.FlapDamping {
@@ -75,11 +63,7 @@ func (c Check) text(options string) string {
 
 // Where returns the address that the check of a real server connects to.
 func (c Check) Where(r Real, listen netip.AddrPort) netip.AddrPort {
-	address := c.Address
-	if !address.IsValid() {
-		address = r.Address
-	}
-	return netip.AddrPortFrom(address, cmp.Or(c.Port, r.Port, listen.Port()))
+	return netip.AddrPortFrom(cmp.Or(c.Address, r.Address), cmp.Or(c.Port, r.Port, listen.Port()))
 }
 
 // ChecksOf returns the checks of a real server: its own, or else those of the service. A server
@@ -103,8 +87,7 @@ func (l *loader) decodeChecks(t *table, base *table, ofReal bool) (checks []Chec
 	tables := t.oneOrMore("check")
 	for _, c := range tables {
 		if len(tables) == 1 {
-			c.base = baseOf(c, base)
-			alone = c
+			c.base, alone = baseOf(c, base), c
 		}
 		checks = append(checks, l.decodeCheck(c, ofReal))
 	}
@@ -113,14 +96,7 @@ func (l *loader) decodeChecks(t *table, base *table, ofReal bool) (checks []Chec
 
 // baseOf returns base if own is a check of the same type.
 func baseOf(own, base *table) *table {
-	if base == nil {
-		return nil
-	}
-	inherited := defaultCheckType
-	if n := base.child("type"); n != nil {
-		inherited = n.text
-	}
-	if n := own.child("type"); n != nil && n.text != inherited {
+	if base == nil || own.has("type") && own.textOf("type", "") != base.textOf("type", defaultCheckType) {
 		return nil
 	}
 	return base
@@ -133,10 +109,10 @@ func (l *loader) decodeTarget(c *table, addressed, ofTracker bool) (check Check,
 	own = kindOfCheck(kind.or(defaultCheckType))
 	check.Type = own.name
 	if !own.portless {
-		check.Port = uint16(c.number("port", 1, 65535).or(0))
+		check.Port = uint16(c.number("port", 1, 65535).value)
 	}
 	if addressed {
-		check.Address = c.address("address")
+		check.Address = read[netip.Addr](c, "address", parsed[netip.Addr]{targetLegal, parseTarget}).value
 	}
 	if own.passable() && !ofTracker {
 		via := c.choice("via", []string{"real", "vip"})
@@ -146,12 +122,12 @@ func (l *loader) decodeTarget(c *table, addressed, ofTracker bool) (check Check,
 		}
 	}
 	if slices.Contains(healthcheck.SourcedTypes(), own.name) {
-		from := c.source()
-		check.Source = from.or("")
+		from := read[string](c, "source", matching("an IP address or an interface of this host", "not an address and not an interface name", isSource))
+		check.Source = from.value
 		l.name(from, check.Source, "all checks from it fail")
 	}
 	if slices.Contains(healthcheck.ResettingTypes(), own.name) {
-		check.Reset = c.truth("reset_connections").or(false)
+		check.Reset = c.truth("reset_connections").value
 	}
 	return check, own, kind.sound()
 }
@@ -159,22 +135,29 @@ func (l *loader) decodeTarget(c *table, addressed, ofTracker bool) (check Check,
 func (l *loader) decodeCheck(c *table, ofReal bool) Check {
 	check, own, known := l.decodeTarget(c, ofReal, false)
 	check.readTimes(c, defaultTimes)
-	doubt, down := c.duration("every_doubt", everySpan()), c.duration("every_down", everySpan())
-	steady := c.duration("every_steady", everySpan())
-	damping := c.truth("flap_damping")
+	// Checks do not overlap.
+	check.EveryDoubt = c.duration("every_doubt", everySpan).or(min(check.Every, max(check.Timeout, check.Every/4, everySpan.low)))
+	check.EveryDown = c.duration("every_down", everySpan).or(min(2*check.Every, everySpan.high))
+	check.EverySteady = c.duration("every_steady", everySpan).or(check.Every)
+	check.FlapDamping = c.truth("flap_damping").or(true)
 	if known {
-		check.Options = own.readOptions(c)
-		l.warnExec(own, c)
+		check.Options = l.readOptions(own, c)
 		c.finish()
 	}
-	span := check.Every
-	// Checks do not overlap.
-	check.EveryDoubt = doubt.or(min(span, max(check.Timeout, span/4, everySpan().low)))
-	check.EveryDown = down.or(min(2*span, everySpan().high))
-	check.EverySteady = steady.or(span)
-	check.FlapDamping = damping.or(true)
 	return check
 }
+
+// Defaults of checks.
+const (
+	defaultCheckType = "tcp"
+	defaultTimeout   = time.Second
+)
+
+// The ranges of the times of a check.
+var (
+	everySpan   = span{low: 100 * time.Millisecond, high: time.Hour}
+	timeoutSpan = span{low: 10 * time.Millisecond, high: time.Hour}
+)
 
 // checkTimes are default times of a check.
 type checkTimes struct {
@@ -182,11 +165,11 @@ type checkTimes struct {
 	rise, fall int64
 }
 
-var defaultTimes = checkTimes{every: defaultEvery, rise: defaultRise, fall: defaultFall}
+var defaultTimes = checkTimes{every: 2 * time.Second, rise: 2, fall: 3}
 
 // readTimes reads the keys about time that the checks of real servers and of trackers have.
 func (c *Check) readTimes(t *table, defaults checkTimes) {
-	every, timeout := t.duration("every", everySpan()), t.duration("timeout", timeoutSpan())
+	every, timeout := t.duration("every", everySpan), t.duration("timeout", timeoutSpan)
 	c.Every = every.or(defaults.every)
 	c.Timeout = timeout.or(min(defaultTimeout, c.Every))
 	c.Rise = int(t.number("rise", 1, 100).or(defaults.rise))
@@ -199,42 +182,24 @@ func (c *Check) readTimes(t *table, defaults checkTimes) {
 	}
 }
 
-// source reads the source of a check: an address or an interface.
-func (t *table) source() field[string] {
-	const legal = "an IP address or an interface of this host"
-	f := t.str("source", legal)
-	if !f.good {
-		return f
+// isSource reports whether a text can be the source of a check: an address or an interface.
+func isSource(text string) bool {
+	if address, err := netip.ParseAddr(text); err == nil {
+		return isUnicast(address)
 	}
-	address, err := netip.ParseAddr(f.value)
-	if err != nil && (f.value == "" || len(f.value) > 15 || strings.ContainsAny(f.value, "/ \t\n")) ||
-		err == nil && (address.IsUnspecified() || address.IsMulticast() || address.Zone() != "") {
-		f.good = false
-		t.found.add(f.place, problem{message: "not an address and not an interface name", legal: legal})
-	}
-	return f
+	return text != "" && len(text) <= 15 && !strings.ContainsAny(text, "/ \t\n")
 }
 
 // warnExec warns if this host cannot run the program of a check.
-func (l *loader) warnExec(kind checkKind, c *table) {
-	if kind.name != "exec" || !c.isSet("command") {
+func (l *loader) warnExec(c *table) {
+	if !c.isSet("command") || l.opt.Runnable == nil || l.opt.Program == nil {
 		return
 	}
-	words, user := c.child("command"), "nobody"
-	command := []string{words.text}
-	if words.form == formList {
-		command[0] = words.first.text
-	}
-	command[0], _, _ = strings.Cut(command[0], " ")
-	if c.isSet("user") {
-		user = c.child("user").text
-	}
-	if l.opt.Runnable == nil || l.opt.Program == nil {
-		return
-	}
-	err := l.opt.Program(command, user)
+	words, user := c.child("command"), c.textOf("user", "nobody")
+	program, _, _ := strings.Cut(cmp.Or(words.first, words).text, " ")
+	err := l.opt.Program([]string{program}, user)
 	if err == nil {
-		err = l.opt.Runnable(command[0], user)
+		err = l.opt.Runnable(program, user)
 	}
 	if err != nil {
 		l.found.warn(c.at("command"), problem{message: "on this host: " + err.Error()})
@@ -242,18 +207,15 @@ func (l *loader) warnExec(kind checkKind, c *table) {
 }
 
 // address reads an IP address without port or prefix length.
-func (t *table) address(key string) netip.Addr {
-	const legal = "an IP address without port"
-	f := t.str(key, legal)
-	if !f.good {
-		return netip.Addr{}
+const targetLegal = "an IP address without port"
+
+// parseTarget reads the address that a check goes to.
+func parseTarget(text string) (netip.Addr, problem) {
+	address, _ := netip.ParseAddr(text)
+	if !isUnicast(address) {
+		return address, problem{message: "no host can have this address", legal: targetLegal}
 	}
-	address, err := netip.ParseAddr(f.value)
-	if err != nil || address.IsUnspecified() || address.IsMulticast() || address.Zone() != "" {
-		t.found.add(f.place, problem{message: "no host can have this address", legal: legal})
-		return netip.Addr{}
-	}
-	return address.Unmap()
+	return address.Unmap(), problem{}
 }
 
 // canonicalChecks returns the checks in the form of the file: one table, or a sorted list,
@@ -262,7 +224,7 @@ func canonicalChecks(checks []Check) any {
 	if len(checks) == 0 {
 		return nil
 	}
-	tables := each(sortedChecks(checks), Check.ofReal)
+	tables := each(sortedBy(checks, Check.identity), Check.ofReal)
 	if len(tables) == 1 {
 		return tables[0]
 	}
@@ -289,26 +251,14 @@ func (c Check) canonical() map[string]any {
 	keys["timeout"] = plain.Duration(c.Timeout)
 	keys["rise"] = c.Rise
 	keys["fall"] = c.Fall
-	if c.Port != 0 {
-		keys["port"] = int(c.Port)
-	}
+	maps.Copy(keys, withoutEmpty(map[string]any{"port": int(c.Port), "source": c.Source, "reset_connections": c.Reset}))
 	if c.ThroughVIP {
 		keys["via"] = "vip"
-	}
-	if c.Source != "" {
-		keys["source"] = c.Source
-	}
-	if c.Reset {
-		keys["reset_connections"] = true
 	}
 	if c.Address.IsValid() {
 		keys["address"] = c.Address.String()
 	}
 	return keys
-}
-
-func sortedChecks(checks []Check) []Check {
-	return slices.SortedFunc(slices.Values(checks), func(a, b Check) int { return strings.Compare(a.identity(), b.identity()) })
 }
 
 // MarkCount is the number of firewall marks that are reserved for checks. Config.MarkBase is the first.

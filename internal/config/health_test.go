@@ -68,7 +68,7 @@ address = "192.0.2.13"
 	path := string(healthcheck.Encode(healthcheck.HTTP{Path: "/healthz"}))
 	path = strings.Trim(path, "{}")
 	own := s.ChecksOf(s.Real[0])
-	if c := own[0]; len(own) != 1 || c.Type != "http" || c.Every != 3*time.Second || c.Fall != 7 || c.Rise != defaultRise ||
+	if c := own[0]; len(own) != 1 || c.Type != "http" || c.Every != 3*time.Second || c.Fall != 7 || c.Rise != int(defaultTimes.rise) ||
 		!strings.Contains(string(c.Options), path) {
 		t.Errorf("checks of the first: %v", own)
 	}
@@ -77,7 +77,7 @@ address = "192.0.2.13"
 		t.Errorf("the first is checked at %s, want %s", got, want)
 	}
 	other := s.ChecksOf(s.Real[1])
-	if c := other[0]; c.Type != "tcp" || c.Every != defaultEvery || c.Options != "" {
+	if c := other[0]; c.Type != "tcp" || c.Every != defaultTimes.every || c.Options != "" {
 		t.Errorf("checks of the second: %v, want a tcp check with defaults", other)
 	}
 	if got, want := other[0].Where(s.Real[1], listen), netip.MustParseAddrPort("192.0.2.12:80"); got != want {

@@ -3,7 +3,6 @@ package config
 import (
 	"fmt"
 	"net/netip"
-	"slices"
 	"time"
 )
 
@@ -22,7 +21,7 @@ var serviceKeys = newSection("[[service]]",
 			if s.FWMark == 0 {
 				return sortedText(s.Listen, netip.AddrPort.Compare)
 			}
-			return sortedText(s.Marked, func(a, b Range) int { return cmpText(a, b) })
+			return each(sortedBy(s.Marked, Range.String), Range.String)
 		}),
 		help: `Virtual addresses of one [[vrrp]] with ports. Addresses and ports may be ranges, as in "192.0.2.100-192.0.2.109:80" and "192.0.2.100:8000-8099", with up to 64 combinations. The kernel balances each of them separately.`,
 	},
@@ -74,11 +73,7 @@ var serviceKeys = newSection("[[service]]",
 			if s.Forward != "tun" {
 				return map[string]any(nil)
 			}
-			c := map[string]any{"type": tunnel.Type, "checksum": tunnel.Checksum}
-			if tunnel.Port != 0 {
-				c["port"] = int(tunnel.Port)
-			}
-			return c
+			return withoutEmpty(map[string]any{"type": tunnel.Type, "checksum": tunnel.Checksum, "port": int(tunnel.Port)})
 		}),
 	},
 	key{name: "quorum", kind: whole{1, 1<<32 - 1}, preset: "1", in: in(func(s *Service) *uint32 { return &s.Pool.Quorum }), help: "The sum of weights that must be up, at most that of all real servers. docs/ipvs.md explains this and the following keys."},
@@ -120,14 +115,17 @@ var serviceKeys = newSection("[[service]]",
 		name: "stateless", kind: truth{}, preset: "false", traits: brief, in: in(func(s *Service) *bool { return &s.Stateless }),
 		help: "Whether either director can continue any connection without having seen it, because only the client's address selects the real server. Needs the scheduler mh, which becomes the default, or sh. Not with nat or persistence. See docs/connections.md.",
 	},
-	key{name: "check", kind: special("[service.check]"), traits: brief | secretive, value: valueOf(func(s *Service) any { return canonicalChecks(s.Checks) })},
+	key{
+		name: "check", kind: special("[service.check]"), traits: brief | secretive, value: valueOf(func(s *Service) any { return canonicalChecks(s.Checks) }),
+		parts: valueOf(func(s *Service) any { return s.Checks }),
+	},
 	key{name: "healthy_when", kind: oneOf{"all", "any"}, preset: `"all"`, traits: brief | implied, in: in(func(s *Service) *string { return &s.HealthyWhen }), help: `With several checks: whether a real server must pass "all" of them or "any".`},
 	key{name: "notify", kind: special("[service.notify]"), traits: brief | late | secretive, value: valueOf(func(s *Service) any { return canonicalNotify(s.Notify) })},
 	key{
-		name: "real", kind: special("[[service.real]]"), traits: must,
+		name: "real", kind: special("[[service.real]]"), traits: must, parts: valueOf(func(s *Service) any { return s.Real }),
 		value: valueOf(func(s *Service) any {
 			reals := make([]canonicalBlock, len(s.Real))
-			for i, r := range slices.SortedFunc(slices.Values(s.Real), func(a, b Real) int { return cmpText(a, b) }) {
+			for i, r := range sortedBy(s.Real, Real.String) {
 				reals[i] = realKeys.canonical(&r)
 			}
 			return reals
@@ -160,6 +158,7 @@ var realKeys = newSection("[[service.real]]",
 	key{name: "lower", kind: whole{1, 1<<32 - 1}, traits: brief, sample: "800", in: in(func(r *Real) *uint32 { return &r.Lower }), help: "Default: three quarters of upper."},
 	key{
 		name: "check", kind: special("[service.real.check]"), traits: brief | secretive, value: valueOf(func(r *Real) any { return canonicalChecks(r.Checks) }),
-		help: "A check for this server, with the keys of [service.check]. Missing keys are taken from there, unless the types differ or there are several checks. The additional key address is checked instead of the real server's address.",
+		parts: valueOf(func(r *Real) any { return r.Checks }),
+		help:  "A check for this server, with the keys of [service.check]. Missing keys are taken from there, unless the types differ or there are several checks. The additional key address is checked instead of the real server's address.",
 	},
 )

@@ -26,8 +26,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 	},
 	key{
 		name: "checksum", kind: oneOf{"rfc5798", "rfc9568"}, preset: `"rfc5798"`, traits: brief, in: in(func(v *VRRP) *string { return &v.Checksum }),
-		value: valueOf(func(v *VRRP) any { return v.Checksum }),
-		help:  `The checksum of version 3 over IPv4: "rfc5798" includes the source and destination addresses, as most other implementations expect, and "rfc9568" does not. haldir accepts both. Not with version = 2.`,
+		help: `The checksum of version 3 over IPv4: "rfc5798" includes the source and destination addresses, as most other implementations expect, and "rfc9568" does not. haldir accepts both. Not with version = 2.`,
 	},
 	key{
 		name: "authentication", kind: password{}, traits: brief | secretive, sample: `"k3eps0ut"`,
@@ -74,13 +73,18 @@ var vrrpKeys = newSection("[[vrrp]]",
 	},
 	key{
 		name: "also", kind: special(alsoLegal), traits: brief, sample: `["192.0.2.101/24 dev eth1 label eth1:web"]`, value: valueOf(func(v *VRRP) any { return plainTexts(v.Also) }),
-		help: "More addresses that move with the virtual router but are not in its adverts. There may be any number of them, on any interface, with the same options. Services may listen on them.",
+		parts: valueOf(func(v *VRRP) any { return each(v.Also, ExtraAddress.text) }),
+		help:  "More addresses that move with the virtual router but are not in its adverts. There may be any number of them, on any interface, with the same options. Services may listen on them.",
 	},
 	key{
 		name: "routes", kind: special(routeLegal), traits: brief, sample: `["default via 192.0.2.1 dev eth0 src 192.0.2.100 table 100"]`, value: valueOf(func(v *VRRP) any { return plainTexts(v.Routes) }),
-		help: "Routes and routing rules that exist only on the master, in the syntax of the ip command. A route has a destination or default, optionally after blackhole, unreachable or prohibit, then via, dev, src, metric, table and onlink. A rule has from or to, iif, fwmark, lookup and a priority from 1 to 32765. haldir marks them with protocol 72 and does not change any others.",
+		parts: valueOf(func(v *VRRP) any { return each(v.Routes, Route.text) }),
+		help:  "Routes and routing rules that exist only on the master, in the syntax of the ip command. A route has a destination or default, optionally after blackhole, unreachable or prohibit, then via, dev, src, metric, table and onlink. A rule has from or to, iif, fwmark, lookup and a priority from 1 to 32765. haldir marks them with protocol 72 and does not change any others.",
 	},
-	key{name: "rules", kind: special(ruleLegal), traits: brief, sample: `["from 192.0.2.100 lookup 100 priority 1000"]`, value: valueOf(func(v *VRRP) any { return plainTexts(v.Rules) })},
+	key{
+		name: "rules", kind: special(ruleLegal), traits: brief, sample: `["from 192.0.2.100 lookup 100 priority 1000"]`, value: valueOf(func(v *VRRP) any { return plainTexts(v.Rules) }),
+		parts: valueOf(func(v *VRRP) any { return each(v.Rules, Rule.text) }),
+	},
 	key{
 		name: "peers", kind: special(peerLegal), traits: brief, sample: `["192.0.2.1", "192.0.2.2", "fe80::1", "fe80::2"]`,
 		value: valueOf(func(v *VRRP) any { return sortedText(v.Peers, netip.Addr.Compare) }),
@@ -103,7 +107,10 @@ var vrrpKeys = newSection("[[vrrp]]",
 		help: "Whether this node ignores adverts that its own firewall drops. By default they count, because a node that misses the adverts of the master becomes a second one.",
 	},
 	key{name: "garp", kind: group{garpKeys}, in: in(func(v *VRRP) *GARP { return &v.GARP }), value: valueOf(func(v *VRRP) any { return garpKeys.canonical(&v.GARP) })},
-	key{name: "track", kind: special("[[vrrp.track]]"), traits: brief | secretive, value: valueOf(func(v *VRRP) any { return canonicalTrack(v.Track) })},
+	key{
+		name: "track", kind: special("[[vrrp.track]]"), traits: brief | secretive, value: valueOf(func(v *VRRP) any { return canonicalTrack(v.Track) }),
+		parts: valueOf(func(v *VRRP) any { return v.Track }),
+	},
 	key{
 		name: "keep_if_all_down", kind: truth{}, preset: "false", traits: brief | late, in: in(func(v *VRRP) *bool { return &v.KeepIfAllDown }),
 		help: "Whether the last master keeps the addresses while trackers without a weight are down on every node. By default no node has them then. It is the same on all directors.",
@@ -157,7 +164,8 @@ var syncGroupKeys = newSection("[[sync_group]]",
 	},
 	key{
 		name: "track", kind: special("[[sync_group.track]]"), traits: brief | secretive, sample: `[{ interface = "eth2" }]`, value: valueOf(func(g *SyncGroup) any { return canonicalTrack(g.Track) }),
-		help: "Trackers for all members. The trackers of each member also apply to the whole group.",
+		parts: valueOf(func(g *SyncGroup) any { return g.Track }),
+		help:  "Trackers for all members. The trackers of each member also apply to the whole group.",
 	},
 	key{name: "notify", kind: special("[sync_group.notify]"), traits: brief | secretive, value: valueOf(func(g *SyncGroup) any { return canonicalNotify(g.Notify) })},
 )

@@ -1,8 +1,10 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
+	"net"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -33,10 +35,7 @@ func (r Range) String() string {
 
 // Addresses returns every virtual address of s once, sorted.
 func (s Service) Addresses() []netip.Addr {
-	var all []netip.Addr
-	for _, listen := range s.Listen {
-		all = append(all, listen.Addr())
-	}
+	all := each(s.Listen, netip.AddrPort.Addr)
 	for _, r := range s.Marked {
 		all = slices.AppendSeq(all, r.addresses())
 	}
@@ -56,11 +55,7 @@ func (s Service) Endpoints() []netip.AddrPort {
 	if s.FWMark == 0 {
 		return s.Listen
 	}
-	ends := make([]netip.AddrPort, len(s.Marked))
-	for i, r := range s.Marked {
-		ends[i] = netip.AddrPortFrom(r.From, r.FromPort)
-	}
-	return ends
+	return each(s.Marked, func(r Range) netip.AddrPort { return netip.AddrPortFrom(r.From, r.FromPort) })
 }
 
 const (
@@ -86,23 +81,18 @@ func parseRange(text string) (Range, problem) {
 	if !manyPorts {
 		toPort = fromPort
 	}
-	from, what := parseListen(join(fromHost, fromPort))
-	if what.message == "" {
-		var to netip.AddrPort
-		to, what = parseListen(join(toHost, toPort))
-		r := Range{from.Addr(), to.Addr(), from.Port(), to.Port()}
-		switch {
-		case what.message != "":
-		case r.From.BitLen() != r.To.BitLen() || r.To.Less(r.From) || r.ToPort < r.FromPort:
-			return r, problem{message: "the range ends before it begins", legal: rangeLegal}
-		case !r.bounded():
-			return r, problem{message: fmt.Sprintf("the range has more than %d addresses", maxRange), legal: rangeLegal}
-		default:
-			return r, problem{}
-		}
+	from, wrongFrom := parseListen(net.JoinHostPort(fromHost, fromPort))
+	to, wrongTo := parseListen(net.JoinHostPort(toHost, toPort))
+	r := Range{from.Addr(), to.Addr(), from.Port(), to.Port()}
+	switch wrong := cmp.Or(wrongFrom, wrongTo); {
+	case wrong.message != "":
+		return r, problem{message: wrong.message, legal: rangeLegal}
+	case r.From.BitLen() != r.To.BitLen() || r.To.Less(r.From) || r.ToPort < r.FromPort:
+		return r, problem{message: "the range ends before it begins", legal: rangeLegal}
+	case !r.bounded():
+		return r, problem{message: fmt.Sprintf("the range has more than %d addresses", maxRange), legal: rangeLegal}
 	}
-	what.legal, what.suggestion = rangeLegal, ""
-	return Range{}, what
+	return r, problem{}
 }
 
 // cutPort splits text at the colon before the ports.
@@ -112,13 +102,6 @@ func cutPort(text string) (hosts, ports string, ok bool) {
 		return text, "", false
 	}
 	return strings.TrimSuffix(strings.TrimPrefix(text[:i], "["), "]"), text[i+1:], true
-}
-
-func join(host, port string) string {
-	if strings.Contains(host, ":") {
-		host = "[" + host + "]"
-	}
-	return host + ":" + port
 }
 
 // addresses yields all addresses of the range in order.
@@ -190,8 +173,7 @@ func (b *serviceBlock) finishMark() {
 	if !b.isSet("fwmark") || len(b.listen) == 0 {
 		return
 	}
-	s.Marked = b.marked
-	slices.SortFunc(s.Marked, func(x, y Range) int { return strings.Compare(x.String(), y.String()) })
+	s.Marked = sortedBy(b.marked, Range.String)
 	s.Listen = nil
 	for _, six := range []bool{false, true} {
 		if i := slices.IndexFunc(b.listen, func(f listenField) bool { return f.at.Addr().Is6() == six }); i >= 0 {
@@ -199,10 +181,8 @@ func (b *serviceBlock) finishMark() {
 		}
 	}
 	port := b.marked[0].FromPort
-	for _, r := range b.marked {
-		if r.FromPort != port || r.ToPort != port {
-			port = 0
-		}
+	if slices.ContainsFunc(b.marked, func(r Range) bool { return r.FromPort != port || r.ToPort != port }) {
+		port = 0
 	}
 	setPorts := func(checks []Check, mapped bool) {
 		for i := range checks {

@@ -54,16 +54,9 @@ func (l *loader) decodeMove(t *table, own bool) *Move {
 func parseMoved(text string) (netip.Addr, problem) {
 	address, err := netip.ParseAddr(text)
 	if err != nil {
-		suggestion := ""
-		if prefix, err := netip.ParsePrefix(text); err == nil {
-			suggestion = `"` + prefix.Addr().String() + `"`
-		}
-		return address, problem{"not an address" + reason(err), movedLegal, suggestion}
+		return address, problem{"not an address" + reason(err), movedLegal, withoutLength(text)}
 	}
-	if !isHost(address) {
-		return address, problem{"no host can have this address", movedLegal, ""}
-	}
-	return address, checkForm(address, movedLegal)
+	return address, checkHost(address, movedLegal)
 }
 
 // canonicalMove returns the form of the file.
@@ -71,12 +64,8 @@ func canonicalMove(m *Move) map[string]any {
 	if m == nil {
 		return nil
 	}
-	c := map[string]any{"take": []string(m.Take), "user": m.User, "timeout": plain.Duration(m.Timeout)}
-	if len(m.Here) > 0 {
-		c["here"] = []string(m.Here)
-	}
-	if len(m.Addresses) > 0 {
-		c["addresses"] = sortedText(m.Addresses, netip.Addr.Compare)
-	}
-	return c
+	return withoutEmpty(map[string]any{
+		"take": []string(m.Take), "here": []string(m.Here), "addresses": sortedText(m.Addresses, netip.Addr.Compare),
+		"user": m.User, "timeout": plain.Duration(m.Timeout),
+	})
 }

@@ -31,7 +31,7 @@ func (doc *document) warnNodes() {
 				report(b.byNode[name].as(theKey), problem{message: "expected the name of a node, not its role: no host recognises itself by this", legal: fmt.Sprintf("short host names; this host is %s", node)})
 			}
 		}
-		if len(listed) == 1 && b.byNode[listed[0]].good {
+		if len(listed) == 1 {
 			doc.report.warn(b.at("priority"), problem{message: "this lists only " + listed[0] + ", so no node can take over from it", legal: "a priority for each director: { lvs1 = 150, lvs2 = 100 }"})
 		}
 	}

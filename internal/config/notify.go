@@ -1,7 +1,6 @@
 package config
 
 import (
-	"net/url"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -76,15 +75,9 @@ func (l *loader) decodeHook(t *table, state, user string) (hook NotifyHook) {
 		hook.Command = l.decodeProgram(t, state, user)
 	case formTable:
 		c := v.table()
-		c.known = append(c.known, "command")
-		if c.child("command") != nil {
-			hook.Command = l.decodeProgram(c, "command", user)
-		}
-		to := c.text("url", "an http or https URL")
-		if f := to; f.good {
-			text, known := c.found.reveal(f.value)
-			u, err := url.Parse(text)
-			if known && (err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "") {
+		hook.Command = l.decodeProgram(c, "command", user)
+		if f := c.text("url", "an http or https URL"); f.good {
+			if text, known := c.found.reveal(f.value); known && webURL(text) == nil {
 				c.found.add(f.place, problem{message: "not an http or https URL", legal: `such as "https://hooks.example.org/haldir"`})
 			}
 			hook.URL = Secret(f.value)
@@ -99,18 +92,17 @@ func (l *loader) decodeHook(t *table, state, user string) (hook NotifyHook) {
 }
 
 func (l *loader) decodeProgram(t *table, key, user string) (command []string) {
-	const legal = commandLegal
 	words := t.command(key)
 	runs := false
 	for i, f := range words {
 		switch {
 		case !f.good:
 		case strings.ContainsRune(f.value, 0):
-			t.found.add(f.place, problem{message: "a NUL character is not allowed", legal: legal})
+			t.found.add(f.place, problem{message: "a NUL character is not allowed", legal: commandLegal})
 		case i == 0 && strings.Contains(f.value, "://"):
 			t.found.add(f.place, problem{message: "expected a program, not a URL", legal: `{ url = "https://..." }`})
 		case i == 0 && !filepath.IsAbs(f.value):
-			what := problem{message: "not an absolute path", legal: legal}
+			what := problem{message: "not an absolute path", legal: commandLegal}
 			if f.value == "systemctl" {
 				what.legal = `"/usr/bin/systemctl", with user = "root" in the same table`
 			}
@@ -120,12 +112,13 @@ func (l *loader) decodeProgram(t *table, key, user string) (command []string) {
 		}
 		command = append(command, f.value)
 	}
-	if runs && user == "nobody" && slices.Contains([]string{"systemctl", "service"}, filepath.Base(command[0])) {
+	if !runs {
+		return command
+	}
+	if user == "nobody" && slices.Contains([]string{"systemctl", "service"}, filepath.Base(command[0])) {
 		t.found.warn(words[0].as(theBlock), problem{message: "this runs as nobody, who may not start or stop units", legal: `user = "root" in the same table`})
 	}
-	if runs {
-		l.programs = append(l.programs, program{words[0].place, command, user})
-	}
+	l.programs = append(l.programs, program{words[0].place, command, user})
 	return command
 }
 
@@ -142,14 +135,7 @@ func canonicalNotify(n *Notify) map[string]any {
 	}
 	c := map[string]any{"user": n.User, "timeout": plain.Duration(n.Timeout)}
 	for state, hook := range n.On {
-		h := map[string]any{}
-		if len(hook.Command) > 0 {
-			h["command"] = []string(hook.Command)
-		}
-		if hook.URL != "" {
-			h["url"] = string(hook.URL)
-		}
-		c[state] = h
+		c[state] = withoutEmpty(map[string]any{"command": []string(hook.Command), "url": string(hook.URL)})
 	}
 	return c
 }

@@ -76,10 +76,8 @@ func (c *Config) ineffective(v VRRP) []string {
 		if base := v.Priorities.For(name); base != 0 {
 			nodes = append(nodes, node{name, base, c.PriorityRange(v, base)})
 		}
-	}
-	for _, n := range nodes {
-		if n.base == track.Owner {
-			out = append(out, fmt.Sprintf("weights have no effect on the priority 255 of %s", n.name))
+		if v.Priorities.For(name) == track.Owner {
+			out = append(out, fmt.Sprintf("weights have no effect on the priority 255 of %s", name))
 		}
 	}
 	if len(nodes) < 2 || !v.Preempt {

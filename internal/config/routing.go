@@ -84,10 +84,9 @@ func parseRoute(text string) (Route, problem) {
 		option{"table", routingTable(&r.Table)},
 		option{"onlink", func(string) problem { r.OnLink = true; return problem{} }},
 	)
-	if what.message != "" {
-		return r, what
+	if what.message == "" {
+		what = r.complete(words[0])
 	}
-	what = r.complete(words[0])
 	return r, what
 }
 
@@ -103,12 +102,12 @@ func (r *Route) complete(destination string) problem {
 	} else if what := readOptions([]string{"destination", destination}, routeLegal, option{"destination", network(&r.Destination)}); what.message != "" {
 		return what
 	}
-	for option, a := range map[string]netip.Addr{"via": r.Gateway, "src": r.Source} {
-		if a.IsValid() && a.Is4() != r.Destination.Addr().Is4() {
-			return problem{message: option + " " + a.String() + " and the destination have different families", legal: routeLegal}
-		}
-	}
+	foreign := func(a netip.Addr) bool { return a.IsValid() && a.Is4() != r.Destination.Addr().Is4() }
 	switch {
+	case foreign(r.Gateway):
+		return problem{message: "via " + r.Gateway.String() + " and the destination have different families", legal: routeLegal}
+	case foreign(r.Source):
+		return problem{message: "src " + r.Source.String() + " and the destination have different families", legal: routeLegal}
 	case r.Kind == netif.Unicast && !r.Gateway.IsValid() && r.Interface == "":
 		return problem{message: "via or dev is missing", legal: routeLegal}
 	case r.Kind != netif.Unicast && (r.Gateway.IsValid() || r.Interface != "" || r.OnLink):
@@ -149,8 +148,8 @@ func parseRule(text string) (Rule, problem) {
 
 func hostAddress(to *netip.Addr) func(string) problem {
 	return func(value string) problem {
-		addr, err := netip.ParseAddr(value)
-		if err != nil || addr.Zone() != "" || addr.Is4In6() || addr.IsUnspecified() || addr.IsMulticast() {
+		addr, _ := netip.ParseAddr(value)
+		if !isUnicast(addr) || addr.Is4In6() {
 			return problem{message: "not the address of a host"}
 		}
 		*to = addr
@@ -219,7 +218,7 @@ func routingTable(to *int) func(string) problem {
 	}
 }
 
-// given formats an option for readOptions, or returns an empty string if it is not set.
+// given formats an optional part of a text, such as an option for readOptions. It returns an empty string if that is not set.
 func given(set bool, name, value string) string {
 	if !set {
 		return ""

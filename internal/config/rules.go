@@ -199,7 +199,7 @@ func (doc *document) warnEqual(b *vrrpBlock) {
 		f := b.byNode[node]
 		if other, equal := first[f.value]; !equal {
 			first[f.value] = node
-		} else if f.good {
+		} else {
 			doc.report.warn(f.place, problem{message: fmt.Sprintf("the same priority as %s: the first master stays, and if they start together, the higher address wins", other)})
 		}
 	}

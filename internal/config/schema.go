@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 )
 
 // key describes one key of the configuration. Reading, messages, suggestions, the digest and the
@@ -19,6 +18,8 @@ type key struct {
 	// returns its canonical value.
 	in    func(block any) any
 	value func(block any) any
+	// parts returns the value for Changes, if it has named parts or its canonical form differs from the file.
+	parts func(block any) any
 	traits
 	help   string
 	sample string // the value in the reference if there is no preset
@@ -41,7 +42,7 @@ func in[T, F any](field func(*T) *F) func(any) any {
 	return func(block any) any { return field(block.(*T)) }
 }
 
-// valueOf returns the function for key.value.
+// valueOf returns the function for key.value or key.parts.
 func valueOf[T any](text func(*T) any) func(any) any {
 	return func(block any) any { return text(block.(*T)) }
 }
@@ -199,15 +200,3 @@ func keyCalled(name string) *key {
 func repeats(name string) bool {
 	return slices.Contains([]string{"vrrp", "service", "sync_group", "service.real", "service.check", "service.real.check", "vrrp.track", "sync_group.track"}, name)
 }
-
-func everySpan() span   { return span{low: 100 * time.Millisecond, high: time.Hour} }
-func timeoutSpan() span { return span{low: 10 * time.Millisecond, high: time.Hour} }
-
-// Defaults of checks.
-const (
-	defaultCheckType = "tcp"
-	defaultEvery     = 2 * time.Second
-	defaultTimeout   = time.Second
-	defaultRise      = 2
-	defaultFall      = 3
-)

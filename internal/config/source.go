@@ -131,12 +131,7 @@ func (f findings) haveErrors() bool {
 // diagnose returns the findings of one severity in the order of the files, each once: a
 // table that others inherit from is read several times.
 func (f findings) diagnose(severity severity) Diagnostics {
-	var all Diagnostics
-	for _, f := range f {
-		if f.severity == severity {
-			all = append(all, f.diagnostic())
-		}
-	}
+	all := Diagnostics(each(only(f, func(f finding) bool { return f.severity == severity }), finding.diagnostic))
 	all.sort()
 	return slices.Compact(all)
 }

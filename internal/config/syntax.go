@@ -2,19 +2,19 @@ package config
 
 import (
 	"regexp"
+	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/haldir-lb/haldir/internal/lazy"
 )
 
 // syntaxError is an error in the syntax, with the range of its text.
 type syntaxError struct {
-	at, end int
+	at, end int    // end is zero if messages show no text
 	key     string // whose value it is, or empty
 	what    problem
 }
-
-func (m *syntaxError) Error() string { return m.what.message }
 
 // finding returns the place of m.
 func (m *syntaxError) finding(src *source) place {
@@ -57,12 +57,9 @@ func explain(text string, at int, said string) *syntaxError {
 			}}
 		}
 	}
-	for _, other := range []struct {
-		is   *regexp.Regexp
-		name string
-	}{{yamlText(), "YAML"}, {jsonText(), "JSON"}} {
-		if m := other.is.FindStringIndex(text); m != nil {
-			return &syntaxError{at: m[0], end: m[0], what: problem{message: "this is " + other.name + ", not TOML", legal: `[[vrrp]], then a line name = "edge" and so on, as in etc/haldir.toml`}}
+	for name, begins := range map[string]*regexp.Regexp{"YAML": yamlText(), "JSON": jsonText()} {
+		if begins.MatchString(text) {
+			return &syntaxError{what: problem{message: "this is " + name + ", not TOML", legal: `[[vrrp]], then a line name = "edge" and so on, as in etc/haldir.toml`}}
 		}
 	}
 	at = min(at, len(text))
@@ -76,7 +73,7 @@ func explain(text string, at int, said string) *syntaxError {
 			return open
 		}
 	}
-	slip := &syntaxError{at: at, end: at}
+	slip := &syntaxError{at: at}
 	body := strings.TrimLeft(line, " \t")
 	indent := len(line) - len(body)
 	switch m := assignment().FindStringSubmatchIndex(line); {
@@ -88,7 +85,6 @@ func explain(text string, at int, said string) *syntaxError {
 		slip.what = problem{message: "not a key, and not a comment", legal: "a comment begins with #"}
 	case m == nil && unseen(line) >= 0 && !strings.HasPrefix(body, "["):
 		slip.at = start + unseen(line)
-		slip.end = slip.at
 		slip.what = problem{message: "there is " + firstInvisible(line) + hiddenHere, legal: hiddenLegal}
 	case m != nil && strings.HasPrefix(line[m[1]:], "="):
 		slip.key = line[m[2]:m[3]]
@@ -102,12 +98,10 @@ func explain(text string, at int, said string) *syntaxError {
 		slip.header(start+indent, body)
 	case unassigned().MatchString(line) && !strings.ContainsAny(body[:1], `"',`):
 		m := unassigned().FindStringSubmatch(line)
-		slip.at, slip.end = start+indent, start+len(line)
+		slip.at = start + indent
 		slip.what = problem{message: "the equals sign is missing between a key and its value", legal: "key = value"}
 		if value, _ := mend(m[2], m[1]); value != "" && showable(m[1]) {
-			slip.what.suggestion = m[1] + " = " + value
-		} else {
-			slip.end = slip.at
+			slip.end, slip.what.suggestion = start+len(line), m[1]+" = "+value
 		}
 	case strings.Contains(said, "'=' after key") && isName(body):
 		slip.what = problem{message: "not a key with a value, and not a comment", legal: "key = value"}
@@ -138,7 +132,7 @@ func (m *syntaxError) mend(text string, from, to int, key string) {
 		return
 	}
 	m.at, m.what = from, cause
-	if m.end = from; value != "" && showable(key) {
+	if value != "" && showable(key) {
 		m.end, m.what.suggestion = from+len(withoutComment(text[from:to])), value
 	}
 }
@@ -174,7 +168,7 @@ func openList(text string, start int) *syntaxError {
 		if m := assignment().FindStringSubmatchIndex(line); m != nil {
 			open := line[m[1]:]
 			closing := map[bool]string{true: " }", false: "]"}[strings.HasPrefix(open, "{")]
-			slip := &syntaxError{at: from + m[1], end: from + m[1], key: line[m[2]:m[3]]}
+			slip := &syntaxError{at: from + m[1], key: line[m[2]:m[3]]}
 			slip.what = problem{message: "this list or table is never closed", legal: strings.TrimSpace(closing) + " at its end"}
 			fixed := strings.TrimRight(withoutComment(open), ", ") + closing
 			if readable(fixed) && showable(slip.key) {
@@ -189,13 +183,10 @@ func openList(text string, start int) *syntaxError {
 
 // keyAbove returns the key of the last line that has one.
 func keyAbove(text string) string {
-	for text != "" {
-		text = strings.TrimSuffix(text, "\n")
-		i := strings.LastIndexByte(text, '\n') + 1
-		if m := assignment().FindStringSubmatch(text[i:]); m != nil {
+	for _, line := range slices.Backward(strings.Split(text, "\n")) {
+		if m := assignment().FindStringSubmatch(line); m != nil {
 			return m[1]
 		}
-		text = text[:i]
 	}
 	return ""
 }
@@ -228,10 +219,8 @@ func invisible(r rune) string {
 		return "a soft hyphen"
 	case 0x200E, 0x200F, 0x202A, 0x202B, 0x202C, 0x202D, 0x202E, 0x2066, 0x2067, 0x2068, 0x2069:
 		return "a mark for the direction of text"
-	case 0x3000, 0x2028, 0x2029, 0x205F, 0x85:
-		return "an unusual space"
 	}
-	if 0x2000 <= r && r <= 0x200A {
+	if r > unicode.MaxASCII && unicode.IsSpace(r) {
 		return "an unusual space"
 	}
 	return ""

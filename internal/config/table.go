@@ -68,6 +68,14 @@ func (t *table) valueOf(n *node) value { return value{place{src: t.src, node: n}
 // child returns the value of key in the table itself, or nil.
 func (t *table) child(key string) *node { return t.node.child(key) }
 
+// textOf returns the text of a value in the table itself, or fallback if it is missing.
+func (t *table) textOf(key, fallback string) string {
+	if n := t.child(key); n != nil {
+		return n.text
+	}
+	return fallback
+}
+
 // at returns the place of a key, or of the table if the key is missing.
 func (t *table) at(key string) place {
 	if n := t.child(key); n != nil {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -60,14 +61,12 @@ func (l *loader) decodeTracker(t *table) (trackBlock, bool) {
 	}
 	switch len(given) {
 	case 0:
-		for _, key := range t.keys() {
-			if Nearest(key, trackSubjects()) != "" {
-				t.known = append(t.known, trackSubjects()...)
-				t.finish() // suggests the right key
-				return b, false
-			}
+		if slices.ContainsFunc(t.keys(), func(key string) bool { return Nearest(key, trackSubjects()) != "" }) {
+			t.known = trackSubjects()
+			t.finish() // suggests the right key
+		} else {
+			t.found.add(b.head, t.untrackable())
 		}
-		t.found.add(b.head, t.untrackable())
 		return b, false
 	case 1:
 	default:
@@ -75,7 +74,7 @@ func (l *loader) decodeTracker(t *table) (trackBlock, bool) {
 		return b, false
 	}
 	before := len(t.found.findings)
-	b.Label = t.name("name").or("")
+	b.Label = t.name("name").value
 	b.weight = t.number("weight", -track.MaxWeight, track.MaxWeight)
 	switch given[0] {
 	case "interface":
@@ -97,23 +96,19 @@ func (l *loader) decodeTracker(t *table) (trackBlock, bool) {
 	if b.weight.good && b.weight.value == 0 {
 		t.found.add(b.weight.place, problem{message: "a weight of 0 has no effect", legal: "-254 to 254, or no weight to make the node not eligible while the tracker is down"})
 	}
-	b.Weight = int(b.weight.or(0))
+	b.Weight = int(b.weight.value)
 	return b, !t.found.findings[before:].haveErrors()
 }
 
-func delaySpan() span { return span{high: 255 * time.Second} }
-
 func (l *loader) decodeTrackInterface(t *table, b *trackBlock) {
-	f := t.iface()
-	down, up := t.duration("down_delay", delaySpan()), t.duration("up_delay", delaySpan())
+	f, delay := t.iface(), span{high: 255 * time.Second}
 	b.Kind, b.Subject, b.subject = TrackInterface, f.value, f.place
-	b.DownDelay, b.UpDelay = down.or(0), up.or(0)
+	b.DownDelay, b.UpDelay = t.duration("down_delay", delay).value, t.duration("up_delay", delay).value
 }
 
 func (l *loader) decodeTrackScript(t *table, b *trackBlock) {
 	words := t.command("script")
-	user := t.name("user")
-	b.command = each(words, field[string].text)
+	b.command, b.user = each(words, field[string].text), t.name("user").or("nobody")
 	if process := searchedProcess(b.command); process != "" {
 		what := problem{message: "unless this runs as root, it may not find the process", legal: "a tracker without a script", suggestion: "process = " + strconv.Quote(process)}
 		if filepath.IsAbs(b.command[0]) {
@@ -124,8 +119,7 @@ func (l *loader) decodeTrackScript(t *table, b *trackBlock) {
 	} else if len(words) > 0 && words[0].good && !filepath.IsAbs(b.command[0]) {
 		t.found.add(words[0].place, problem{message: "not an absolute path", legal: commandLegal + ownCheck(strings.Join(b.command, " "))})
 	}
-	b.user = user.or("nobody")
-	b.Kind, b.Subject = TrackScript, "?"
+	b.Kind = TrackScript
 	if len(words) > 0 {
 		b.subject, b.Subject = words[0].place, secret.Command(b.command).String()
 	}
@@ -134,16 +128,14 @@ func (l *loader) decodeTrackScript(t *table, b *trackBlock) {
 }
 
 func (l *loader) decodeTrackFile(t *table, b *trackBlock) {
-	const legal = "an absolute path"
-	path := t.str("file", legal)
+	path := read[string](t, "file", matching("an absolute path", "not an absolute path", func(path string) bool {
+		return filepath.IsAbs(path) && !strings.ContainsAny(path, "\x00{}")
+	}))
 	when := t.choice("up_when", healthcheck.FileStates())
 	number := t.truth("number")
-	if f := path; f.good && (!filepath.IsAbs(f.value) || strings.ContainsAny(f.value, "\x00{}")) {
-		t.found.add(f.place, problem{message: "not an absolute path", legal: legal})
-	}
 	b.Kind, b.Subject, b.subject = TrackFile, path.value, path.place
 	kind, options := "file", healthcheck.Encode(healthcheck.File{Path: path.value, UpWhen: when.or("present")})
-	if number.or(false) {
+	if number.value {
 		if when.good {
 			t.found.add(when.place, problem{message: "no effect with number = true", legal: "up_when or number = true"})
 		}
@@ -188,8 +180,8 @@ func (l *loader) decodeTrackGateway(t *table, b *trackBlock) {
 	f := t.str("gateway", legal)
 	by := t.choice("by", []string{TrackPing, TrackARP})
 	iface := t.iface()
-	address, err := netip.ParseAddr(f.value)
-	if f.good && (err != nil || address.IsUnspecified() || address.IsMulticast() || address.Is4In6() || address.Zone() != "") {
+	address, _ := netip.ParseAddr(f.value)
+	if f.good && (!isUnicast(address) || address.Is4In6()) {
 		t.found.add(f.place, problem{message: "not the address of a host", legal: legal})
 	}
 	b.Kind, b.Subject, b.subject, b.Address = by.or(TrackPing), f.value, f.place, address
@@ -203,7 +195,7 @@ func (l *loader) decodeTrackGateway(t *table, b *trackBlock) {
 	case iface.set && by.sound():
 		t.found.add(iface.place, problem{message: "no effect on a ping, which follows the routes", legal: `interface only with by = "arp"`})
 	}
-	b.Check = decodeTrackCheck(t, kind, options, checkTimes{every: time.Second, rise: defaultRise, fall: defaultFall})
+	b.Check = decodeTrackCheck(t, kind, options, checkTimes{every: time.Second, rise: defaultTimes.rise, fall: defaultTimes.fall})
 }
 
 func (l *loader) decodeTrackService(t *table, b *trackBlock) {
@@ -234,8 +226,7 @@ func (l *loader) decodeTrackHealth(t *table, b *trackBlock) {
 		c.require("port")
 	}
 	b.Check.Type, b.Check.Port, b.Check.Source, b.Check.Reset = aim.Type, aim.Port, aim.Source, aim.Reset
-	b.Check.Options = own.readOptions(c)
-	l.warnExec(own, c)
+	b.Check.Options = l.readOptions(own, c)
 	if own.portless && c.isSet("path") && strings.Contains(c.child("path").text, "{port}") {
 		c.found.add(c.at("path"), problem{message: "{port} has no value here, because a tracker has no real server"})
 	}
@@ -246,9 +237,7 @@ func (l *loader) decodeTrackHealth(t *table, b *trackBlock) {
 		}
 	}
 	c.finish()
-	if b.Address = aim.Address; !b.Address.IsValid() {
-		b.Address = netip.AddrFrom4([4]byte{127, 0, 0, 1})
-	}
+	b.Address = cmp.Or(aim.Address, loopback(false))
 	b.Subject = b.Check.subject(b.Address)
 }
 

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"net/url"
@@ -76,18 +77,25 @@ func (t *table) checkOutside(n *node) problem {
 	return what
 }
 
+// webPorts are the default ports by the scheme of a URL.
+var webPorts = map[string]string{"http": "80", "https": "443"}
+
+// webURL parses an http or https URL. It returns nil for any other text.
+func webURL(text string) *url.URL {
+	if u, err := url.Parse(text); err == nil && webPorts[u.Scheme] != "" && u.Hostname() != "" {
+		return u
+	}
+	return nil
+}
+
 // ofURL returns the keys of a check for the URL of a server, or an empty string. A path that may contain a secret is
 // shown as an example.
 func ofURL(text string) string {
-	u, err := url.Parse(text)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
+	u := webURL(text)
+	if u == nil {
 		return ""
 	}
-	port := u.Port()
-	if port == "" {
-		port = map[string]string{"http": "80", "https": "443"}[u.Scheme]
-	}
-	keys := fmt.Sprintf("type = %q, port = %s", u.Scheme, port)
+	keys := fmt.Sprintf("type = %q, port = %s", u.Scheme, cmp.Or(u.Port(), webPorts[u.Scheme]))
 	if address, err := netip.ParseAddr(u.Hostname()); err == nil && !address.IsLoopback() {
 		keys += fmt.Sprintf(", address = %q", address)
 	}

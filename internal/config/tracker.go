@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"hash/fnv"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -156,8 +157,7 @@ func (t Tracker) String() string {
 // canonicalTrack returns the canonical form of trackers, sorted by name because their order has no
 // meaning.
 func canonicalTrack(trackers []Tracker) []map[string]any {
-	sorted := slices.SortedFunc(slices.Values(trackers), func(a, b Tracker) int { return strings.Compare(a.Name(), b.Name()) })
-	return each(sorted, Tracker.canonical)
+	return each(sortedBy(trackers, Tracker.Name), Tracker.canonical)
 }
 
 func (t Tracker) canonical() map[string]any {
@@ -195,11 +195,6 @@ func (t Tracker) canonical() map[string]any {
 	case TrackService:
 		c["service"], c["below"] = t.Subject, "quorum"
 	}
-	if t.Label != "" {
-		c["name"] = t.Label
-	}
-	if t.Weight != 0 {
-		c["weight"] = t.Weight
-	}
+	maps.Copy(c, withoutEmpty(map[string]any{"name": t.Label, "weight": t.Weight}))
 	return c
 }

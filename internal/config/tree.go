@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -157,14 +158,14 @@ func parseTree(text string) (*node, *syntaxError) {
 	p.Reset([]byte(text))
 	current := g.root
 	for p.NextExpression() {
-		var err error
+		var slip *syntaxError
 		switch e := p.Expression(); e.Kind {
 		case unstable.KeyValue:
-			_, err = g.pair(current, e, 0)
+			_, slip = g.pair(current, e, 0)
 		case unstable.Table, unstable.ArrayTable:
-			current, err = g.header(e)
+			current, slip = g.header(e)
 		}
-		if slip, ok := errors.AsType[*syntaxError](err); ok {
+		if slip != nil {
 			return nil, slip
 		}
 	}
@@ -185,7 +186,7 @@ func (g *treeBuilder) node(n node) *node {
 }
 
 // header finds or creates the table of a header.
-func (g *treeBuilder) header(e *unstable.Node) (*node, error) {
+func (g *treeBuilder) header(e *unstable.Node) (*node, *syntaxError) {
 	keys := e.Key()
 	keys.Next()
 	start := uint32(strings.LastIndexByte(g.text[:keys.Node().Raw.Offset], '['))
@@ -201,12 +202,11 @@ func (g *treeBuilder) header(e *unstable.Node) (*node, error) {
 	old := table.child(name)
 	switch {
 	case old == nil:
-		form := formTable
-		if list {
-			form = formList
-		}
-		old = g.node(node{key: name, keyAt: start, start: start, end: start, form: form, made: madeByHeader})
+		old = g.node(node{key: name, keyAt: start, start: start, end: start, form: formTable, made: madeByHeader})
 		table.add(old)
+		if list {
+			old.form = formList
+		}
 	case !list && old.form == formTable && old.made == madeByPath:
 		old.made, old.keyAt, old.start, old.end = madeByHeader, start, start, start
 	case !list || old.form != formList || old.made != madeByHeader:
@@ -221,7 +221,7 @@ func (g *treeBuilder) header(e *unstable.Node) (*node, error) {
 }
 
 // descend follows all keys except the last one, which it leaves in keys.
-func (g *treeBuilder) descend(table *node, keys *unstable.Iterator, at uint32) (*node, error) {
+func (g *treeBuilder) descend(table *node, keys *unstable.Iterator, at uint32) (*node, *syntaxError) {
 	for depth := 0; !keys.IsLast(); depth++ {
 		if depth == maxDepth {
 			return nil, g.deep(keys.Node().Raw.Offset)
@@ -245,7 +245,7 @@ func (g *treeBuilder) descend(table *node, keys *unstable.Iterator, at uint32) (
 }
 
 // pair adds a key with its value to a table, and returns where the value ends.
-func (g *treeBuilder) pair(table *node, e *unstable.Node, depth int) (uint32, error) {
+func (g *treeBuilder) pair(table *node, e *unstable.Node, depth int) (uint32, *syntaxError) {
 	keys := e.Key()
 	keys.Next()
 	table, err := g.descend(table, &keys, keys.Node().Raw.Offset)
@@ -266,8 +266,10 @@ func (g *treeBuilder) pair(table *node, e *unstable.Node, depth int) (uint32, er
 	return n.end, nil
 }
 
+var plainForms = map[unstable.Kind]form{unstable.Bool: formTruth, unstable.Integer: formWhole, unstable.Float: formFraction}
+
 // value creates the node of a value that starts at start.
-func (g *treeBuilder) value(v *unstable.Node, start uint32, depth int) (*node, error) {
+func (g *treeBuilder) value(v *unstable.Node, start uint32, depth int) (*node, *syntaxError) {
 	if depth == maxDepth {
 		return nil, g.deep(start)
 	}
@@ -278,10 +280,7 @@ func (g *treeBuilder) value(v *unstable.Node, start uint32, depth int) (*node, e
 		return n, nil
 	case unstable.Array, unstable.InlineTable:
 	default:
-		n.form = map[unstable.Kind]form{unstable.Bool: formTruth, unstable.Integer: formWhole, unstable.Float: formFraction}[v.Kind]
-		if n.form == 0 {
-			n.form = formMoment
-		}
+		n.form = cmp.Or(plainForms[v.Kind], formMoment)
 		n.text = g.text[n.start:n.end]
 		return n, nil
 	}
@@ -339,19 +338,19 @@ func (g *treeBuilder) name(key *unstable.Node) string {
 	return g.stringValue(key)
 }
 
-func (g *treeBuilder) deep(at uint32) error {
+func (g *treeBuilder) deep(at uint32) *syntaxError {
 	return &syntaxError{at: int(at), what: problem{message: fmt.Sprintf("nested more than %d levels deep", maxDepth)}}
 }
 
 // twice returns the error of a second value with the same key.
-func (g *treeBuilder) twice(old *node, at uint32) error {
+func (g *treeBuilder) twice(old *node, at uint32) *syntaxError {
 	return &syntaxError{at: int(at), what: problem{
 		message: fmt.Sprintf("%s is already set, at line %d", keyText(old.key), g.line(old)), legal: "each key only once",
 	}}
 }
 
 // secondHeader returns the error of a header whose name is already in use.
-func (g *treeBuilder) secondHeader(old *node, at uint32, list bool) error {
+func (g *treeBuilder) secondHeader(old *node, at uint32, list bool) *syntaxError {
 	name := place{node: old}.header()
 	single, each := "["+name+"]", "[["+name+"]]"
 	slip := &syntaxError{at: int(at), end: int(at) + strings.IndexByte(g.text[at:]+"\n", '\n')}

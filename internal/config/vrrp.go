@@ -55,7 +55,7 @@ func (l *loader) decodeVRRP(t *table) *vrrpBlock {
 	b.checkAdverts()
 	peers, peersRead := readList(t, "peers", parsed[netip.Addr]{peerLegal, parsePeer}, refusePeer)
 	b.peers, b.Peers, b.peersUnread = peers, meanings(peers), !peersRead
-	l.decodePriority(t, b)
+	l.nodesUnknown = !l.decodePriority(t, b) || l.nodesUnknown
 	var addresses []field[string]
 	complete := true
 	if list := t.child("addresses"); list == nil || list.form != formList || list.size > 0 {
@@ -83,7 +83,7 @@ func (l *loader) decodeVRRP(t *table) *vrrpBlock {
 	b.VRRP.Units = meanings(units)
 	b.VRRP.Move = l.decodeMove(t, !complete || len(addresses)+len(b.extra) > 0)
 	l.vipsUnknown = l.vipsUnknown || !complete || !extraRead
-	if t.child("peers") != nil && b.VMAC {
+	if t.has("peers") && b.VMAC {
 		t.found.add(t.at("vmac"), problem{
 			message: "vmac does not work with peers, because switches learn the MAC address from multicast adverts",
 			legal:   "only without peers",
@@ -103,57 +103,40 @@ func (l *loader) decodeVRRP(t *table) *vrrpBlock {
 	return b
 }
 
-// decodePriority reads one number, or a table of numbers by node name.
-func (l *loader) decodePriority(t *table, b *vrrpBlock) {
-	v, ok := t.get("priority")
-	switch {
-	case !ok:
-		b.Priorities.All = defaultPriority
-	case v.node.form == formTable:
-		l.decodePriorities(v, b)
-	case v.node.form == formWhole:
+// decodePriority reads one number, or a table of numbers by node name. It returns false if an error hides the nodes.
+func (l *loader) decodePriority(t *table, b *vrrpBlock) bool {
+	switch v, ok := t.get("priority"); {
+	case !ok || v.node.form == formWhole:
 		f := t.number("priority", 1, 255)
-		b.Priorities.All = uint8(f.value)
-		l.nodesUnknown = l.nodesUnknown || !f.good
-	default:
-		l.nodesUnknown = true
+		if f.sound() {
+			b.Priorities.All = uint8(f.or(defaultPriority))
+		}
+		return f.sound()
+	case v.node.form != formTable:
 		v.mismatch("a number or a table of nodes", "1 to 255, or { lvs1 = 150, lvs2 = 100 }", "")
+	case v.node.size == 0:
+		v.found.add(v.place, problem{message: "an empty table", legal: "a priority for each director: { lvs1 = 150, lvs2 = 100 }"})
+	case !v.dotted():
+		return l.decodePriorities(v.table(), b)
 	}
+	return false
 }
 
-func (l *loader) decodePriorities(v value, b *vrrpBlock) {
-	b.byNode = map[string]field[int64]{}
-	b.Priorities.ByNode = map[string]uint8{}
-	if v.node.size == 0 {
-		l.nodesUnknown = true
-		v.found.add(v.place, problem{message: "an empty table", legal: "a priority for each director: { lvs1 = 150, lvs2 = 100 }"})
-		return
-	}
-	nodes := v.table()
-	if v.dotted(b) {
-		l.nodesUnknown = true
-		return
-	}
+func (l *loader) decodePriorities(nodes *table, b *vrrpBlock) bool {
+	b.byNode, b.Priorities.ByNode = map[string]field[int64]{}, map[string]uint8{}
 	for _, node := range nodes.keys() {
-		if isStray(nodes.child(node)) {
-			v.found.add(nodes.at(node).as(theKey), problem{
+		switch at := nodes.at(node).as(theKey); {
+		case isStray(at.node):
+			l.found.add(at, problem{
 				message: "this key of [[vrrp]] is in the table of nodes",
 				legal:   "the key above [vrrp.priority], or priority = { lvs1 = 150, lvs2 = 100 }",
 			})
-			l.nodesUnknown = true
 			l.vipsUnknown = l.vipsUnknown || node == "addresses" || node == "also"
-			continue
-		}
-		f := nodes.number(node, 1, 255)
-		if !isName(node) {
-			v.found.add(nodes.at(node).as(theKey), problem{message: "not the name of a node", legal: nameLegal})
-			l.nodesUnknown = true
-			continue
-		}
-		// The name of a node is known even if its priority is wrong.
-		b.Priorities.ByNode[node] = uint8(f.or(defaultPriority))
-		if f.good {
-			b.byNode[node] = f
+		case !isName(node):
+			l.found.add(at, problem{message: "not the name of a node", legal: nameLegal})
+		default: // the name of a node is known even if its priority is wrong
+			b.byNode[node] = nodes.number(node, 1, 255)
+			b.Priorities.ByNode[node] = uint8(b.byNode[node].or(defaultPriority))
 		}
 	}
 	// Many blocks usually have the same table. They share one map.
@@ -161,6 +144,7 @@ func (l *loader) decodePriorities(v value, b *vrrpBlock) {
 		b.Priorities.ByNode = l.priorities
 	}
 	l.priorities = b.Priorities.ByNode
+	return len(b.byNode) == int(nodes.node.size)
 }
 
 // isStray reports whether an entry in a table of priorities is a key of [[vrrp]] that follows the
@@ -174,24 +158,18 @@ func (b *vrrpBlock) checkGARP() {
 		return
 	}
 	length := time.Duration(g.Burst-1) * g.Spacing
-	for _, next := range []struct {
-		name  string
-		value time.Duration
-	}{{"again", g.Again}, {"refresh", g.Refresh}} {
-		if !t.sound(next.name) || next.value == 0 || next.value > length {
-			continue
-		}
-		at, what := t.at(next.name), "the first burst is not complete by then"
-		if t.child(next.name) == nil {
-			at = t.place
-			what = fmt.Sprintf("the first burst takes longer than %s = %q", next.name, plain.Duration(next.value))
-		}
-		t.found.add(at, problem{
-			message: what,
-			legal:   fmt.Sprintf("more than (burst - 1) * spacing = %q", plain.Duration(length)),
-		})
-		break
+	next, after := "again", g.Again
+	if !t.sound(next) || after == 0 || after > length {
+		next, after = "refresh", g.Refresh
 	}
+	if !t.sound(next) || after == 0 || after > length {
+		return
+	}
+	at, what := t.at(next), "the first burst is not complete by then"
+	if !t.has(next) {
+		at, what = t.place, fmt.Sprintf("the first burst takes longer than %s = %q", next, plain.Duration(after))
+	}
+	t.found.add(at, problem{message: what, legal: fmt.Sprintf("more than (burst - 1) * spacing = %q", plain.Duration(length))})
 }
 
 // resolveVIPs sets the addresses of all blocks. Templates come last, because they ignore the other
@@ -256,7 +234,7 @@ func (b *vrrpBlock) networkLength(l *loader, address netip.Addr) int {
 }
 
 // dotted reports names with dots but without quotes, which TOML reads as tables.
-func (v value) dotted(b *vrrpBlock) bool {
+func (v value) dotted() bool {
 	var pairs []string
 	found := false
 	for n := v.node.first; n != nil; n = n.next {
@@ -266,15 +244,16 @@ func (v value) dotted(b *vrrpBlock) bool {
 		}
 		pairs = append(pairs, n.key+" = "+leaf.text)
 	}
-	if found && !slices.ContainsFunc(v.table().keys(), func(key string) bool { return strings.Trim(key, "0123456789") != "" }) {
-		b.Priorities.ByNode = nil
-		v.found.add(v.place, problem{message: "expected the names of the nodes, not their addresses", legal: "short host names: { lvs1 = 150, lvs2 = 100 }"})
-	} else if found {
-		b.Priorities.ByNode = nil
-		v.found.add(v.place, problem{
+	if !found {
+		return false
+	}
+	what := problem{message: "expected the names of the nodes, not their addresses", legal: "short host names: { lvs1 = 150, lvs2 = 100 }"}
+	if slices.ContainsFunc(v.table().keys(), func(key string) bool { return strings.Trim(key, "0123456789") != "" }) {
+		what = problem{
 			message: "TOML needs quotes around a name with dots, but the name of a node ends before the first dot",
 			legal:   "{ lvs1 = 150, lvs2 = 100 }", suggestion: "{ " + list(pairs) + " }",
-		})
+		}
 	}
-	return found
+	v.found.add(v.place, what)
+	return true
 }

@@ -113,8 +113,7 @@ var (
 // be a secret.
 func ownCheck(line string) string {
 	if m := localURL().FindStringSubmatch(line); m != nil {
-		port := cmp.Or(m[2], map[string]string{"http": "80", "https": "443"}[m[1]])
-		return fmt.Sprintf(`; or without a program: check = { type = "%s", port = %s, path = "/…" }`, m[1], port)
+		return fmt.Sprintf(`; or without a program: check = { type = "%s", port = %s, path = "/…" }`, m[1], cmp.Or(m[2], webPorts[m[1]]))
 	}
 	if m := localPort().FindStringSubmatch(line); m != nil {
 		return fmt.Sprintf(`; or without a program: check = { type = "tcp", port = %s }`, m[1])
