@@ -7,19 +7,15 @@ import (
 
 // addresses translates the virtual addresses, and the excluded ones, which adverts do not list.
 func (t *translator) addresses(s *statement, r *router) (listed, excluded []string) {
-	for _, list := range s.all("virtual_ipaddress") {
-		for _, a := range list.items() {
-			if p, ok := prefix(a.name); ok && len(r.addresses) > 0 && p.Addr().Is6() != r.addresses[0].Addr().Is6() {
-				t.notes.do(a.Place, a.name, "keepalived ignores it, because the first address has a different family: move it to virtual_ipaddress_excluded, or to the key `also` of haldir")
-				continue
-			}
-			listed = append(listed, t.address(a, r)...)
+	for _, a := range s.entries("virtual_ipaddress") {
+		if p, ok := prefix(a.name); ok && len(r.addresses) > 0 && p.Addr().Is6() != r.addresses[0].Addr().Is6() {
+			t.notes.do(a.Place, a.name, "keepalived ignores it, because the first address has a different family: move it to virtual_ipaddress_excluded, or to the key `also` of haldir")
+			continue
 		}
+		listed = append(listed, t.address(a, r)...)
 	}
-	for _, list := range s.all("virtual_ipaddress_excluded") {
-		for _, a := range list.items() {
-			excluded = append(excluded, t.address(a, r)...)
-		}
+	for _, a := range s.entries("virtual_ipaddress_excluded") {
+		excluded = append(excluded, t.address(a, r)...)
 	}
 	return listed, excluded
 }
@@ -33,31 +29,27 @@ func (t *translator) address(a *statement, r *router) []string {
 	}
 	r.addresses = append(r.addresses, p)
 	text := p.String()
-	for i := 0; i < len(a.args); i++ {
-		word, value := a.args[i], a.arg(i+1)
-		switch word {
+	for words := queue(a.args); len(words) > 0; {
+		switch word := words.next(); word {
 		case "dev":
-			i++
-			switch value {
+			switch device := words.next(); device {
 			case r.ifname, r.mac:
 			case "lo":
-				t.notes.differs(a.Place, word+" "+value, "the address is on the interface of the virtual router, because haldir puts none on lo")
+				t.notes.differs(a.Place, "dev lo", "the address is on the interface of the virtual router, because haldir puts none on lo")
 			default:
-				text += " dev " + value
+				text += " dev " + device
 			}
 		case "label", "scope":
-			i++
-			text += " " + word + " " + value
+			text += " " + word + " " + words.next()
 		case "brd", "broadcast":
-			i++
-			if value != "+" && value != "-" {
+			if value := words.next(); value != "+" && value != "-" {
 				text += " broadcast " + value
 			}
 		case "peer":
-			i++
+			words.next()
 			t.notes.differs(a.Place, word, "haldir does not support point-to-point addresses")
 		case "preferred_lft", "track_group":
-			i++
+			words.next()
 		case "-nodad", "no_track":
 		case "home", "mngtmpaddr", "noprefixroute", "autojoin", "use_vmac":
 			t.notes.differs(a.Place, word, "an address can have only dev, label, scope and brd")
@@ -86,57 +78,50 @@ func (t *translator) routes(s *statement, r *router) {
 
 // route returns a route as in the ip command, with the destination first, or "" if it has none.
 func (t *translator) route(s *statement, r *router) string {
-	line := &statement{args: append([]string{s.name}, s.args...)}
+	const oneHop = "haldir uses only the first next hop of a route"
 	kind, to, rest, onlink := "", "", "", ""
 	hops := 0
-	for i := 0; i < len(line.args); i++ {
-		switch word, value := line.args[i], line.arg(i+1); word {
+	for words := s.words(); len(words) > 0; {
+		switch word := words.next(); word {
 		case "blackhole", "unreachable", "prohibit":
 			kind = word + " "
 		case "to":
-			to = value
-			i++
+			to = words.next()
 		case "via", "gw":
+			gateway := words.next()
 			if hops++; hops == 1 {
-				rest += " via " + value
+				rest += " via " + gateway
 			}
-			i++
-		case "or", "nexthop":
-			if word == "or" || hops > 0 {
-				t.notes.differs(s.Place, s.text(), "haldir uses only the first next hop of a route")
+		case "or":
+			words.next()
+			t.notes.differs(s.Place, s.text(), oneHop)
+		case "nexthop":
+			if hops > 0 {
+				t.notes.differs(s.Place, s.text(), oneHop)
 			}
-			if word == "or" {
-				i++
-			}
-		case "weight": // of a next hop
-			i++
 		case "dev":
-			i++
-			switch {
+			switch device := words.next(); {
 			case hops > 1:
-			case value == r.mac:
+			case device == r.mac:
 				rest += " dev " + r.ifname
 			default:
-				rest += " dev " + value
+				rest += " dev " + device
 			}
 		case "src", "table", "metric":
-			rest += " " + word + " " + value
-			i++
+			rest += " " + word + " " + words.next()
 		case "priority", "preference":
-			rest += " metric " + value
-			i++
+			rest += " metric " + words.next()
 		case "onlink":
 			onlink = " onlink"
-		case "scope": // derived from the next hop
-			i++
+		case "weight", "scope": // the weight is that of a next hop, and the scope is derived from the next hop
+			words.next()
 		case "inet", "inet6", "no_track":
 		default:
 			if _, ok := prefix(word); ok && to == "" || word == "default" {
 				to = word
 				continue
 			}
-			t.notes.differs(s.Place, strings.TrimSpace(word+" "+value), "a route can have only a destination, via, dev, src, metric, table and onlink")
-			i++
+			t.notes.differs(s.Place, strings.TrimSpace(word+" "+words.next()), "a route can have only a destination, via, dev, src, metric, table and onlink")
 		}
 	}
 	if p, ok := prefix(to); ok && p.Bits() == 0 {
@@ -155,24 +140,19 @@ func (t *translator) route(s *statement, r *router) string {
 // rule returns a routing rule as in the ip command. If it has no priority, it gets the one that
 // keepalived gives it.
 func (t *translator) rule(s *statement) string {
-	line := &statement{args: append([]string{s.name}, s.args...)}
 	text, has := "", false
-	for i := 0; i < len(line.args); i++ {
-		switch word, value := line.args[i], line.arg(i+1); word {
+	for words := s.words(); len(words) > 0; {
+		switch word := words.next(); word {
 		case "from", "to", "iif", "fwmark":
-			text += " " + word + " " + value
-			i++
+			text += " " + word + " " + words.next()
 		case "table", "lookup":
-			text += " lookup " + value
-			i++
+			text += " lookup " + words.next()
 		case "priority", "preference", "pref", "order":
-			text += " priority " + value
+			text += " priority " + words.next()
 			has = true
-			i++
 		case "inet", "inet6", "no_track":
 		default:
-			t.notes.differs(s.Place, strings.TrimSpace(word+" "+value), "a rule can have only from, to, iif, fwmark, lookup and priority")
-			i++
+			t.notes.differs(s.Place, strings.TrimSpace(word+" "+words.next()), "a rule can have only from, to, iif, fwmark, lookup and priority")
 		}
 	}
 	if !has {

@@ -35,65 +35,44 @@ func (t *translator) real(vs, s *statement, v *service) *real {
 		t.notes.do(s.Place, s.text(), "differs between the nodes, and became \"local\", the node itself: if it is not, list the real servers of all nodes instead")
 	}
 	r.text(s.Place, "address", server)
-	w := s.get("weight")
-	if w == nil {
-		w = vs.get("weight")
-	}
+	w := cmp.Or(s.get("weight"), vs.get("weight"))
 	r.weight = t.number(w, 0, 0, 65535, 1)
-	dynamic := slices.IndexFunc(s.all("MISC_CHECK"), func(c *statement) bool { return c.get("misc_dynamic").truth() })
-	switch {
-	case dynamic >= 0 && r.weight != 100:
-		at := s.all("MISC_CHECK")[dynamic].get("misc_dynamic")
+	dynamic := firstOf(s.all("MISC_CHECK"), func(c *statement) bool { return c.get("misc_dynamic").truth() })
+	switch at := dynamic.get("misc_dynamic"); {
+	case at != nil && r.weight != 100:
 		r.number(at.Place, "weight", 100)
 		t.notes.differs(at.Place, at.name, "the exit status sets a share of the weight. The weight is now 100, so that a status has the same meaning: 52 is weight 50. After status 0 the weight is 100, not %d", r.weight)
 	case r.weight != 1:
 		r.number(w.Place, "weight", r.weight)
 	}
-	for key, theirs := range map[string]string{"upper": "uthreshold", "lower": "lthreshold"} {
-		if l := s.get(theirs); l != nil {
-			if n := t.number(l, 0, 0, 1<<31-1, 0); n > 0 {
-				r.number(l.Place, key, n)
-			}
+	for _, limit := range [][2]string{{"upper", "uthreshold"}, {"lower", "lthreshold"}} {
+		l := s.get(limit[1])
+		if n := t.number(l, 0, 0, 1<<31-1, 0); n > 0 {
+			r.number(l.Place, limit[0], n)
 		}
 	}
-	slices.SortStableFunc(r.items, func(a, b *item) int { return slices.Index(realKeys, a.key) - slices.Index(realKeys, b.key) })
 	for _, c := range s.all("TCP_CHECK", "HTTP_GET", "SSL_GET", "SMTP_CHECK", "DNS_CHECK", "MISC_CHECK", "PING_CHECK", "UDP_CHECK") {
 		for _, one := range hosts(c) {
-			r.checks = append(r.checks, t.check([]*statement{one, s, vs}, port, v)...)
+			r.checks = append(r.checks, t.check(one, s, vs, port, v)...)
 		}
 	}
 	return r
 }
 
-// hosts returns a checker for each host of SMTP_CHECK.
+// hosts returns a checker for each host of SMTP_CHECK, which is the only checker that can have some.
 func hosts(c *statement) []*statement {
-	if c.name != "SMTP_CHECK" {
+	if c.get("host") == nil {
 		return []*statement{c}
 	}
-	var all []*statement
-	for _, h := range c.all("host") {
-		all = append(all, &statement{Place: h.Place, name: c.name, args: c.args, block: slices.Concat(c.block, h.block)})
-	}
-	if all == nil {
-		return []*statement{c}
-	}
-	return all
+	return each(c.all("host"), func(h *statement) *statement {
+		return &statement{Place: h.Place, name: c.name, args: c.args, block: slices.Concat(c.block, h.block)}
+	})
 }
-
-var realKeys = []string{"address", "weight", "upper", "lower"}
 
 // check translates one checker. Its keys are in the checker, the real server or the virtual server.
 // Each url is a check of its own.
-func (t *translator) check(from []*statement, port string, v *service) []*block {
-	c := from[0]
-	lookup := func(name string) *statement {
-		for _, s := range from {
-			if found := s.get(name); found != nil {
-				return found
-			}
-		}
-		return nil
-	}
+func (t *translator) check(c, rs, vs *statement, port string, v *service) []*block {
+	lookup := func(name string) *statement { return cmp.Or(c.get(name), rs.get(name), vs.get(name)) }
 	b := newBlock(c.Place, "[service.check]")
 	retries, pause := 1, second // the default values of keepalived
 	switch c.name {
@@ -141,79 +120,55 @@ func (t *translator) check(from []*statement, port string, v *service) []*block 
 	case v.mark || v.port == allPorts:
 		b.set(c.Place, "port", cmp.Or(port, "1")).comment = "only for HALDIR_PORT"
 	}
-	if c.name != "MISC_CHECK" {
-		if a := c.get("connect_ip"); a != nil && host(a.arg(0)) != host(from[1].arg(0)) {
-			b.text(a.Place, "address", host(a.arg(0)))
-		}
+	if a := c.get("connect_ip"); a != nil && host(a.arg(0)) != host(rs.arg(0)) {
+		b.text(a.Place, "address", host(a.arg(0)))
 	}
 
-	delay, every := t.positive("delay_loop", time.Minute, from...)
+	delay, every := t.positive("delay_loop", time.Minute, c, rs, vs)
 	every = t.within(delay, every, 100*time.Millisecond, time.Hour, time.Millisecond)
-	if pause == 0 {
-		pause = every
-	}
+	pause = cmp.Or(pause, every)
 	name, wait := "connect_timeout", 5*second
 	if c.name == "MISC_CHECK" {
 		name, wait = "misc_timeout", every
 	}
-	limit, timeout := t.positive(name, wait, from...)
+	limit, timeout := t.positive(name, wait, c, rs, vs)
 	timeout = t.within(limit, timeout, 10*time.Millisecond, time.Hour, time.Millisecond)
 	if timeout > every {
-		at := limit
-		if at == nil {
-			at = delay
-		}
+		at := cmp.Or(limit, delay)
 		t.notes.differs(at.Place, at.text(), "is longer than the interval, so the check runs only every %s", readable(timeout))
 		every = timeout
 	}
-	retry := lookup("retry")
-	if old := c.get("nb_get_retry"); old != nil {
-		retry = old
-	}
-	fall := 1 + t.number(retry, 0, 0, 99, retries)
-	again := pause
+	fall := 1 + t.number(cmp.Or(c.get("nb_get_retry"), lookup("retry")), 0, 0, 99, retries)
+	b.duration(c.Place, "every", every)
 	if fall > 1 {
 		doubt := lookup("delay_before_retry")
-		again = t.within(doubt, t.seconds(doubt, 0, pause), 100*time.Millisecond, time.Hour, time.Millisecond)
+		b.duration(c.Place, "every_doubt", t.within(doubt, t.seconds(doubt, 0, pause), 100*time.Millisecond, time.Hour, time.Millisecond))
 	}
-	finish := func(b *block) *block {
-		b.duration(c.Place, "every", every)
-		if fall > 1 {
-			b.duration(c.Place, "every_doubt", again)
-		}
-		b.duration(c.Place, "timeout", timeout)
-		b.number(c.Place, "fall", fall)
-		b.number(c.Place, "rise", 1)
-		return b
-	}
+	b.duration(c.Place, "timeout", timeout)
+	b.number(c.Place, "fall", fall)
+	b.number(c.Place, "rise", 1)
 	if !strings.HasSuffix(c.name, "_GET") {
-		return []*block{finish(b)}
+		return []*block{b}
 	}
-	host := lookup("virtualhost")
 	urls := c.all("url")
 	if len(urls) == 0 {
 		urls = []*statement{{Place: c.Place, name: "url"}}
 	}
-	var all []*block
-	for _, u := range urls {
+	return each(urls, func(u *statement) *block {
 		one := newBlock(u.Place, b.head)
-		t.page(c, u, host, one)
-		one.items = append(one.items, b.items...)
-		all = append(all, finish(one))
-	}
-	return all
+		t.page(c, u, lookup("virtualhost"), one)
+		for _, it := range b.items {
+			one.items = append(one.items, new(*it)) // a copy, because haldir may refuse it in only one of the checks
+		}
+		return one
+	})
 }
 
 // page translates one url of HTTP_GET or SSL_GET.
 func (t *translator) page(c, u, host *statement, b *block) {
 	b.text(c.Place, "type", map[string]string{"HTTP_GET": "http", "SSL_GET": "https"}[c.name])
 	b.copy("path", u.get("path"))
-	if h := u.get("virtualhost"); h != nil {
-		host = h
-	}
-	if host != nil {
-		b.text(host.Place, "host", host.arg(0))
-	}
+	b.copy("host", cmp.Or(u.get("virtualhost"), host))
 	var expect []string
 	if s := u.get("status_code"); s != nil {
 		var codes []string
@@ -293,7 +248,7 @@ func (t *translator) misc(c *statement, b *block) bool {
 		t.notes.do(c.Place, c.name, "has no misc_path, so keepalived ignores it")
 		return false
 	}
-	user := t.user(c.get("user"))
+	user := t.user(c.get("user").arg(0))
 	if words = t.runnable(line, words, user); words == nil {
 		return false
 	}
@@ -306,27 +261,22 @@ func (t *translator) misc(c *statement, b *block) bool {
 	return true
 }
 
-// checks moves the checks that most real servers share into the service. The other real servers keep
+// shareChecks moves the checks that most real servers share into the service. The other real servers keep
 // their own.
-func (t *translator) checks(v *service) {
+func (v *service) shareChecks() {
 	count, most := map[string]int{}, -1
 	for i, r := range v.real {
 		k := rendered(r.checks)
-		host, _, _ := strings.Cut(r.item("address").value(), ":")
+		host, _, _ := strings.Cut(r.value("address"), ":")
 		if count[k]++; len(r.checks) > 0 && !strings.Contains(k, "\naddress = ") && !strings.Contains(k, strings.Trim(host, `"`)) && (most < 0 || count[k] > count[rendered(v.real[most].checks)]) {
 			most = i
 		}
 	}
-	if most < 0 {
-		t.ownChecks(v, nil)
-		return
+	var shared []*block
+	if most >= 0 && !slices.ContainsFunc(v.real, func(r *real) bool { return !inherits(r.checks, v.real[most].checks) }) {
+		shared = v.real[most].checks
 	}
-	shared := v.real[most].checks
-	if slices.ContainsFunc(v.real, func(r *real) bool { return !inherits(r.checks, shared) }) {
-		t.ownChecks(v, nil)
-		return
-	}
-	t.ownChecks(v, shared)
+	v.ownChecks(shared)
 	for _, c := range shared {
 		if len(shared) > 1 {
 			c.head = "[[service.check]]"
@@ -347,28 +297,28 @@ func rendered(checks []*block) string {
 // inherits reports whether a real server can have these checks if its service has others. A single check
 // of the same type inherits the keys that it does not set itself.
 func inherits(own, shared []*block) bool {
-	if len(own) != 1 || len(shared) != 1 || own[0].item("type").value() != shared[0].item("type").value() {
+	if !alike(own, shared) {
 		return len(own) > 0
 	}
 	return !slices.ContainsFunc(shared[0].items, func(it *item) bool { return own[0].item(it.key) == nil })
 }
 
+// alike reports whether both lists have a single check, and of the same type.
+func alike(own, shared []*block) bool {
+	return len(own) == 1 && len(shared) == 1 && own[0].value("type") == shared[0].value("type")
+}
+
 // ownChecks adds the checks of each real server that differ from the shared ones.
-func (t *translator) ownChecks(v *service, shared []*block) {
+func (v *service) ownChecks(shared []*block) {
 	for _, r := range v.real {
-		if shared != nil && rendered(r.checks) == rendered(shared) {
+		if rendered(r.checks) == rendered(shared) {
 			continue
 		}
+		inherited := func(it *item) bool { return alike(r.checks, shared) && shared[0].value(it.key) == it.value() }
 		for _, c := range r.checks {
-			own := newBlock(c.Place, "[service.real.check]")
+			own := &block{Place: c.Place, head: "[service.real.check]", items: slices.DeleteFunc(slices.Clone(c.items), inherited)}
 			if len(r.checks) > 1 {
 				own.head = "[[service.real.check]]"
-			}
-			for _, it := range c.items {
-				if len(r.checks) == 1 && len(shared) == 1 && shared[0].item("type").value() == c.item("type").value() && shared[0].item(it.key) != nil && shared[0].item(it.key).value() == it.value() {
-					continue
-				}
-				own.items = append(own.items, it)
 			}
 			r.tables = append(r.tables, own)
 		}

@@ -81,27 +81,33 @@ func (b *block) list(key string) []string {
 
 // item returns the item with a key, or nil.
 func (b *block) item(key string) *item {
-	for _, it := range b.items {
-		if it.key == key {
-			return it
-		}
-	}
-	return nil
+	return firstOf(b.items, func(it *item) bool { return it.key == key })
 }
 
-func (b *block) remove(key string) {
-	b.items = slices.DeleteFunc(slices.Clone(b.items), func(it *item) bool { return it.key == key })
+// value returns the value of a key in TOML, or "" if it is missing.
+func (b *block) value(key string) string {
+	if it := b.item(key); it != nil {
+		return it.value()
+	}
+	return ""
+}
+
+func (b *block) remove(keys ...string) {
+	b.items = slices.DeleteFunc(slices.Clone(b.items), func(it *item) bool { return slices.Contains(keys, it.key) })
+}
+
+// sort arranges the items in the order of keys.
+func (b *block) sort(keys []string) {
+	slices.SortStableFunc(b.items, func(x, y *item) int { return slices.Index(keys, x.key) - slices.Index(keys, y.key) })
 }
 
 // table returns the table under b with a head. It adds the table if it is missing.
 func (b *block) table(at Place, head string) *block {
-	for _, t := range b.tables {
-		if t.head == head {
-			return t
-		}
+	t := firstOf(b.tables, func(t *block) bool { return t.head == head })
+	if t == nil {
+		t = newBlock(at, head)
+		b.tables = append(b.tables, t)
 	}
-	t := newBlock(at, head)
-	b.tables = append(b.tables, t)
 	return t
 }
 
@@ -120,7 +126,6 @@ func (it *item) value() string {
 // written is the text of the result. owner has the origin of each line.
 type written struct {
 	strings.Builder
-	lines int
 	owner map[int]owner
 }
 
@@ -131,8 +136,7 @@ type owner struct {
 
 func (w *written) line(text string, out bool, of owner) {
 	for part := range strings.SplitSeq(text, "\n") {
-		w.lines++
-		w.owner[w.lines] = of
+		w.owner[len(w.owner)+1] = of
 		if out {
 			part = strings.TrimRight("# "+part, " ")
 		}
@@ -187,13 +191,7 @@ func quote(s string) string {
 }
 
 // quoted returns a list of strings in TOML.
-func quoted(words []string) string {
-	all := make([]string, len(words))
-	for i, w := range words {
-		all[i] = quote(w)
-	}
-	return "[" + strings.Join(all, ", ") + "]"
-}
+func quoted(words []string) string { return "[" + strings.Join(each(words, quote), ", ") + "]" }
 
 // readable returns a duration as people write it: "60s" and "5m".
 func readable(d time.Duration) string {

@@ -39,7 +39,6 @@ var ErrSample = errors.New("this is the sample file of the keepalived package, u
 func Import(files fs.FS, sources []Source) (*Result, error) {
 	ns := &notes{}
 	var nodes []*translator
-	var names []string
 	var others []Source // without a file
 	for _, s := range sources {
 		if s.Priority > 0 {
@@ -55,7 +54,8 @@ func Import(files fs.FS, sources []Source) (*Result, error) {
 				if t, _, err = load(files, s, name, ns); err != nil {
 					return nil, err
 				}
-				nodes, names = append(nodes, t), append(names, nameOf(name))
+				t.Node = nameOf(name)
+				nodes = append(nodes, t)
 			}
 			ns.do(Place{File: s.Name}, strings.Join(conditions, ", "), "are used as the names of the nodes, because they follow @: if they are not the host names, set [node] name")
 			continue
@@ -70,7 +70,7 @@ func Import(files fs.FS, sources []Source) (*Result, error) {
 		if err != nil {
 			return nil, err
 		}
-		nodes, names = append(nodes, t), append(names, s.Node)
+		nodes = append(nodes, t)
 	}
 	if len(nodes) == 0 {
 		return nil, errors.New("no file given")
@@ -86,9 +86,12 @@ func Import(files fs.FS, sources []Source) (*Result, error) {
 		t.translate()
 		reportUntranslated(t.root, ns)
 	}
-	doc := merge(nodes, names, others, ns)
-	doc.head = "# From " + sources[0].Name + ", by `haldir import keepalived`. `haldir check` shows the effect on each node."
-	text, err := doc.legal(ns)
+	return finish("keepalived", sources[0].Name, merge(nodes, others, ns), ns)
+}
+
+// finish completes the import of a file of a program.
+func finish(program, file string, blocks []*block, ns *notes) (*Result, error) {
+	text, err := legal("# From "+file+", by `haldir import "+program+"`. `haldir check` shows the effect on each node.", blocks, ns)
 	return &Result{Text: text, Notes: ns.sorted()}, err
 }
 

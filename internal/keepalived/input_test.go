@@ -414,3 +414,17 @@ func TestConnectionSyncLoadsServicesOnBackup(t *testing.T) {
 		t.Errorf("%d services are loaded always, want 2:\n%s", n, text)
 	}
 }
+
+// Instances without addresses may have the same ID on different interfaces. They look alike, but stay separate.
+func TestSimilarInstancesOfOneNodeAreNotMerged(t *testing.T) {
+	text := []byte("vrrp_instance A {\ninterface eth0\nvirtual_router_id 51\n}\nvrrp_instance B {\ninterface eth1\nvirtual_router_id 51\n}\n")
+	files := fstest.MapFS{"a.conf": {Data: text}, "b.conf": {Data: text}}
+	result, err := Import(files, []Source{{Node: "lvs1", Path: "/a.conf", Name: "a.conf"}, {Node: "lvs2", Path: "/b.conf", Name: "b.conf"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	routers := meaning(t, result.Text).VRRP
+	if len(routers) != 2 || routers[0].Interface != "eth0" || routers[1].Interface != "eth1" || len(routers[1].Priorities.ByNode) != 2 {
+		t.Errorf("want a virtual router of both nodes on each interface:\n%s", result.Text)
+	}
+}

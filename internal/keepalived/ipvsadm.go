@@ -16,7 +16,7 @@ var errNames = errors.New("not numeric: save the table with ipvsadm-save -n")
 // ImportIPVS translates a table that ipvsadm-save has written, or ipvsadm -S. It translates each service as if
 // keepalived had it as a virtual_server.
 func ImportIPVS(name string, data []byte) (*Result, error) {
-	t := &translator{notes: &notes{}, names: map[string]string{}}
+	t := &translator{notes: &notes{}}
 	var services []*statement
 	known := map[string]*statement{}
 	var named error // of the first line with a name
@@ -57,10 +57,7 @@ func ImportIPVS(name string, data []byte) (*Result, error) {
 	t.nameServices()
 	t.holdAll()
 	t.notes.do(Place{File: name}, "health checks", "are not part of the table: add a [service.check] to each service, otherwise its real servers are always in the pool")
-	doc := merge([]*translator{t}, []string{""}, nil, t.notes)
-	doc.head = "# From " + name + ", by `haldir import ipvsadm`. `haldir check` shows the effect on each node."
-	text, err := doc.legal(t.notes)
-	return &Result{Text: text, Notes: t.notes.sorted()}, err
+	return finish("ipvsadm", name, merge([]*translator{t}, nil, t.notes), t.notes)
 }
 
 // addReal adds a real server to a service. The first one determines how the service forwards.
@@ -89,69 +86,59 @@ var optionKeywords = map[string]string{
 
 // entry translates the options of one line, short or long, to a virtual_server or real_server. It also returns
 // the service that the line names.
-func entry(at Place, words []string) (s *statement, service string, err error) {
+func entry(at Place, words queue) (s *statement, service string, err error) {
 	s = &statement{Place: at}
 	add := func(name string, args ...string) {
 		s.block = append(s.block, &statement{Place: at, name: name, args: args})
 	}
 	var listen, real []string
 	method := []string{"DR"}
-	for i := 0; i < len(words); i++ {
-		option, value := cmp.Or(longOptions[words[i]], words[i]), ""
-		if i+1 < len(words) {
-			value = words[i+1]
-		}
-		switch option {
+	for len(words) > 0 && err == nil {
+		word := words.next()
+		switch option := cmp.Or(longOptions[word], word); option {
 		case "-A":
 			s.name = "virtual_server"
-			continue
 		case "-a":
 			s.name = "real_server"
-			continue
 		case "-g", "-i", "-m":
 			method[0] = map[string]string{"-g": "DR", "-i": "TUN", "-m": "NAT"}[option]
-			continue
 		case "-o":
 			add("ops")
-			continue
 		case "-6":
-			continue
 		case "--tun-nocsum", "--tun-csum", "--tun-remcsum":
 			method = append(method, strings.TrimPrefix(option, "--tun-"))
-			continue
 		case "--tun-type", "--tun-port":
-			method = append(method, strings.TrimPrefix(option, "--tun-"), value)
+			method = append(method, strings.TrimPrefix(option, "--tun-"), words.next())
 		case "-f":
-			service, listen = "mark "+value, []string{"fwmark", value}
+			mark := words.next()
+			service, listen = "mark "+mark, []string{"fwmark", mark}
 		case "-t", "-u", "--sctp-service":
 			protocol := map[string]string{"-t": "TCP", "-u": "UDP", "--sctp-service": "SCTP"}[option]
 			add("protocol", protocol)
-			service = protocol + " " + value
-			listen, err = endpoint(value)
+			service = protocol + " " + words.peek()
+			listen, err = endpoint(words.next())
 		case "-r":
-			real, err = endpoint(value)
+			real, err = endpoint(words.next())
 		case "-p":
-			if _, err := strconv.Atoi(value); err != nil { // the time is optional
-				add("persistence_timeout", "300")
-				continue
+			seconds := "300"
+			if _, err := strconv.Atoi(words.peek()); err == nil { // the time is optional
+				seconds = words.next()
 			}
-			add("persistence_timeout", value)
+			add("persistence_timeout", seconds)
 		case "-b":
-			for flag := range strings.SplitSeq(value, ",") {
+			for flag := range strings.SplitSeq(words.next(), ",") {
 				add(flag)
 			}
 		default:
 			if optionKeywords[option] == "" {
 				return nil, "", fmt.Errorf("%s is not an option of ipvsadm-save", shorten(option))
 			}
-			add(optionKeywords[option], value)
+			add(optionKeywords[option], words.next())
 		}
-		if err != nil {
-			return nil, "", err
-		}
-		i++
 	}
 	switch {
+	case err != nil:
+		return nil, "", err
 	case s.name == "virtual_server" && listen != nil:
 		s.args = listen
 	case s.name == "real_server" && listen != nil && real != nil:

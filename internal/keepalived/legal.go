@@ -19,20 +19,19 @@ var ErrNothing = errors.New("haldir supports no part of this configuration: the 
 var essential = []string{"name", "interface", "router_id", "addresses", "priority", "listen", "address", "members", "fwmark", "type", "id"}
 
 // legal returns the text once haldir accepts it. Refused parts become comments with the reason.
-func (d *document) legal(ns *notes) (string, error) {
+func legal(head string, blocks []*block, ns *notes) (string, error) {
 	for range 20 {
-		w := write(d.head, d.blocks)
+		w := write(head, blocks)
 		_, err := config.LoadTexts([]config.Text{{Name: "haldir.toml", Text: w.String()}}, config.Options{
 			Node: "lvs1", Addresses: func() ([]config.HostAddress, error) { return nil, nil },
 		})
-		var wrong config.Diagnostics
+		wrong, refused := errors.AsType[config.Diagnostics](err)
 		switch {
 		case err == nil:
 			return w.String(), nil
-		case !errors.As(err, &wrong):
+		case !refused:
 			return "", fmt.Errorf("checking the result: %w", err)
-		}
-		if !slices.ContainsFunc(d.blocks, func(b *block) bool { return b.out == "" }) {
+		case !slices.ContainsFunc(blocks, func(b *block) bool { return b.out == "" }):
 			return w.String(), ErrNothing
 		}
 		changed := false

@@ -1,64 +1,54 @@
 package keepalived
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
 )
 
-// document is the result under construction.
-type document struct {
-	head   string
-	blocks []*block
-}
-
 // merge combines the configurations of all nodes. haldir uses the same file on all nodes, so a setting
 // that only one node has applies to all, and if settings differ, the first one does.
-func merge(nodes []*translator, names []string, others []Source, ns *notes) *document {
+func merge(nodes []*translator, others []Source, ns *notes) []*block {
 	first := nodes[0]
-	own := map[*router][]*router{} // the same virtual router on each node
-	on := map[*router][]string{}   // the names of these nodes
-	for i, t := range nodes {
+	for _, t := range nodes {
 		for _, r := range t.routers {
-			same := first.same(r)
+			r.node = t.Node
+			same := firstOf(first.routers, r.isSame)
 			if same == nil {
 				first.routers = append(first.routers, r)
 				same = r
 			}
-			own[same], on[same] = append(own[same], r), append(on[same], names[i])
+			same.all = append(same.all, r)
 		}
 	}
 	for _, r := range first.routers {
-		if r.instance == "" && names[0] == "" {
+		if r.instance == "" && first.Node == "" {
 			continue // its comment asks the user to set the priorities
 		}
-		r.track = mergeTrackers(own[r], on[r], ns)
-		first.preemption(r, own[r], on[r])
-		var blocks []*block
-		for _, node := range own[r] {
-			blocks = append(blocks, node.block)
-		}
-		r.mergeHooks(blocks, on[r], ns)
-		for i, node := range own[r][1:] {
-			r.mergeRouter(node, on[r][i+1], ns)
+		r.track = r.mergeTrackers(ns)
+		first.preemption(r)
+		r.mergeHooks(each(r.all, func(r *router) *block { return r.block }), r.nodes(), ns)
+		for _, other := range r.all[1:] {
+			r.mergeRouter(other, ns)
 		}
 		r.sortPeers()
-		first.checkPeers(r, len(own[r])+len(others))
-		first.priorities(r, own[r], on, others)
+		first.checkPeers(r, len(r.all)+len(others))
+		first.priorities(r, others)
 	}
-	for i, t := range nodes[1:] {
-		first.mergeRest(t, names[0], names[i+1])
+	for _, t := range nodes[1:] {
+		first.mergeRest(t)
 	}
-	return first.document()
+	return first.blocks()
 }
 
-// priorities writes the priority of each node. The map on has the nodes of each virtual router.
-func (t *translator) priorities(r *router, own []*router, on map[*router][]string, others []Source) {
-	var list []string
-	for i, node := range own {
-		list = append(list, fmt.Sprintf("%s = %d", on[r][i], node.priority))
-	}
+// nodes returns the names of the nodes that have the virtual router.
+func (r *router) nodes() []string { return each(r.all, func(r *router) string { return r.node }) }
+
+// priorities writes the priority of each node.
+func (t *translator) priorities(r *router, others []Source) {
+	list := each(r.all, func(r *router) string { return fmt.Sprintf("%s = %d", r.node, r.priority) })
 	for _, o := range others {
 		list = append(list, fmt.Sprintf("%s = %d", o.Node, o.Priority))
 		if len(t.routers) > 1 {
@@ -66,10 +56,10 @@ func (t *translator) priorities(r *router, own []*router, on map[*router][]strin
 		}
 	}
 	p := r.item("priority")
-	if len(list) == 1 && !t.separated(r, on) {
+	if len(list) == 1 && !t.separated(r) {
 		t.notes.do(Place{File: p.File}, "priority", "is known for only one node: import all nodes together, each with its file or its priority (lvs1=FILE lvs2=100)")
 	}
-	if on[r][0] == "" {
+	if r.node == "" {
 		p.comment = "only of this node; for all nodes: { lvs1 = 150, lvs2 = 100 }"
 		return
 	}
@@ -78,9 +68,9 @@ func (t *translator) priorities(r *router, own []*router, on map[*router][]strin
 
 // separated reports a virtual router that seems to be the same as r on another node, but has a different ID. It
 // returns false if there is none.
-func (t *translator) separated(r *router, on map[*router][]string) bool {
+func (t *translator) separated(r *router) bool {
 	for _, other := range t.routers {
-		if other.id == r.id || slices.Contains(on[other], on[r][0]) {
+		if other.id == r.id || slices.Contains(other.nodes(), r.node) {
 			continue
 		}
 		a, b := r, other
@@ -97,42 +87,32 @@ func (t *translator) separated(r *router, on map[*router][]string) bool {
 		}
 		for _, one := range []*router{a, b} {
 			t.notes.do(one.item("router_id").Place, fmt.Sprint("virtual_router_id ", one.id), "%s and %s have different IDs and %s, so neither takes over from the other: "+
-				"correct this in keepalived, and import the files again", on[a][0], on[b][0], what)
+				"correct this in keepalived, and import the files again", a.node, b.node, what)
 		}
 		return true
 	}
 	return false
 }
 
-// same returns the router of t that is the same virtual router as r, which is from another node.
-func (t *translator) same(r *router) *router {
-	for _, other := range t.routers {
-		named := other.instance == r.instance
-		holding := len(r.addresses) > 0 && slices.Contains(other.addresses, r.addresses[0])
-		if other == r || other.six == r.six && (named && holding || other.id == r.id && (named || slices.Equal(other.addresses, r.addresses))) {
-			return other
-		}
-	}
-	return nil
+// isSame reports whether r can be merged into other, because it is the same virtual router. Two instances of one
+// node are never merged.
+func (r *router) isSame(other *router) bool {
+	named := other.instance == r.instance
+	holding := len(r.addresses) > 0 && slices.Contains(other.addresses, r.addresses[0])
+	same := other.six == r.six && (named && holding || other.id == r.id && (named || slices.Equal(other.addresses, r.addresses)))
+	return same && !slices.Contains(other.nodes(), r.node)
 }
 
 // preemption sets preempt and preempt_delay, which haldir has only for all nodes together. keepalived has
 // them for each node. Without weights they matter only on the node with the highest priority, because only
 // that node preempts.
-func (t *translator) preemption(r *router, own []*router, on []string) {
-	top, preferred := own[0], on[0]
-	for i, node := range own {
-		if node.priority > top.priority {
-			top, preferred = node, on[i]
-		}
-	}
+func (t *translator) preemption(r *router) {
+	top := slices.MaxFunc(r.all, func(a, b *router) int { return cmp.Compare(a.priority, b.priority) })
 	stays := top.item("preempt") != nil
-	var without, with []string
-	for i, node := range own {
-		if node.item("preempt") != nil {
-			without = append(without, on[i])
-		} else {
-			with = append(with, on[i])
+	var without []string
+	for _, own := range r.all {
+		if own.item("preempt") != nil {
+			without = append(without, own.node)
 		}
 	}
 	for _, key := range []string{"preempt", "preempt_delay"} {
@@ -141,7 +121,7 @@ func (t *translator) preemption(r *router, own []*router, on []string) {
 			r.items = append(r.items, it)
 		}
 	}
-	if len(without) == 0 || len(with) == 0 || !t.weighted(r) {
+	if len(without) == 0 || len(without) == len(r.all) || !t.weighted(r) {
 		return
 	}
 	r.remove("preempt")
@@ -150,20 +130,19 @@ func (t *translator) preemption(r *router, own []*router, on []string) {
 		t.notes.differs(r.Place, r.instance, only+"The node with the highest priority always takes over", strings.Join(without, ", "))
 		return
 	}
-	t.notes.do(r.Place, r.instance, only+"So the addresses return to %s after its recovery. If they must not, set preempt = false, and remove the weights", strings.Join(without, ", "), preferred)
+	t.notes.do(r.Place, r.instance, only+"So the addresses return to %s after its recovery. If they must not, set preempt = false, and remove the weights", strings.Join(without, ", "), top.node)
 }
 
 // weighted reports whether a tracker can change the priority of a router.
 func (t *translator) weighted(r *router) bool {
 	changes := func(k *tracker) bool { return k.weight != 0 || slices.Contains(k.options, "number = true") }
 	return slices.ContainsFunc(r.track, changes) || slices.ContainsFunc(t.groups, func(g *block) bool {
-		track := g.item("track")
-		return track != nil && slices.Contains(g.list("members"), r.item("name").value()) && strings.Contains(track.value(), "weight = ")
+		return slices.Contains(g.list("members"), r.value("name")) && strings.Contains(g.value("track"), "weight = ")
 	})
 }
 
 // mergeRouter adds the settings of the same router on another node.
-func (r *router) mergeRouter(other *router, node string, ns *notes) {
+func (r *router) mergeRouter(other *router, ns *notes) {
 	if theirs := other.item("interface"); theirs != nil && other.ifname != r.ifname {
 		own := r.item("interface")
 		if n := r.network(); n.IsValid() {
@@ -181,12 +160,11 @@ func (r *router) mergeRouter(other *router, node string, ns *notes) {
 	}
 	if other.id != r.id {
 		ns.differs(other.item("router_id").Place, fmt.Sprint("router_id = ", other.id), "is different on %s: %d now applies to all nodes. "+
-			"In keepalived the nodes ignore each other, so each of them is master", node, r.id)
+			"In keepalived the nodes ignore each other, so each of them is master", other.node, r.id)
 	}
-	for _, key := range []string{"name", "router_id", "priority", "preempt", "preempt_delay", "peers"} {
-		other.remove(key)
-	}
-	r.adopt(other.block, node, ns, "name", "interface", "router_id", "priority", "preempt", "preempt_delay", "peers")
+	merged := []string{"name", "router_id", "priority", "preempt", "preempt_delay", "peers"}
+	other.remove(merged...)
+	r.adopt(other.block, other.node, ns, append(merged, "interface")...)
 }
 
 // adopt adds the settings that only another node has, and reports all differences except for
@@ -228,12 +206,7 @@ func (b *block) adopt(other *block, node string, ns *notes, except ...string) {
 
 // like returns the table under b with the same subject, or nil.
 func (b *block) like(table *block) *block {
-	for _, own := range b.tables {
-		if own.subject() == table.subject() {
-			return own
-		}
-	}
-	return nil
+	return firstOf(b.tables, func(own *block) bool { return own.subject() == table.subject() })
 }
 
 // subject names a table, and what distinguishes it from others of its kind.
@@ -261,42 +234,32 @@ func (r *router) network() netip.Prefix {
 	return netip.Prefix{}
 }
 
-// covers reports whether an address of the router has the same network as a.
-func (r *router) covers(a netip.Addr) bool {
-	return slices.ContainsFunc(r.addresses, func(p netip.Prefix) bool { return p.Masked().Contains(a) })
-}
-
 // mergeRest adds the services, groups and global settings of another node.
-func (t *translator) mergeRest(other *translator, first, node string) {
+func (t *translator) mergeRest(other *translator) {
+	const only = "exists only on %s, and now applies to all nodes"
+	combine := func(own, theirs *block) {
+		own.mergeHooks([]*block{own, theirs}, []string{t.Node, other.Node}, t.notes)
+		theirs.remove("name")
+		own.adopt(theirs, other.Node, t.notes, "name")
+	}
 	for _, v := range other.services {
-		i := slices.IndexFunc(t.services, func(own *service) bool {
-			return slices.Equal(own.list("listen"), v.list("listen")) && own.protocol == v.protocol
-		})
-		if i >= 0 {
-			t.services[i].mergeHooks([]*block{t.services[i].block, v.block}, []string{first, node}, t.notes)
-			v.remove("name")
-			t.services[i].adopt(v.block, node, t.notes, "name")
-			continue
+		same := func(own *service) bool { return own.value("listen") == v.value("listen") && own.protocol == v.protocol }
+		if own := firstOf(t.services, same); own != nil {
+			combine(own.block, v.block)
+		} else {
+			t.notes.differs(v.Place, "virtual_server", only, other.Node)
+			t.services = append(t.services, v)
 		}
-		t.notes.differs(v.Place, "virtual_server", "exists only on %s, and now applies to all nodes", node)
-		t.services = append(t.services, v)
 	}
 	for _, g := range other.groups {
-		i := slices.IndexFunc(t.groups, func(own *block) bool { return own.item("name").value() == g.item("name").value() })
-		if i < 0 {
-			t.notes.differs(g.Place, "vrrp_sync_group", "exists only on %s, and now applies to all nodes", node)
+		if own := firstOf(t.groups, func(own *block) bool { return own.value("name") == g.value("name") }); own != nil {
+			combine(own, g)
+		} else {
+			t.notes.differs(g.Place, "vrrp_sync_group", only, other.Node)
 			t.groups = append(t.groups, g)
-			continue
 		}
-		t.groups[i].mergeHooks([]*block{t.groups[i], g}, []string{first, node}, t.notes)
-		t.groups[i].adopt(g, node, t.notes)
 	}
-	if t.sync == nil {
-		t.sync = other.sync
-	}
-	if t.timeouts == nil {
-		t.timeouts = other.timeouts
-	}
+	t.sync, t.timeouts = cmp.Or(t.sync, other.sync), cmp.Or(t.timeouts, other.timeouts)
 }
 
 // checkPeers ensures that the list of peers has the addresses of all nodes, or reports that some may be
@@ -326,10 +289,7 @@ func (t *translator) addressHere(r *router, peers *item) netip.Addr {
 		return netip.Addr{}
 	}
 	for _, p := range t.Here(r.ifname) {
-		if !slices.Contains(peers.values, quote(p.Addr().String())) && slices.ContainsFunc(peers.values, func(peer string) bool {
-			a, err := netip.ParseAddr(trimQuotes(peer))
-			return err == nil && p.Contains(a)
-		}) {
+		if !slices.Contains(peers.values, quote(p.Addr().String())) && slices.ContainsFunc(each(peers.values, peerAddress), p.Contains) {
 			return p.Addr()
 		}
 	}
@@ -338,43 +298,32 @@ func (t *translator) addressHere(r *router, peers *item) netip.Addr {
 
 // sortPeers sorts the peers by address, so that the order of the files does not matter.
 func (r *router) sortPeers() {
-	if p := r.item("peers"); p != nil {
-		slices.SortFunc(p.values, func(a, b string) int {
-			x, _ := netip.ParseAddr(trimQuotes(a))
-			y, _ := netip.ParseAddr(trimQuotes(b))
-			return x.Compare(y)
-		})
-	}
+	slices.SortFunc(r.list("peers"), func(a, b string) int { return peerAddress(a).Compare(peerAddress(b)) })
 }
 
-// document arranges the tables and their keys in the usual order.
-func (t *translator) document() *document {
-	d := &document{}
+// peerAddress reads a value of the key peers.
+func peerAddress(value string) netip.Addr {
+	a, _ := netip.ParseAddr(strings.Trim(value, `"`))
+	return a
+}
+
+// blocks arranges the tables and their keys in the usual order.
+func (t *translator) blocks() (all []*block) {
 	for _, r := range t.routers {
-		for _, k := range r.track {
-			r.add(k.Place, "track", k.String())
-		}
-		d.blocks = append(d.blocks, r.block)
+		r.addTrack(r.track)
+		all = append(all, r.block)
 	}
-	d.blocks = append(d.blocks, t.groups...)
-	for _, v := range t.services {
-		d.blocks = append(d.blocks, v.block)
-	}
-	for _, b := range []*block{t.sync, t.timeouts} {
-		if b != nil {
-			d.blocks = append(d.blocks, b)
-		}
-	}
-	for _, b := range d.blocks {
-		keys := keyOrder[b.head]
-		slices.SortStableFunc(b.items, func(a, b *item) int { return slices.Index(keys, a.key) - slices.Index(keys, b.key) })
+	all = slices.Concat(all, t.groups, each(t.services, func(v *service) *block { return v.block }), []*block{t.sync, t.timeouts})
+	all = slices.DeleteFunc(all, func(b *block) bool { return b == nil })
+	for _, b := range all {
+		b.sort(keyOrder[b.head])
 		for _, table := range b.tables {
-			if strings.HasSuffix(table.head, ".notify]") {
-				slices.SortStableFunc(table.items, func(a, b *item) int { return slices.Index(hookOrder, a.key) - slices.Index(hookOrder, b.key) })
+			if table.notifies() {
+				table.sort(hookOrder)
 			}
 		}
 	}
-	return d
+	return all
 }
 
 // The usual order of keys.

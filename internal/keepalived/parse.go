@@ -91,20 +91,17 @@ func (s *statement) unknown(c *statement, ns *notes) {
 
 // hasBlock reports whether a keyword can be followed by a block.
 func (s *statement) hasBlock(name string) bool {
-	if _, ok := s.known[name]; !ok {
-		return false
-	}
-	if _, ok := keywords[name]; ok {
-		return true
-	}
-	return slices.Contains(lists, name)
+	_, known := s.known[name]
+	return known && (keywords[name] != nil || slices.Contains(lists, name))
 }
 
-// named returns the statements with a name without marking them as used.
-func (s *statement) named(name string) []*statement {
-	var found []*statement
+// named returns the statements with one of these names without marking them as used.
+func (s *statement) named(names ...string) (found []*statement) {
+	if s == nil {
+		return nil
+	}
 	for _, c := range s.block {
-		if c.name == name {
+		if slices.Contains(names, c.name) {
 			found = append(found, c)
 		}
 	}
@@ -120,18 +117,19 @@ func (s *statement) get(names ...string) *statement {
 }
 
 // all returns the statements with one of these names, and marks them as used.
-func (s *statement) all(names ...string) []*statement {
-	if s == nil {
-		return nil
+func (s *statement) all(names ...string) []*statement { return markUsed(s.named(names...)) }
+
+// markUsed marks statements as used, and returns them.
+func markUsed(all []*statement) []*statement {
+	for _, c := range all {
+		c.used = true
 	}
-	var found []*statement
-	for _, c := range s.block {
-		if slices.Contains(names, c.name) {
-			c.used = true
-			found = append(found, c)
-		}
-	}
-	return found
+	return all
+}
+
+// entries returns the lines of all lists with a name.
+func (s *statement) entries(name string) []*statement {
+	return slices.Concat(each(s.all(name), (*statement).items)...)
 }
 
 // items returns the lines of a list, such as the addresses of virtual_ipaddress.
@@ -139,10 +137,7 @@ func (s *statement) items() []*statement {
 	if s == nil {
 		return nil
 	}
-	for _, c := range s.block {
-		c.used = true
-	}
-	return s.block
+	return markUsed(s.block)
 }
 
 // done marks everything in the block as used, so that it is not reported again.
@@ -168,16 +163,11 @@ func (s *statement) arg(i int) string {
 	return s.args[i]
 }
 
-// arguments returns the arguments from one index to another, as far as they exist.
-func (s *statement) arguments(from, to int) []string {
-	if s == nil {
-		return nil
-	}
-	return s.args[min(from, len(s.args)):min(to, len(s.args))]
-}
+// words returns the keyword and the arguments.
+func (s *statement) words() queue { return append(queue{s.name}, s.args...) }
 
 // text is the statement as written in the file, without its block.
-func (s *statement) text() string { return strings.Join(append([]string{s.name}, s.args...), " ") }
+func (s *statement) text() string { return strings.Join(s.words(), " ") }
 
 // truth reads a switch, which is on if it has no argument.
 func (s *statement) truth() bool {

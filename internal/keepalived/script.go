@@ -2,6 +2,7 @@ package keepalived
 
 import (
 	"bytes"
+	"cmp"
 	"io/fs"
 	"path"
 	"slices"
@@ -120,13 +121,10 @@ func (t *translator) reportPidof(line *statement, words []string) {
 	}
 }
 
-// user returns the user that runs a script: the user in the line, or else the one for all scripts,
+// user returns the user that runs a script: the given one, or else the one for all scripts,
 // or else keepalived_script if it exists, or else root.
-func (t *translator) user(s *statement) string {
-	if name := s.arg(0); name != "" {
-		return name
-	}
-	if name := t.global.get("script_user").arg(0); name != "" {
+func (t *translator) user(given string) string {
+	if name := cmp.Or(given, t.global.get("script_user").arg(0)); name != "" {
 		return name
 	}
 	const own = "keepalived_script"

@@ -63,7 +63,7 @@ func (t *translator) virtualServer(s *statement) {
 	}
 	t.hooks(s.Place, v.block, "[service.notify]", hook{"quorum_lost", lost}, hook{"quorum_regained", s.get("quorum_up")},
 		hook{"real_down", down}, hook{"real_up", t.common(reals, "notify_up")})
-	t.checks(v)
+	v.shareChecks()
 	for _, r := range v.real {
 		v.tables = append(v.tables, r.block)
 	}
@@ -75,22 +75,24 @@ func (t *translator) listen(s *statement, v *service) {
 	switch s.arg(0) {
 	case "fwmark":
 		t.marked(s, s.arg(1), v)
-		return
 	case "group":
+		t.listenGroup(s, v)
 	default:
 		t.listener(s, s.arg(0), s.arg(1), v)
-		return
 	}
-	groups := t.root.all("virtual_server_group")
-	i := slices.IndexFunc(groups, func(g *statement) bool { return g.arg(0) == s.arg(1) })
-	if i < 0 {
+}
+
+// listenGroup translates the virtual_server_group that s names.
+func (t *translator) listenGroup(s *statement, v *service) {
+	group := firstOf(t.root.all("virtual_server_group"), func(g *statement) bool { return g.arg(0) == s.arg(1) })
+	if group == nil {
 		v.out = "there is no virtual_server_group " + s.arg(1)
 		t.notes.do(s.Place, s.text(), "there is no such group, so keepalived ignores it")
 		return
 	}
 	v.label = s.arg(1)
 	var marks []*statement
-	for _, m := range groups[i].items() {
+	for _, m := range group.items() {
 		p, err := netip.ParsePrefix(m.name)
 		switch {
 		case m.name == "fwmark":
@@ -143,9 +145,7 @@ func (t *translator) listener(s *statement, address, port string, v *service) {
 			v.number(s.Place, "fwmark", t.freeMark())
 		}
 	}
-	if v.port == "" {
-		v.port = port
-	}
+	v.port = cmp.Or(v.port, port)
 	for a := first; a.IsValid() && a.Compare(last) <= 0 && len(v.holds) < 1024; a = a.Next() {
 		v.holds = append(v.holds, a)
 	}
@@ -168,9 +168,6 @@ func bracketed(a netip.Addr) string {
 func (t *translator) freeMark() int {
 	used := map[string]bool{}
 	for _, root := range append([]*statement{t.root}, t.others...) {
-		if root == nil {
-			continue // an IPVS table
-		}
 		for _, s := range root.named("virtual_server") {
 			used[s.arg(1)] = true
 		}
@@ -180,10 +177,10 @@ func (t *translator) freeMark() int {
 			}
 		}
 	}
-	for used[strconv.Itoa(t.lastMark+1)] {
+	t.lastMark++
+	for used[strconv.Itoa(t.lastMark)] {
 		t.lastMark++
 	}
-	t.lastMark++
 	return t.lastMark
 }
 
@@ -226,7 +223,8 @@ func (t *translator) scheduling(s *statement, v *service) {
 	}
 	v.text(scheduler.Place, "scheduler", scheduler.arg(0))
 	for _, f := range s.all("sh-port", "sh-fallback", "mh-port", "mh-fallback", "flag-1", "flag-2") {
-		v.add(f.Place, "scheduler_flags", quote(schedulerFlag(scheduler.arg(0), f.name)))
+		numbered := map[string]string{"flag-1": scheduler.arg(0) + "-fallback", "flag-2": scheduler.arg(0) + "-port"}
+		v.add(f.Place, "scheduler_flags", quote(cmp.Or(numbered[f.name], f.name)))
 	}
 }
 
@@ -236,14 +234,12 @@ func (t *translator) tunnel(m *statement, v *service) {
 		return
 	}
 	tunnel := v.table(m.Place, "[service.tunnel]")
-	for i := 1; i < len(m.args); i++ {
-		switch word := m.args[i]; word {
+	for words := queue(m.args[1:]); len(words) > 0; {
+		switch word := words.next(); word {
 		case "type":
-			i++
-			tunnel.text(m.Place, "type", m.arg(i))
+			tunnel.text(m.Place, "type", words.next())
 		case "port":
-			i++
-			tunnel.set(m.Place, "port", m.arg(i))
+			tunnel.set(m.Place, "port", words.next())
 		case "nocsum", "csum", "remcsum":
 			tunnel.text(m.Place, "checksum", map[string]string{"nocsum": "none", "csum": "full", "remcsum": "remote"}[word])
 		default:
@@ -252,24 +248,13 @@ func (t *translator) tunnel(m *statement, v *service) {
 	}
 }
 
-// schedulerFlag returns the name that a numbered flag has for a scheduler.
-func schedulerFlag(scheduler, flag string) string {
-	switch flag {
-	case "flag-1":
-		return scheduler + "-fallback"
-	case "flag-2":
-		return scheduler + "-port"
-	}
-	return flag
-}
-
 func (t *translator) persistence(s *statement, v *service) {
 	p, mask := s.get("persistence_timeout"), s.get("persistence_granularity")
 	d := time.Duration(0)
 	if p != nil || mask != nil || v.port == allPorts { // keepalived requires persistence for all ports
 		d = 6 * time.Minute
 	}
-	if len(p.arguments(0, 1)) > 0 {
+	if p != nil && len(p.args) > 0 {
 		d = time.Duration(t.number(p, 0, 1, 31*24*3600, int(d/second))) * second
 	}
 	if d > 0 {
@@ -366,16 +351,11 @@ func (t *translator) nameServices() {
 	names := make([]string, len(t.services))
 	several := map[string]bool{} // services with different addresses have this name
 	for i, v := range t.services {
-		switch {
-		case nameOf(v.label) != "":
-			names[i] = nameOf(v.label)
-		case portNames[v.port] != "":
-			names[i] = portNames[v.port]
-		case v.port == "" || v.port == allPorts:
-			names[i] = "service"
-		default:
-			names[i] = "port-" + v.port
+		unknown := "port-" + v.port
+		if v.port == "" || v.port == allPorts {
+			unknown = "service"
 		}
+		names[i] = cmp.Or(nameOf(v.label), portNames[v.port], unknown)
 		first := t.services[slices.Index(names, names[i])]
 		several[names[i]] = several[names[i]] || !slices.Equal(first.holds, v.holds)
 	}
@@ -424,10 +404,7 @@ func (t *translator) holdAll() {
 				continue
 			}
 			held[a] = true
-			r := t.routers[0]
-			if i := slices.IndexFunc(t.routers, func(r *router) bool { return r.covers(a) }); i >= 0 {
-				r = t.routers[i]
-			}
+			r := t.routerWith(func(p netip.Prefix) bool { return p.Contains(a) })
 			text := quote(netip.PrefixFrom(a, a.BitLen()).String())
 			if r.instance == "" {
 				r.add(v.Place, "addresses", text)

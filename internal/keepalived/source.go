@@ -63,8 +63,11 @@ func locate(conf, name string) string {
 // read reads the file at the path name. Reports use the name shown.
 func (r *reader) read(name, shown string) error {
 	data, err := fs.ReadFile(r.files, inside(name))
+	if p, ok := errors.AsType[*fs.PathError](err); ok {
+		err = p.Err // the message has the path already
+	}
 	if err != nil {
-		return fmt.Errorf("reading %s: %w", shown, reason(err))
+		return fmt.Errorf("reading %s: %w", shown, err)
 	}
 	r.open = append(r.open, name)
 	defer func() { r.open = r.open[:len(r.open)-1] }()
@@ -84,14 +87,6 @@ func (r *reader) read(name, shown string) error {
 
 // inside converts a path to the form of fs.FS.
 func inside(name string) string { return strings.TrimPrefix(path.Clean("/"+name), "/") }
-
-// reason returns an error without the path, which the message already has.
-func reason(err error) error {
-	if p, ok := errors.AsType[*fs.PathError](err); ok {
-		return p.Err
-	}
-	return err
-}
 
 var (
 	definition = lazy.Regexp(`^(?:@\S+\s+)?\$([A-Za-z_][A-Za-z0-9_]*)=`)
@@ -145,18 +140,11 @@ func (r *reader) substitute(text string) string {
 	return variable().ReplaceAllStringFunc(text, func(use string) string {
 		name := strings.Trim(use, "${} \t\n")
 		value, ok := r.variables[name]
-		switch {
-		case ok:
-		case name == "_PWD":
-			value = "/" + inside(path.Dir(r.open[len(r.open)-1]))
-		case name == "_INSTANCE":
-			value = r.id
-		case name == "_HASH":
-			value = "#"
-		case name == "_BANG":
-			value = "!"
-		default:
-			return use
+		if !ok {
+			builtIn := map[string]string{"_PWD": "/" + inside(path.Dir(r.open[len(r.open)-1])), "_INSTANCE": r.id, "_HASH": "#", "_BANG": "!"}
+			if value, ok = builtIn[name]; !ok {
+				return use
+			}
 		}
 		if strings.HasPrefix(use, "${") {
 			return value
@@ -209,19 +197,16 @@ func (r *reader) include(at Place, pattern string) error {
 // alternatives expands a{b,c} in a pattern, as the shell does.
 func alternatives(pattern string) []string {
 	begin := strings.LastIndexByte(pattern, '{')
-	if begin < 0 {
-		return []string{pattern}
-	}
-	length := strings.IndexByte(pattern[begin:], '}')
-	if length < 0 {
+	choices, rest, closed := strings.Cut(pattern[begin+1:], "}")
+	if begin < 0 || !closed {
 		return []string{pattern}
 	}
 	var all []string
-	for choice := range strings.SplitSeq(pattern[begin+1:begin+length], ",") {
+	for choice := range strings.SplitSeq(choices, ",") {
 		if len(all) > 1000 {
 			break
 		}
-		all = append(all, alternatives(pattern[:begin]+choice+pattern[begin+length+1:])...)
+		all = append(all, alternatives(pattern[:begin]+choice+rest)...)
 	}
 	return all
 }
@@ -264,22 +249,15 @@ func (r *reader) repeat(at Place, text string, depth int) error {
 
 // fieldsOf reads "A" or "{A, B}".
 func fieldsOf(s string) []string {
-	fields := strings.Split(strings.Trim(s, "{} "), ",")
-	for i := range fields {
-		fields[i] = strings.TrimSpace(fields[i])
-	}
-	return fields
+	return each(strings.Split(strings.Trim(s, "{} "), ","), strings.TrimSpace)
 }
 
 // listOf reads "a, b" or "{a, 1}, {b, 2}".
 func listOf(s string) [][]string {
-	var all [][]string
 	if !strings.Contains(s, "{") {
-		for _, f := range fieldsOf(s) {
-			all = append(all, []string{f})
-		}
-		return all
+		return each(fieldsOf(s), func(f string) []string { return []string{f} })
 	}
+	var all [][]string
 	for part := range strings.SplitSeq(s, "}") {
 		if _, inner, ok := strings.Cut(part, "{"); ok {
 			all = append(all, fieldsOf(inner))

@@ -1,6 +1,7 @@
 package keepalived
 
 import (
+	"fmt"
 	"path"
 	"slices"
 	"strconv"
@@ -61,11 +62,9 @@ func (k *tracker) run(command ...string) {
 func (t *translator) trackers(s *statement, own string) []*tracker {
 	var all []*tracker
 	for _, kind := range []string{"interface", "script", "process", "file"} {
-		for _, list := range s.all("track_" + kind) {
-			for _, use := range list.items() {
-				if k := t.tracker(s, kind, use, own); k != nil && find(all, k.id) == nil {
-					all = append(all, k)
-				}
+		for _, use := range s.entries("track_" + kind) {
+			if k := t.tracker(s, kind, use, own); k != nil && find(all, k.id) == nil {
+				all = append(all, k)
 			}
 		}
 	}
@@ -74,10 +73,14 @@ func (t *translator) trackers(s *statement, own string) []*tracker {
 
 // find returns the tracker with an id, or nil.
 func find(all []*tracker, id string) *tracker {
-	if i := slices.IndexFunc(all, func(k *tracker) bool { return k.id == id }); i >= 0 {
-		return all[i]
+	return firstOf(all, func(k *tracker) bool { return k.id == id })
+}
+
+// addTrack adds trackers to the list track.
+func (b *block) addTrack(all []*tracker) {
+	for _, k := range all {
+		b.add(k.Place, "track", k.String())
 	}
-	return nil
 }
 
 // tracker translates one line of a track_ list. It returns nil if haldir needs no tracker for it.
@@ -119,22 +122,13 @@ func (t *translator) tracker(s *statement, kind string, use *statement, own stri
 		return nil
 	}
 	d.used = true
-	ok := false
-	switch kind {
-	case "script":
-		ok = t.script(d, k)
-	case "process":
-		ok = t.process(d, k)
-	default:
-		ok = t.file(s, d, use, k)
-	}
 	switch {
-	case !ok:
-		return nil
-	case kind == "file":
+	case kind == "script" && t.script(d, k), kind == "process" && t.process(d, k):
+		return t.weigh(s, kind, k, use, d)
+	case kind == "file" && t.file(s, d, use, k):
 		return k
 	}
-	return t.weigh(s, kind, k, use, d)
+	return nil
 }
 
 // inGroup reports whether another member of the instance's group has the interface, and tracks it.
@@ -193,10 +187,10 @@ func (t *translator) script(d *statement, k *tracker) bool {
 		t.notes.do(d.Place, d.text(), "has no script, so keepalived ignores it")
 		return false
 	}
-	_, k.every = t.positive("interval", second, d)
-	k.every = t.within(d.get("interval"), k.every, 100*time.Millisecond, time.Hour, time.Millisecond)
+	interval, every := t.positive("interval", second, d)
+	k.every = t.within(interval, every, 100*time.Millisecond, time.Hour, time.Millisecond)
 	k.fall, k.rise = t.number(d.get("fall"), 0, 1, 100, 1), t.number(d.get("rise"), 0, 1, 100, 1)
-	user := t.user(d.get("user"))
+	user := t.user(d.get("user").arg(0))
 	if name := processOf(words, user); name != "" {
 		k.subject, k.command = "process = "+quote(name), words
 		t.reportPidof(line, words)
@@ -275,29 +269,28 @@ func (t *translator) file(s, d, use *statement, k *tracker) bool {
 
 // mergeTrackers combines the trackers of the same router on all nodes. haldir uses the same file on all
 // nodes, so a command that differs between them becomes a script that distinguishes them.
-func mergeTrackers(own []*router, on []string, ns *notes) (all []*tracker) {
-	for _, node := range own {
+func (r *router) mergeTrackers(ns *notes) (all []*tracker) {
+	for _, node := range r.all {
 		for _, k := range node.track {
 			if find(all, k.id) != nil {
 				continue
 			}
-			commands, differ := make([][]string, len(own)), false
-			for i, other := range own {
+			commands, differ := make([][]string, len(r.all)), false
+			for i, other := range r.all {
 				o := find(other.track, k.id)
-				switch {
-				case o == nil:
-					differ = true
-				default:
-					commands[i], differ = o.command, differ || o.subject != k.subject
-					if o.weight != k.weight || o.every != k.every || o.fall != k.fall {
-						ns.differs(o.Place, o.String(), "is different on %s: %s now applies to all nodes", on[i], k)
-					}
+				differ = differ || o == nil || o.subject != k.subject
+				if o == nil {
+					continue
+				}
+				commands[i] = o.command
+				if o.weight != k.weight || o.every != k.every || o.fall != k.fall {
+					ns.differs(o.Place, o.String(), "is different on %s: %s now applies to all nodes", other.node, k)
 				}
 			}
 			merged := *k
 			switch {
-			case differ && k.command != nil && len(k.options) == 0 && on[0] != "":
-				merged.run(byNode(on, commands)...)
+			case differ && k.command != nil && len(k.options) == 0 && r.node != "":
+				merged.run(byNode(r.nodes(), commands)...)
 			case differ:
 				ns.differs(k.Place, k.String(), "is not the same on all nodes, and now applies to all")
 			}
@@ -311,14 +304,9 @@ func mergeTrackers(own []*router, on []string, ns *notes) (all []*tracker) {
 func byNode(nodes []string, commands [][]string) []string {
 	var cases strings.Builder
 	for i, name := range nodes {
-		if commands[i] == nil {
-			continue
+		if commands[i] != nil {
+			fmt.Fprintf(&cases, ` %s|%[1]s.*) exec %s "$@";;`, name, strings.Join(each(commands[i], shellWord), " "))
 		}
-		words := make([]string, len(commands[i]))
-		for j, w := range commands[i] {
-			words[j] = shellWord(w)
-		}
-		cases.WriteString(" " + name + "|" + name + ".*) exec " + strings.Join(words, " ") + ` "$@";;`)
 	}
 	return []string{"/bin/sh", "-c", "case $(uname -n) in" + cases.String() + " esac", "sh"}
 }

@@ -1,9 +1,9 @@
 package keepalived
 
 import (
+	"cmp"
 	"io/fs"
 	"strconv"
-	"strings"
 	"time"
 )
 
@@ -33,7 +33,10 @@ type translator struct {
 // translate translates the whole tree. The order matters: instances need their groups, and services
 // the addresses of the instances.
 func (t *translator) translate() {
-	t.global = t.merged("global_defs")
+	t.global = &statement{}
+	for _, s := range t.root.all("global_defs") {
+		t.global.block = append(t.global.block, s.block...)
+	}
 	t.names, t.grouped = map[string]string{}, map[string]*statement{}
 	t.delays, t.definedAt = map[string]*statement{}, map[string]*statement{}
 	for _, d := range t.root.all("interface_up_down_delays") {
@@ -56,9 +59,7 @@ func (t *translator) translate() {
 	}
 	instances := t.root.all("vrrp_instance")
 	for _, s := range instances {
-		if r := t.instance(s); r != nil {
-			t.routers = append(t.routers, r)
-		}
+		t.instance(s)
 	}
 	for _, g := range groups {
 		t.group(g)
@@ -70,16 +71,6 @@ func (t *translator) translate() {
 	t.holdAll()
 	t.addServiceTrackers()
 	t.globals(instances)
-}
-
-// merged returns all blocks with a name as one.
-func (t *translator) merged(name string) *statement {
-	one := &statement{name: name, open: true, used: true}
-	for _, s := range t.root.all(name) {
-		one.Place = s.Place
-		one.block = append(one.block, s.block...)
-	}
-	return one
 }
 
 // globals translates the global settings.
@@ -106,10 +97,10 @@ func (t *translator) globals(instances []*statement) {
 // connectionSync translates the daemon that synchronises connections with the other node.
 func (t *translator) connectionSync(instances []*statement) {
 	s := t.global.get("lvs_sync_daemon")
-	ifname, instance, id := s.arg(0), "", 0
+	instance := ""
 	for _, i := range instances {
 		if d := i.get("lvs_sync_daemon_interface"); s == nil && d != nil {
-			s, ifname, instance = d, d.arg(0), i.arg(0)
+			s, instance = d, i.arg(0)
 		}
 	}
 	if s == nil {
@@ -125,10 +116,8 @@ func (t *translator) connectionSync(instances []*statement) {
 			options[rest[i]] = rest[i+1]
 		}
 	}
-	if options["inst"] != "" {
-		instance = options["inst"]
-	}
-	id, _ = strconv.Atoi(options["id"])
+	instance = cmp.Or(options["inst"], instance)
+	id, _ := strconv.Atoi(options["id"])
 	for _, r := range t.routers {
 		if id == 0 && (r.instance == instance || instance == "") {
 			id = r.id
@@ -139,7 +128,7 @@ func (t *translator) connectionSync(instances []*statement) {
 		t.notes.do(s.Place, s.name, "keepalived uses sync ID 0 here, which haldir does not support: to keep connections, set id %d in keepalived before you switch", id)
 	}
 	t.sync = newBlock(s.Place, "[connection_sync]")
-	t.sync.text(s.Place, "interface", ifname)
+	t.sync.copy("interface", s)
 	t.sync.number(s.Place, "id", id)
 	if group := options["group"]; group != "" {
 		t.sync.text(s.Place, "group", group)
@@ -158,6 +147,3 @@ func (t *translator) connectionSync(instances []*statement) {
 }
 
 const second = time.Second
-
-// trimQuotes returns the text of a TOML string without escape sequences.
-func trimQuotes(s string) string { return strings.Trim(s, `"`) }

@@ -1,6 +1,7 @@
 package keepalived
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -21,10 +22,14 @@ type router struct {
 	six       bool // the addresses are of IPv6
 	addresses []netip.Prefix
 	track     []*tracker
+
+	// These are set by merge.
+	node string    // the name of its node
+	all  []*router // the same virtual router on each node, starting with this one
 }
 
-// instance translates a vrrp_instance. It returns nil if keepalived ignores it.
-func (t *translator) instance(s *statement) *router {
+// instance translates a vrrp_instance, unless keepalived ignores it.
+func (t *translator) instance(s *statement) {
 	i, id := s.get("interface"), s.get("virtual_router_id")
 	n, err := strconv.ParseUint(id.arg(0), 10, 8)
 	switch {
@@ -33,30 +38,23 @@ func (t *translator) instance(s *statement) *router {
 	case i == nil && s.get("unicast_peer") == nil:
 		t.notes.do(s.Place, s.text(), "has no interface, so keepalived ignores it")
 	default:
-		return t.router(s, i, int(n))
+		t.routers = append(t.routers, t.router(s, i, int(n)))
+		return
 	}
 	s.done()
-	return nil
 }
 
 func (t *translator) router(s, i *statement, id int) *router {
-	name := nameOf(s.arg(0))
-	if name == "" {
-		name = "router"
-	}
+	name := cmp.Or(nameOf(s.arg(0)), "router")
 	if name != s.arg(0) {
 		t.notes.differs(s.Place, s.arg(0), "became %s, because a name can contain only letters, digits, '.', '_' and '-'", name)
 	}
 	t.names[s.arg(0)] = name
 	r := &router{block: newBlock(s.Place, "[[vrrp]]"), instance: s.arg(0), ifname: i.arg(0), id: id}
 	r.text(s.Place, "name", name)
-	if i != nil {
-		r.text(i.Place, "interface", r.ifname)
-	}
+	r.copy("interface", i)
 	r.number(s.get("virtual_router_id").Place, "router_id", id)
-	if r.mac = s.get("use_vmac").arg(0); r.mac == "" {
-		r.mac = r.ifname
-	}
+	r.mac = cmp.Or(s.get("use_vmac").arg(0), r.ifname)
 	addresses, excluded := t.addresses(s, r)
 	r.six = len(r.addresses) > 0 && r.addresses[0].Addr().Is6() || len(r.addresses) == 0 && strings.Contains(s.get("unicast_src_ip").arg(0), ":")
 	if n := r.network(); i == nil && n.IsValid() {
@@ -247,12 +245,7 @@ func (t *translator) vmac(s *statement, r *router) {
 
 // garp translates the schedule of announcements.
 func (t *translator) garp(s *statement, r *router) {
-	pick := func(key string) *statement {
-		if own := s.get(key); own != nil {
-			return own
-		}
-		return t.global.get("vrrp_" + key)
-	}
+	pick := func(key string) *statement { return cmp.Or(s.get(key), t.global.get("vrrp_"+key)) }
 	repeat, delay, refresh, between := pick("garp_master_repeat"), pick("garp_master_delay"), pick("garp_master_refresh"), t.global.get("vrrp_garp_interval")
 	g := newBlock(s.Place, "[vrrp.garp]")
 	burst, spacing, again := 5, 300*time.Millisecond, 5*second
@@ -306,15 +299,13 @@ func (t *translator) group(s *statement) {
 		return
 	}
 	if len(members.values) > 1 {
-		for _, k := range trackers {
-			g.add(k.Place, "track", k.String())
-		}
+		g.addTrack(trackers)
 		t.notify(s, g, "[sync_group.notify]")
 		t.groups = append(t.groups, g)
 		return
 	}
 	for _, r := range t.routers { // haldir has no groups with one member
-		if r.item("name").value() != members.values[0] {
+		if r.value("name") != members.values[0] {
 			continue
 		}
 		for _, k := range trackers {
@@ -345,7 +336,7 @@ func (r *router) addHooks(table *block, ns *notes) {
 // membersOf returns the names of the instances in a group.
 func membersOf(s *statement) (all []string) {
 	for _, line := range s.get("group").items() {
-		all = append(append(all, line.name), line.args...)
+		all = append(all, line.words()...)
 	}
 	return all
 }
@@ -373,20 +364,13 @@ func (t *translator) addServiceTrackers() {
 		if v.vital == nil || v.out != "" {
 			continue
 		}
-		r := t.routers[0]
-		if i := slices.IndexFunc(t.routers, func(r *router) bool { return r.holdsAny(v) }); i >= 0 {
-			r = t.routers[i]
-		}
-		r.track = append(r.track, &tracker{Place: v.vital.Place, id: "service " + v.item("name").value(), subject: "service = " + v.item("name").value(), options: []string{`below = "quorum"`}})
+		holds := func(p netip.Prefix) bool { return slices.Contains(v.holds, p.Addr()) }
+		r, name := t.routerWith(holds), v.value("name")
+		r.track = append(r.track, &tracker{Place: v.vital.Place, id: "service " + name, subject: "service = " + name, options: []string{`below = "quorum"`}})
 	}
 }
 
-// holdsAny reports whether the router has an address of the service.
-func (r *router) holdsAny(v *service) bool {
-	for _, p := range r.addresses {
-		if slices.Contains(v.holds, p.Addr()) {
-			return true
-		}
-	}
-	return false
+// routerWith returns the first router that has a matching address, or else the first of all.
+func (t *translator) routerWith(matches func(netip.Prefix) bool) *router {
+	return cmp.Or(firstOf(t.routers, func(r *router) bool { return slices.ContainsFunc(r.addresses, matches) }), t.routers[0])
 }

@@ -116,9 +116,23 @@ func escaped(s string) (string, int) {
 
 // command divides the text of a command into the program and its arguments.
 func command(args []string) []string {
-	var words []string
-	for _, t := range tokens(strings.Join(args, " "), "") {
-		words = append(words, t.text)
+	return each(tokens(strings.Join(args, " "), ""), func(t token) string { return t.text })
+}
+
+// queue has the words of a line that were not read yet.
+type queue []string
+
+// peek returns the next word, or "" at the end.
+func (q queue) peek() string {
+	if len(q) == 0 {
+		return ""
 	}
-	return words
+	return q[0]
+}
+
+// next is like peek, but removes the word.
+func (q *queue) next() string {
+	word := q.peek()
+	*q = (*q)[min(1, len(*q)):]
+	return word
 }
