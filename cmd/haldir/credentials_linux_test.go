@@ -69,6 +69,9 @@ notify = { any = { url = { credential = "webhook" } } }
 	if !strings.Contains(files, "CREDENTIALS_DIRECTORY=") || !strings.Contains(files, "internal-director") {
 		t.Errorf("the environment or the arguments of haldir are missing: %q", files)
 	}
+	if strings.Contains(files, `"secret"`) {
+		t.Errorf("the keys that sign adverts are saved: %s", files)
+	}
 	for what, text := range map[string]string{
 		"haldir check": running, "haldir status --json": node.haldir("status", "--json"), "haldir status --all": node.haldir("status", "--all"),
 		"haldir events": node.haldir("events"), "the log": string(log), "a process or a file of haldir": files,

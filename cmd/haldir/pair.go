@@ -22,7 +22,9 @@ or change it. The key gives control of both directors, so only root may read the
 this command sets its mode.
 
 To replace the key, make and copy a new one in the same way. Signed adverts continue
-with the old one until both directors have the new one.`,
+with the old one until both directors have the new one. If the key is a credential of
+systemd, put the new line above the old one, and restart haldir on each director. After
+that, remove the old line, and restart them again.`,
 		Example: "  haldir pair key > " + defaultKey + "\n  scp " + defaultKey + " lvs2:/etc/haldir/",
 		RunE: func(*cobra.Command, []string) error {
 			if file, ok := s.stdout.(*os.File); ok {

@@ -37,6 +37,17 @@ type advertKeys struct {
 // key, which the others still use.
 type savedKeys struct {
 	Used []vrrp.HMACKey `json:"used"`
+	// Signs replaces Used if the keys come from a credential, which may be encrypted. It is the proof of the key that
+	// signs, so the credential has to contain the previous key until the replacement is over.
+	Signs string `json:"signs,omitempty"`
+}
+
+// saved returns what may be saved of the keys in use.
+func (k *advertKeys) saved(credential bool) savedKeys {
+	if credential && len(k.used) > 0 {
+		return savedKeys{Signs: proofs(k.used, "")[0]}
+	}
+	return savedKeys{Used: k.used}
 }
 
 func advertKeysPath(stateDir string) string { return filepath.Join(stateDir, "advert-keys.json") }
@@ -159,6 +170,11 @@ func (d *Director) loadAdvertKeys() {
 		d.Log.Error("cannot read the keys for adverts; using the previous ones", "error", err)
 		k.unread = err
 		return
+	}
+	if i := slices.Index(proofs(file, ""), saved.Signs); i >= 0 {
+		k.used = file[i : i+1]
+	} else if saved.Signs != "" {
+		d.Log.Warn("the previous pair key is gone: the other directors need the new one now")
 	}
 	now := time.Now()
 	k.read(file, now)

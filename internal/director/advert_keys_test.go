@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -390,6 +391,41 @@ func TestReplacedKeySurvivesRestarts(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A credential changes only with a restart, and its keys are never saved. So it has both keys during a replacement.
+func TestKeyInACredentialIsReplacedWithoutACopyOnTheDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startSigningWith(t, func(n *node) { n.credential = true })
+		defer p.end()
+		for _, address := range addressOf {
+			p.lines.setKeys(address, oldKey)
+		}
+		p.enforce()
+		next := secret.Key{ID: 2, Secret: newKey.Secret}
+		for i, step := range []struct {
+			node  string
+			keys  []secret.Key
+			signs secret.Key
+		}{
+			{"lvs1", []secret.Key{next, oldKey}, oldKey}, {"lvs2", []secret.Key{next, oldKey}, next},
+			{"lvs1", []secret.Key{next}, next}, {"lvs2", []secret.Key{next}, next},
+		} {
+			p.kill(step.node)
+			p.lines.setKeys(addressOf[step.node], step.keys...)
+			settle(2 * election)
+			p.start(step.node)
+			settle(3 * shareEvery)
+			for name, n := range p.nodes {
+				if dropped := p.status(name).Routers[0].Dropped; len(dropped) > 0 || p.signs(name) != step.signs.Secret {
+					t.Errorf("step %d: %s has dropped %v, and signs with key %d: %v", i, name, dropped, step.signs.ID, p.signs(name) == step.signs.Secret)
+				}
+				if text, err := os.ReadFile(advertKeysPath(n.state)); err != nil || strings.Contains(string(text), "secret") {
+					t.Errorf("step %d: %s has saved %s, %v", i, name, text, err)
+				}
+			}
+		}
+	})
 }
 
 // An operator copies the new key to the other node late. Until then, the status names the remedy. TestReplacedKeyExpires has

@@ -77,6 +77,8 @@ type Options struct {
 	// AdvertKeys reads the keys that sign VRRP adverts. It is called only if a virtual router needs them, and fails if there
 	// are none.
 	AdvertKeys func() ([]secret.Key, error)
+	// KeyIsCredential is true if systemd passes the keys. They are then never written to a disk.
+	KeyIsCredential bool
 	// Listen opens the API's socket; control.Listen outside tests.
 	Listen func(path string) (net.Listener, error)
 	// RunProgram runs a notify script; script.RunSafe outside tests.

@@ -159,18 +159,19 @@ func (l mortalPeers) Send(paths []peer.Path, datagrams [][]byte) {
 
 // node runs the processes of one node in a synctest bubble.
 type node struct {
-	t       testing.TB
-	host    *applytest.Host
-	peers   peer.Link    // nil is none
-	streams peer.Streams // nil is none
-	keys    func() ([]secret.Key, error)
-	adverts func() ([]secret.Key, error) // the keys that sign adverts
-	pulse   *process.Pulse               // nil without heartbeats
-	memory  *os.File                     // of the supervisor; nil without one
-	network vrrp.Network
-	runDir  string
-	state   string // the state folder
-	unitDir string // the folder of systemd; empty without
+	t          testing.TB
+	host       *applytest.Host
+	peers      peer.Link    // nil is none
+	streams    peer.Streams // nil is none
+	keys       func() ([]secret.Key, error)
+	adverts    func() ([]secret.Key, error) // the keys that sign adverts
+	pulse      *process.Pulse               // nil without heartbeats
+	memory     *os.File                     // of the supervisor; nil without one
+	network    vrrp.Network
+	credential bool // systemd passes the keys
+	runDir     string
+	state      string // the state folder
+	unitDir    string // the folder of systemd; empty without
 
 	mu        sync.Mutex
 	path      string            // of a real file that replaces config; may be empty
@@ -315,25 +316,26 @@ func (n *node) startDirector() {
 	dead := make(chan struct{})
 	ctx, cancel := context.WithCancel(context.Background())
 	n.director = New(Options{
-		Path:       cmp.Or(n.path, "haldir.toml"),
-		Load:       n.load,
-		LoadTexts:  n.loadTexts,
-		Restarted:  n.restarted,
-		RunDir:     n.runDir,
-		StateDir:   n.state,
-		UnitDir:    n.unitDir,
-		Supervisor: mortal(n.toSupervisor, dead),
-		Speaker:    mortal(n.toSpeaker, dead),
-		Checker:    mortal(n.toChecker, dead),
-		Pulse:      n.pulse,
-		Memory:     n.memory,
-		Host:       &mortalHost{n.host, dead},
-		Peers:      n.peers,
-		Streams:    n.streams,
-		Keys:       n.keys,
-		AdvertKeys: n.adverts,
-		Listen:     n.listen,
-		RunProgram: n.run,
+		Path:            cmp.Or(n.path, "haldir.toml"),
+		Load:            n.load,
+		LoadTexts:       n.loadTexts,
+		Restarted:       n.restarted,
+		RunDir:          n.runDir,
+		StateDir:        n.state,
+		UnitDir:         n.unitDir,
+		Supervisor:      mortal(n.toSupervisor, dead),
+		Speaker:         mortal(n.toSpeaker, dead),
+		Checker:         mortal(n.toChecker, dead),
+		Pulse:           n.pulse,
+		Memory:          n.memory,
+		Host:            &mortalHost{n.host, dead},
+		Peers:           n.peers,
+		Streams:         n.streams,
+		Keys:            n.keys,
+		KeyIsCredential: n.credential,
+		AdvertKeys:      n.adverts,
+		Listen:          n.listen,
+		RunProgram:      n.run,
 		DropRefusals: func(addresses []netip.Addr) error {
 			n.waiting.Store(len(addresses) > 0)
 			return nil

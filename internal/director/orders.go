@@ -138,7 +138,7 @@ func (d *Director) saveAll() error {
 	var confirmed control.Confirmed
 	var keys savedKeys
 	if err := d.do(d.background, func() {
-		now, records, confirmed, keys = d.orders.overrides, d.orders.records, d.sharing.confirmed, savedKeys{d.advertKeys.used}
+		now, records, confirmed, keys = d.orders.overrides, d.orders.records, d.sharing.confirmed, d.advertKeys.saved(d.KeyIsCredential)
 	}); err != nil {
 		return err // the director ends
 	}
@@ -149,7 +149,7 @@ func (d *Director) saveAll() error {
 	if d.orders.unsaved.Record(err) {
 		d.Log.Error("cannot save the orders of operators", "error", err)
 	}
-	unsaved := saveOrRemove(advertKeysPath(d.StateDir), len(keys.Used) > 0, keys)
+	unsaved := saveOrRemove(advertKeysPath(d.StateDir), len(keys.Used) > 0 || keys.Signs != "", keys)
 	_ = d.do(d.background, func() { d.advertKeys.unsaved = unsaved }) // readAndRenew tries again
 	return err
 }

@@ -67,6 +67,13 @@ func ReadAdvertKeys(dir string) ([]Key, error) {
 	return keys, err
 }
 
+// KeyIsCredential reports whether systemd passes the keys to this process.
+func KeyIsCredential() bool {
+	dir := os.Getenv(credentials)
+	_, err := os.Stat(filepath.Join(dir, PairKey))
+	return dir != "" && err == nil
+}
+
 // readKeys reads the keys from systemd's credential, or else from the file in dir.
 func readKeys(dir string) ([]Key, error) {
 	err := fs.ErrNotExist
