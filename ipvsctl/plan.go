@@ -23,7 +23,7 @@ func plan(desired Table, actual LiveTable, owned func(ServiceKey) bool) []Op {
 			p.changes = append(p.changes, Op{Kind: AddService, Service: want.canonicalHead()})
 			p.adoptDests(want, nil)
 		case want != nil:
-			if now := live.canonicalHead(); live.Irregular != "" || now.head() != want.head() {
+			if now := live.canonicalHead(); live.Irregular != "" || !now.sameHead(want) {
 				p.changes = append(p.changes, Op{Kind: UpdateService, Service: want.canonicalHead()})
 			}
 			p.adoptDests(want, live.Dests)

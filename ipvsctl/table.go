@@ -35,19 +35,10 @@ func (t Table) isCanonical() bool {
 func compareServices(a, b Service) int { return a.Key.Compare(b.Key) }
 func compareDests(a, b Dest) int       { return a.Key.Compare(b.Key) }
 
-// head has the settings of a service without its destinations. It is comparable.
-type head struct {
-	key         ServiceKey
-	scheduler   string
-	flags       SchedFlags
-	persistence int64
-	prefix      uint8
-	engine      string
-	onePacket   bool
-}
-
-func (s *Service) head() head {
-	return head{s.Key, s.Scheduler, s.Flags, int64(s.Persistence), s.PersistencePrefix, s.Engine, s.OnePacket}
+// sameHead reports whether two services are equal, apart from their destinations.
+func (s *Service) sameHead(o *Service) bool {
+	return s.Key == o.Key && s.Scheduler == o.Scheduler && s.Flags == o.Flags && s.OnePacket == o.OnePacket &&
+		s.Persistence == o.Persistence && s.PersistencePrefix == o.PersistencePrefix && s.Engine == o.Engine
 }
 
 // canonicalHead returns the service in canonical form without its destinations.
@@ -82,7 +73,7 @@ func (s Service) canonical() Service {
 }
 
 func (s *Service) isCanonical() bool {
-	if c := s.canonicalHead(); c.head() != s.head() {
+	if c := s.canonicalHead(); !c.sameHead(s) {
 		return false
 	}
 	for i := range s.Dests {

@@ -118,10 +118,10 @@ func eachNested(message []byte, typ uint16, what string, fn func(typ uint16, v v
 // rawService collects the attributes of a service. They have to be complete before the address can be decoded,
 // because its format depends on the family.
 type rawService struct {
+	live                 ipvsctl.LiveService
 	af, protocol, port   uint16
 	mark, flags, timeout uint32
 	address, netmask     value
-	scheduler, engine    string
 	stats, stats64       attributes
 }
 
@@ -130,7 +130,20 @@ func decodeService(message []byte) (ipvsctl.LiveService, error) {
 	if err := eachNested(message, attrService, "service", raw.take); err != nil {
 		return ipvsctl.LiveService{}, err
 	}
-	return raw.service()
+	key, err := raw.key()
+	if err != nil {
+		return ipvsctl.LiveService{}, fmt.Errorf("reading a service: %w", err)
+	}
+	live := raw.live
+	live.Key = key
+	live.Flags = ipvsctl.SchedFlags(raw.flags >> schedFlagShift & schedFlagMask)
+	live.OnePacket = raw.flags&flagOnePacket != 0
+	if raw.flags&flagPersistent != 0 { // otherwise timeout and netmask have no meaning
+		live.Persistence = time.Duration(raw.timeout) * time.Second
+		live.PersistencePrefix, live.Irregular = raw.persistencePrefix()
+	}
+	live.Stats, err = decodeStats(raw.stats, raw.stats64)
+	return live, err
 }
 
 func (r *rawService) take(typ uint16, v value) error {
@@ -146,7 +159,7 @@ func (r *rawService) take(typ uint16, v value) error {
 	case svcFWMark:
 		return v.u32(&r.mark)
 	case svcScheduler:
-		return v.text(&r.scheduler)
+		return v.text(&r.live.Scheduler)
 	case svcFlags:
 		if err := v.need(8); err != nil {
 			return err
@@ -160,47 +173,22 @@ func (r *rawService) take(typ uint16, v value) error {
 	case svcStats:
 		r.stats = attributes(v)
 	case svcEngine:
-		return v.text(&r.engine)
+		return v.text(&r.live.Engine)
 	case svcStats64:
 		r.stats64 = attributes(v)
 	}
 	return nil
 }
 
-func (r *rawService) service() (ipvsctl.LiveService, error) {
-	key, err := r.key()
-	if err != nil {
-		return ipvsctl.LiveService{}, fmt.Errorf("reading a service: %w", err)
-	}
-	live := ipvsctl.LiveService{Service: ipvsctl.Service{
-		Key:       key,
-		Scheduler: r.scheduler,
-		Flags:     ipvsctl.SchedFlags(r.flags >> schedFlagShift & schedFlagMask),
-		Engine:    r.engine,
-		OnePacket: r.flags&flagOnePacket != 0,
-	}}
-	if r.flags&flagPersistent != 0 { // otherwise timeout and netmask have no meaning
-		live.Persistence = time.Duration(r.timeout) * time.Second
-		live.PersistencePrefix, live.Irregular = r.persistencePrefix()
-	}
-	live.Stats, err = decodeStats(r.stats, r.stats64)
-	return live, err
-}
-
 func (r *rawService) key() (ipvsctl.ServiceKey, error) {
-	var family ipvsctl.Family
-	switch r.af {
-	case afInet:
-		family = ipvsctl.IPv4
-	case afInet6:
-		family = ipvsctl.IPv6
-	default:
+	switch {
+	case r.af != afInet && r.af != afInet6:
 		return ipvsctl.ServiceKey{}, fmt.Errorf("unknown address family %d", r.af)
-	}
-	if r.mark != 0 {
-		return ipvsctl.ServiceKey{FWMark: r.mark, Family: family}, nil
-	}
-	if r.protocol > 255 {
+	case r.mark != 0 && r.af == afInet:
+		return ipvsctl.ServiceKey{FWMark: r.mark, Family: ipvsctl.IPv4}, nil
+	case r.mark != 0:
+		return ipvsctl.ServiceKey{FWMark: r.mark, Family: ipvsctl.IPv6}, nil
+	case r.protocol > 255:
 		return ipvsctl.ServiceKey{}, fmt.Errorf("protocol %d is above 255", r.protocol)
 	}
 	a, err := address(r.address, r.af)

@@ -38,7 +38,7 @@ func (h *Handle) Info(ctx context.Context) (Info, error) {
 func (h *Handle) Timeouts(ctx context.Context) (ipvsctl.Timeouts, error) {
 	var t ipvsctl.Timeouts
 	err := h.get(ctx, "reading the ipvs timeouts", cmdGetConfig, func(typ uint16, v value) error {
-		field := timeout(&t, typ)
+		field := timeoutFields(&t)[typ]
 		if field == nil {
 			return nil
 		}
@@ -50,17 +50,9 @@ func (h *Handle) Timeouts(ctx context.Context) (ipvsctl.Timeouts, error) {
 	return t, err
 }
 
-// timeout returns the field of an attribute.
-func timeout(t *ipvsctl.Timeouts, typ uint16) *time.Duration {
-	switch typ {
-	case attrTimeoutTCP:
-		return &t.TCP
-	case attrTimeoutTCPFin:
-		return &t.TCPFin
-	case attrTimeoutUDP:
-		return &t.UDP
-	}
-	return nil
+// timeoutFields returns the fields of t by attribute.
+func timeoutFields(t *ipvsctl.Timeouts) map[uint16]*time.Duration {
+	return map[uint16]*time.Duration{attrTimeoutTCP: &t.TCP, attrTimeoutTCPFin: &t.TCPFin, attrTimeoutUDP: &t.UDP}
 }
 
 // SetTimeouts implements ipvsctl.TimeoutHandle. The timeouts must be whole seconds from 1 s to 31 days. An open
@@ -68,7 +60,7 @@ func timeout(t *ipvsctl.Timeouts, typ uint16) *time.Duration {
 func (h *Handle) SetTimeouts(ctx context.Context, t ipvsctl.Timeouts) error {
 	b := newRequest(cmdSetConfig)
 	for typ := uint16(attrTimeoutTCP); typ <= attrTimeoutUDP; typ++ {
-		d := *timeout(&t, typ)
+		d := *timeoutFields(&t)[typ]
 		if d < 0 || d > 31*24*time.Hour || d%time.Second != 0 {
 			return fmt.Errorf("setting the ipvs timeouts: %v is not a number of whole seconds up to 31 days: %w", d, ipvsctl.ErrRange)
 		}
