@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 )
 
 // ErrInterrupted means that the list changed while it was read.
@@ -36,15 +37,11 @@ func Whole[T any](ctx context.Context, read func() (T, error)) (T, error) {
 
 // Unique removes entries with the same key as an earlier one. It modifies list.
 func Unique[T any, K comparable](list []T, key func(T) K) []T {
-	seen := make(map[K]struct{}, len(list))
-	kept := list[:0]
-	for _, entry := range list {
+	seen := make(map[K]bool, len(list))
+	return slices.DeleteFunc(list, func(entry T) bool {
 		k := key(entry)
-		if _, duplicate := seen[k]; !duplicate {
-			seen[k] = struct{}{}
-			kept = append(kept, entry)
-		}
-	}
-	clear(list[len(kept):])
-	return kept
+		duplicate := seen[k]
+		seen[k] = true
+		return duplicate
+	})
 }
