@@ -66,16 +66,11 @@ func planAddresses(desired []Address, actual addressTable) addressPlan {
 
 // suits reports whether an address has the desired attributes.
 func (a Attributes) suits(want Attributes, link Link) bool {
-	return a.NoRoute == want.NoRoute && a.Label == cmp.Or(want.Label, a.defaultLabel(link)) && (want.Scope == "" || a.Scope == want.Scope) &&
-		(!want.Broadcast.IsValid() || a.Broadcast == want.Broadcast)
-}
-
-// defaultLabel returns the label that the kernel gives to an address without one.
-func (a Attributes) defaultLabel(link Link) string {
-	if a.Label == "" {
-		return "" // IPv6 has none
+	if a.Label != "" { // IPv6 has none
+		want.Label = cmp.Or(want.Label, link.Name) // the default of the kernel
 	}
-	return link.Name
+	return a.NoRoute == want.NoRoute && a.Label == want.Label && (want.Scope == "" || a.Scope == want.Scope) &&
+		(!want.Broadcast.IsValid() || a.Broadcast == want.Broadcast)
 }
 
 // forget removes from the plan the changes that have already failed in this reconciliation.

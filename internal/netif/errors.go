@@ -82,3 +82,11 @@ func unlessGone(err error, gone syscall.Errno) error {
 	}
 	return err
 }
+
+// describe adds what was being done to an error of the kernel, and explains it. It returns nil for nil.
+func describe(err error, format string, args ...any) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), explain(err))
+}

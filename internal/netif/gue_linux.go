@@ -64,10 +64,7 @@ func (s RealServer) AddGUEPort(ctx context.Context, port netip.AddrPort) error {
 	case errors.Is(err, unix.EADDRINUSE), errors.Is(err, fs.ErrExist):
 		err = fmt.Errorf("another program uses the port (remedy: find it with ss -ulpn or ip fou show, and stop it): %w", err)
 	}
-	if err != nil {
-		return fmt.Errorf("receiving GUE at UDP port %s: %w", port, explain(err))
-	}
-	return nil
+	return describe(err, "receiving GUE at UDP port %s", port)
 }
 
 // addGUEPort does what netlink.FouAdd does, but does not send an IP protocol, which Linux 6.12 refuses for GUE.
@@ -92,9 +89,8 @@ func (s RealServer) RemoveGUEPort(ctx context.Context, port netip.AddrPort) erro
 	if err != nil || !slices.Contains(ports, port) {
 		return err
 	}
-	err = netlink.FouDel(fouOf(port))
-	if err != nil && !noFOU(err) {
-		return fmt.Errorf("removing UDP port %s for GUE: %w", port, explain(err))
+	if err := netlink.FouDel(fouOf(port)); !noFOU(err) {
+		return describe(err, "removing UDP port %s for GUE", port)
 	}
 	return nil
 }

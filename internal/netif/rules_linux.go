@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"net/netip"
 	"slices"
 
@@ -33,10 +32,7 @@ type ruleTable[T Rule[T]] struct {
 
 func (t ruleTable[T]) read(ctx context.Context) (Rules[T], error) {
 	r, err := t.load(ctx)
-	if err != nil {
-		return Rules[T]{}, fmt.Errorf("reading the nftables table %s: %w", t.name, explain(err))
-	}
-	return r, nil
+	return r, describe(err, "reading the nftables table %s", t.name)
 }
 
 func (t ruleTable[T]) load(ctx context.Context) (Rules[T], error) {
@@ -103,10 +99,7 @@ func (t ruleTable[T]) decode(exprs []expr.Any) (T, bool) {
 }
 
 func (t ruleTable[T]) set(ctx context.Context, want []T) error {
-	if err := t.replace(ctx, want); err != nil {
-		return fmt.Errorf("setting the nftables table %s: %w", t.name, explain(err))
-	}
-	return nil
+	return describe(t.replace(ctx, want), "setting the nftables table %s", t.name)
 }
 
 func (t ruleTable[T]) replace(ctx context.Context, want []T) error {

@@ -38,10 +38,7 @@ func (RealServer) CanSilence() (bool, error) {
 	if errors.Is(err, errors.ErrUnsupported) {
 		return false, nil
 	}
-	if err != nil {
-		return false, fmt.Errorf("testing nftables rules for ARP: %w", explain(err))
-	}
-	return true, nil
+	return err == nil, describe(err, "testing nftables rules for ARP")
 }
 
 // silenceExprs returns the rule

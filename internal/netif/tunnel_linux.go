@@ -68,10 +68,7 @@ func tunnelOf(link netlink.Link) Tunnel {
 //
 // It loads the kernel module if that is allowed. It can be repeated at any time.
 func (RealServer) EnsureTunnel(ctx context.Context, name string, mtu int) error {
-	if err := ensureTunnel(ctx, name, mtu); err != nil {
-		return fmt.Errorf("setting up tunnel device %s: %w", name, explain(err))
-	}
-	return nil
+	return describe(ensureTunnel(ctx, name, mtu), "setting up tunnel device %s", name)
 }
 
 func ensureTunnel(ctx context.Context, name string, mtu int) error {
@@ -132,10 +129,7 @@ func (RealServer) RestoreTunnel(ctx context.Context, before Tunnel, ours ...int)
 	if err == nil && link.Type() == kindOf(before.Name).link {
 		err = restoreTunnel(link, before, ours)
 	}
-	if err != nil {
-		return fmt.Errorf("restoring tunnel device %s: %w", before.Name, explain(err))
-	}
-	return nil
+	return describe(err, "restoring tunnel device %s", before.Name)
 }
 
 func restoreTunnel(link netlink.Link, before Tunnel, ours []int) error {

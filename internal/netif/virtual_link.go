@@ -164,14 +164,8 @@ func (v virtualLinks) prepare(ctx context.Context, desired []VirtualLink) (Virtu
 
 // setMuted mutes or unmutes a link that is up. It sets a link down that it cannot mute.
 func (v virtualLinks) setMuted(d VirtualLink, l Link, result *VirtualLinkResult) {
-	muted, err := v.muted(l.Index)
-	if err == nil && muted == d.Muted {
-		return
-	}
-	if err == nil {
-		err = v.mute(l.Index, d.Muted)
-	}
-	switch {
+	switch changed, err := v.ensureMuted(l, d.Muted); {
+	case err == nil && !changed:
 	case err == nil && d.Muted:
 		result.note("", "muted", d, nil)
 	case err == nil:
@@ -181,6 +175,14 @@ func (v virtualLinks) setMuted(d VirtualLink, l Link, result *VirtualLinkResult)
 	default:
 		result.note("unmuting", "", d, err)
 	}
+}
+
+// ensureMuted mutes or unmutes a link, and reports whether that was necessary.
+func (v virtualLinks) ensureMuted(l Link, want bool) (changed bool, err error) {
+	if muted, err := v.muted(l.Index); err != nil || muted == want {
+		return false, err
+	}
+	return true, v.mute(l.Index, want)
 }
 
 func (v virtualLinks) addTo(d VirtualLink, links []Link) error {
@@ -204,7 +206,10 @@ func (v virtualLinks) raise(ctx context.Context, desired []VirtualLink) (Virtual
 	for _, d := range desired {
 		// A muted link has no use while it is down.
 		if l, found := find(links, d.Name); found && d.matches(l, links) && !l.Up && d.Up && !d.Muted {
-			err := v.raiseOne(l)
+			_, err := v.ensureMuted(l, false)
+			if err == nil {
+				err = v.setUp(l.Index, true)
+			}
 			result.note("raising", "raised", d, err)
 			if parent, _ := find(links, d.Parent); err == nil && d.IPv6 && parent.Running() {
 				raised = append(raised, l.Index)
@@ -215,17 +220,6 @@ func (v virtualLinks) raise(ctx context.Context, desired []VirtualLink) (Virtual
 		v.await(ctx, raised)
 	}
 	return result, nil
-}
-
-func (v virtualLinks) raiseOne(l Link) error {
-	muted, err := v.muted(l.Index)
-	if err == nil && muted {
-		err = v.mute(l.Index, false)
-	}
-	if err != nil {
-		return err
-	}
-	return v.setUp(l.Index, true)
 }
 
 // matches reports whether l is the link d, up or down.
