@@ -14,5 +14,5 @@
 // 7.2.6) with the router and override flags of RFC 9568, section 6.4.1.
 //
 // [Probe] and [Ask] return all stations that have an address, [Reach] and [ReachAll] only the
-// first one. They need CAP_NET_RAW.
+// first one. They need Linux and CAP_NET_RAW.
 package arp

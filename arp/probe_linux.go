@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"sync"
 	"time"
 
 	"github.com/mdlayher/packet"
@@ -15,72 +14,6 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/rawip"
 )
-
-// Probe returns all stations that have an address. It calls Ask with three probes, which do not
-// change the MAC address that other machines use for the address.
-func Probe(ctx context.Context, ifname string, addr netip.Addr, wait time.Duration) ([]Answer, error) {
-	return Ask(ctx, Question{Interface: ifname, Address: addr, Wait: wait})
-}
-
-// Reach reports whether any station has an address. Unlike Probe, it returns at the first
-// answer. found is false if there was none.
-func Reach(ctx context.Context, ifname string, addr netip.Addr, wait time.Duration) (first Answer, found bool, err error) {
-	err = query(ctx, Question{Interface: ifname, Address: addr, Wait: wait}, []netip.Addr{addr}, func(c Claim, after time.Duration) bool {
-		first, found = Answer{MAC: c.MAC, After: after}, true
-		return true
-	})
-	if err != nil && !found {
-		return Answer{}, false, fmt.Errorf("asking for %s on %s: %w", addr, ifname, err)
-	}
-	return first, found, nil
-}
-
-// ReachAll is Reach for several addresses of one family at once. It returns the MAC address of
-// the first answer of another host for each address. Addresses without such an answer are missing.
-func ReachAll(ctx context.Context, ifname string, addrs []netip.Addr, wait time.Duration) (map[netip.Addr]net.HardwareAddr, error) {
-	first, own := make(map[netip.Addr]net.HardwareAddr), sync.OnceValue(ownMACs)
-	err := query(ctx, Question{Interface: ifname, Wait: wait}, addrs, func(c Claim, _ time.Duration) bool {
-		if _, known := first[c.Address]; !known && !own()[string(c.MAC)] {
-			first[c.Address] = c.MAC
-		}
-		return len(first) == len(addrs)
-	})
-	if err != nil {
-		return first, fmt.Errorf("asking for %d addresses on %s: %w", len(addrs), ifname, err)
-	}
-	return first, nil
-}
-
-// Ask sends probes for an address and returns all stations that answered within Question.Wait,
-// in the order of their first answers. The interface does not receive its own answer. So if this
-// host has the address, any answer that is not Answer.Own means a conflict; otherwise two do.
-//
-// Unless Question.From is set, probes do not change the MAC address that other machines use for
-// the address. For IPv4 they are ARP probes with sender address 0.0.0.0 (RFC 5227 section 2.1.1),
-// for IPv6 solicitations from the interface's link-local address. Without such an address they
-// come from the unspecified address, and then a station answers to all nodes, which may move
-// its clients (RFC 4861 section 7.2.4). The packets that count as an answer are those that
-// conflict with an address of this host: an ARP reply or any other ARP packet with the address
-// as sender, or a neighbour advertisement for it.
-//
-// If ctx ends first, Ask returns the answers so far and the error of ctx. It needs CAP_NET_RAW.
-func Ask(ctx context.Context, q Question) ([]Answer, error) {
-	var answers []Answer
-	err := query(ctx, q, []netip.Addr{q.Address}, func(c Claim, after time.Duration) bool {
-		answers = collect(answers, c.MAC, after)
-		return false
-	})
-	if len(answers) > 0 {
-		own := ownMACs()
-		for i := range answers {
-			answers[i].Own = own[string(answers[i].MAC)]
-		}
-	}
-	if err != nil {
-		return answers, fmt.Errorf("asking for %s on %s: %w", q.Address, q.Interface, err)
-	}
-	return answers, nil
-}
 
 // query sends probes for all of the addresses. It passes each claim of one of them to heard,
 // until the wait is over or heard returns that this is enough.
