@@ -152,24 +152,19 @@ func serveOn(ctx context.Context, listener net.Listener, handler http.Handler, l
 		ConnContext:       withCaller,
 	}
 	Bound(server)
-	stopped := make(chan struct{})
-	stop := context.AfterFunc(ctx, func() {
-		defer close(stopped)
-		bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopBound)
-		defer cancel()
-		if err := server.Shutdown(bound); err != nil {
-			_ = server.Close()
-		}
-	})
-	err := server.Serve(listener)
-	if !stop() {
-		<-stopped
+	defer server.Close()
+	ended := make(chan error, 1)
+	go func() { ended <- server.Serve(listener) }()
+	select {
+	case err := <-ended:
+		return fmt.Errorf("serving the API: %w", err)
+	case <-ctx.Done():
 	}
-	if errors.Is(err, http.ErrServerClosed) {
-		return nil
-	}
-	_ = server.Close()
-	return fmt.Errorf("serving the API: %w", err)
+	bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopBound)
+	defer cancel()
+	_ = server.Shutdown(bound) // Close ends the requests that take longer
+	<-ended
+	return nil
 }
 
 // failure is the body of an unsuccessful response.
