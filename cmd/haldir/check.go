@@ -118,8 +118,8 @@ func (s *settings) check(ctx context.Context, probe bool) error {
 		if len(lacks) > 0 {
 			return s.invalidConfig(lacks)
 		}
-		cfg.Warnings = append(append(cfg.Warnings, unsure...), warnSegment(ctx, cfg)...)
-		cfg.Warnings = append(cfg.Warnings, unfitUnits(cfg, func(unit string) string { return units.Systemd{Run: script.RunSafe}.Problem(ctx, unit) })...)
+		unitProblem := func(unit string) string { return units.Systemd{Run: script.RunSafe}.Problem(ctx, unit) }
+		cfg.Warnings = slices.Concat(cfg.Warnings, unsure, warnSegment(ctx, cfg), unfitUnits(cfg, unitProblem))
 	}
 	var pools []desired.Candidate
 	if probe {
@@ -156,12 +156,12 @@ func (s *settings) invalidConfig(list config.Diagnostics) error {
 }
 
 func printWarnings(w io.Writer, warnings config.Diagnostics) {
-	for i, warning := range warnings {
-		if i == config.MostShown {
-			fmt.Fprintf(w, "… and %s more\n", count(len(warnings)-i, "warning"))
-			break
-		}
+	shown := min(len(warnings), config.MostShown)
+	for _, warning := range warnings[:shown] {
 		fmt.Fprintf(w, "warning: %v\n", warning)
+	}
+	if more := len(warnings) - shown; more > 0 {
+		fmt.Fprintf(w, "… and %s more\n", count(more, "warning"))
 	}
 }
 

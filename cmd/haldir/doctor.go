@@ -76,15 +76,12 @@ func (s *settings) doctor(cmd *cobra.Command, probe bool) error {
 // readHost reads everything that the doctor examines. This includes the routes to the real servers, and
 // to the addresses waysTo.
 func (s *settings) readHost(ctx context.Context, required bool, waysTo ...netip.Addr) (doctor.Input, []facts.Unknown, error) {
-	var in doctor.Input
-	unknown := []facts.Unknown{}
-	var err error
-	in.Config, err = s.load()
+	cfg, err := s.load()
+	in, unknown := doctor.Input{Config: cfg}, []facts.Unknown{}
 	if errors.Is(err, fs.ErrNotExist) && !required {
-		in.Config, err = nil, nil
+		in.Config = nil
 		unknown = append(unknown, facts.Unknown{What: "the cluster", Reason: s.config + " does not exist"})
-	}
-	if err != nil {
+	} else if err != nil {
 		return in, nil, err
 	}
 	in.Host = facts.Read(ctx, facts.Wants{WaysTo: append(waysTo, realServers(in.Config)...)})

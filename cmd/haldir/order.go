@@ -103,12 +103,16 @@ func describeServer(server control.Server) string {
 
 // describeOthers lists the other directors for which the order holds too.
 func describeOthers(all []control.Partnership) string {
-	text := ""
+	return listOthers(all, "also on", "will follow when it can be reached")
+}
+
+// listOthers returns a clause about each of the other directors: done if it has followed, and later if it has not.
+func listOthers(all []control.Partnership, done, later string) (text string) {
 	for _, o := range all {
 		if o.Problem == "" {
-			text += "; also on " + o.Node
+			text += fmt.Sprintf("; %s %s", done, o.Node)
 		} else {
-			text += fmt.Sprintf("; %s will follow when it can be reached: %s", o.Node, o.Problem)
+			text += fmt.Sprintf("; %s %s: %s", o.Node, later, o.Problem)
 		}
 	}
 	return text

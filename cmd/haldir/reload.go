@@ -224,20 +224,14 @@ func describeReload(request control.ReconfigureRequest, result control.ReloadRes
 
 // describeRollback names the nodes that have returned to their previous configuration.
 func describeRollback(result control.ReloadResult) string {
-	text, also := "rolled back on this node", "also on "
+	text, also := "rolled back on this node", "also on"
 	switch {
 	case len(result.Others) == 0:
 		text = "rolled back only on this node"
 	case len(result.Changes) == 0:
-		text, also = "nothing to undo on this node", "rolled back on "
+		text, also = "nothing to undo on this node", "rolled back on"
 	}
-	for _, o := range result.Others {
-		if o.Problem == "" {
-			text += "; " + also + o.Node
-		} else {
-			text += fmt.Sprintf("; %s follows when its time to confirm is over: %s", o.Node, o.Problem)
-		}
-	}
+	text += listOthers(result.Others, also, "follows when its time to confirm is over")
 	if result.RolledBack != nil {
 		text += "; the file on disk is unchanged: correct it before the next reload or restart applies it"
 	}
