@@ -107,7 +107,7 @@ func (p *plan) elect(s *segment, nodes ...*node) {
 func (s *segment) masters(block string) []int {
 	var all []int
 	for i, n := range s.nodes {
-		if slices.ContainsFunc(n.routers, func(r *router) bool { return config.Block(r.cfg.Name) == block && r.master() }) {
+		if n.masterOf(block) != nil {
 			all = append(all, i)
 		}
 	}
@@ -173,6 +173,16 @@ func (p *plan) members(own []netip.Addr, known []Problem) []Problem {
 
 func (n *node) has(block string) bool {
 	return slices.ContainsFunc(n.routers, func(r *router) bool { return config.Block(r.cfg.Name) == block })
+}
+
+// masterOf returns the first router of a block that is master, or nil.
+func (n *node) masterOf(block string) *router {
+	for _, r := range n.routers {
+		if config.Block(r.cfg.Name) == block && r.master() {
+			return r
+		}
+	}
+	return nil
 }
 
 // nameOf returns the name of a node for a message.
@@ -286,20 +296,16 @@ func (p *plan) master(i int) *segment {
 // taker returns a master other than the node with the index but, and since when it is master. It
 // returns -1 if there is none.
 func (s *segment) taker(block string, but int) (int, time.Time) {
-	for _, i := range s.masters(block) {
-		for _, r := range s.nodes[i].routers {
-			if i != but && config.Block(r.cfg.Name) == block && r.master() {
-				return i, r.took
-			}
+	for i, n := range s.nodes {
+		if r := n.masterOf(block); r != nil && i != but {
+			return i, r.took
 		}
 	}
 	return -1, time.Time{}
 }
 
 // priority returns the priority of a node while all trackers are up.
-func (p *plan) priority(v config.VRRP, i int) uint8 {
-	return p.effective(v, v.Priorities.For(p.names[i]), "").Priority
-}
+func (p *plan) priority(v config.VRRP, i int) uint8 { return p.effective(v, p.names[i], "").Priority }
 
 // equals reports whether another node has the same priority as taker. It ignores the node with the
 // index but.
@@ -316,41 +322,31 @@ func (p *plan) equals(v config.VRRP, but, taker int) bool {
 // node takes over.
 func (p *plan) trackers() []Problem {
 	v := p.blocks[0]
-	all := p.cfg.Trackers(v)
-	if len(all) == 0 || len(p.names) < 2 {
-		return nil
-	}
-	for _, t := range all {
-		name := t.Factor().Name
-		if s := p.fail(name); s != nil && len(s.masters(v.Name)) != 1 {
-			return []Problem{{VRRP: v.Name, Message: fmt.Sprintf("if %s is down only on the master, no node takes over", name)}}
+	for _, t := range p.cfg.Trackers(v) {
+		s := p.build()
+		p.elect(s, s.nodes...)
+		masters := s.masters(v.Name)
+		if len(s.nodes) < 2 || len(masters) != 1 {
+			break
+		}
+		p.fail(s, s.nodes[masters[0]], t.Name())
+		if len(s.masters(v.Name)) != 1 {
+			return []Problem{{VRRP: v.Name, Message: fmt.Sprintf("if %s is down only on the master, no node takes over", t.Name())}}
 		}
 	}
 	return nil
 }
 
-// fail runs the election, and then takes a tracker of the master down. It returns nil if there is
-// no single master.
-func (p *plan) fail(tracker string) *segment {
-	s := p.build()
-	p.elect(s, s.nodes...)
-	masters := s.masters(p.blocks[0].Name)
-	if len(masters) != 1 {
-		return nil
-	}
-	i := masters[0]
-	s.configure(s.nodes[i], func(cfg *vrrp.RouterConfig) {
-		for _, v := range p.blocks {
-			if v.Name != config.Block(cfg.Name) {
-				continue
-			}
-			effective := p.effective(v, v.Priorities.For(p.names[i]), tracker)
-			cfg.Priority = effective.Priority
-			if !effective.Eligible {
-				cfg.Ineligible = vrrp.ReasonTracker
-			}
+// fail takes a tracker of a node down, and waits for the end of the election.
+func (p *plan) fail(s *segment, n *node, tracker string) {
+	for _, r := range n.routers {
+		v := p.blocks[slices.IndexFunc(p.blocks, func(v config.VRRP) bool { return v.Name == config.Block(r.cfg.Name) })]
+		effective := p.effective(v, n.name, tracker)
+		r.cfg.Priority = effective.Priority
+		if !effective.Eligible {
+			r.cfg.Ineligible = vrrp.ReasonTracker
 		}
-	})
+		s.step(n, r, vrrp.Event{Kind: vrrp.EventConfigure, Config: new(r.cfg)})
+	}
 	s.run(p.settled())
-	return s
 }

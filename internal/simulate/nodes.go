@@ -14,8 +14,8 @@ type plan struct {
 	cfg    *config.Config
 	blocks []config.VRRP // one, or the members of a sync group
 	names  []string      // of the nodes
-	// sources has the address that each node sends from, by the router's name.
-	sources []map[string]netip.Addr
+	// sources has the addresses that the nodes send from, by the router's name.
+	sources map[string][]netip.Addr
 	// single is true if each node seems to have a file of its own, which lists only the others
 	// as peers.
 	single  bool
@@ -25,18 +25,14 @@ type plan struct {
 // plans splits a configuration into independent parts: single routers and sync groups.
 func plans(cfg *config.Config, own []netip.Addr, routers func(*config.Config) []vrrp.RouterConfig) []*plan {
 	var all []*plan
-	groups := map[string]*plan{}
+	groups := map[*config.SyncGroup]*plan{}
 	for _, v := range cfg.VRRP {
 		group := cfg.GroupOf(v.Name)
-		if group != nil && groups[group.Name] != nil {
-			groups[group.Name].blocks = append(groups[group.Name].blocks, v)
-			continue
+		if group == nil || groups[group] == nil {
+			groups[group] = &plan{cfg: cfg, routers: routers}
+			all = append(all, groups[group])
 		}
-		p := &plan{cfg: cfg, blocks: []config.VRRP{v}, routers: routers}
-		if group != nil {
-			groups[group.Name] = p
-		}
-		all = append(all, p)
+		groups[group].blocks = append(groups[group].blocks, v)
 	}
 	for _, p := range all {
 		p.findNodes(own)
@@ -47,39 +43,34 @@ func plans(cfg *config.Config, own []netip.Addr, routers func(*config.Config) []
 // findNodes determines the nodes and their source addresses. If the file does not name the nodes
 // because all have the same priority, it assumes two without names.
 func (p *plan) findNodes(own []netip.Addr) {
-	for _, name := range p.cfg.Nodes() {
-		if slices.ContainsFunc(p.blocks, func(v config.VRRP) bool { return v.Priorities.For(name) != 0 }) {
-			p.names = append(p.names, name)
-		}
-	}
+	p.names = slices.DeleteFunc(p.cfg.Nodes(), func(name string) bool {
+		return !slices.ContainsFunc(p.blocks, func(v config.VRRP) bool { return v.Priorities.For(name) != 0 })
+	})
 	if len(p.names) == 0 {
 		p.names = []string{"", ""}
 	}
-	p.sources = make([]map[string]netip.Addr, len(p.names))
-	for i := range p.sources {
-		p.sources[i] = map[string]netip.Addr{}
-	}
+	p.sources = map[string][]netip.Addr{}
 	here := slices.Index(p.names, p.cfg.Node)
 	for _, r := range p.routersOf(0) {
-		free := slices.Clone(r.Peers)
-		listed := slices.ContainsFunc(free, func(a netip.Addr) bool { return slices.Contains(own, a) })
+		sources, free := make([]netip.Addr, len(p.names)), slices.Clone(r.Peers)
+		p.sources[r.Name] = sources
+		mine := slices.IndexFunc(free, func(a netip.Addr) bool { return slices.Contains(own, a) })
+		listed := mine >= 0
 		if !listed && len(free) >= len(p.names) {
 			own = nil // this host is not the node that it is configured to be
 		}
 		p.single = p.single || here >= 0 && len(own) > 0 && !listed && len(free) == len(p.names)-1 && len(free) > 0
-		if here >= 0 {
-			if i := slices.IndexFunc(free, func(a netip.Addr) bool { return slices.Contains(own, a) }); i >= 0 {
-				p.sources[here][r.Name] = free[i]
-				free = slices.Delete(free, i, i+1)
-			}
+		if here >= 0 && listed {
+			sources[here] = free[mine]
+			free = slices.Delete(free, mine, mine+1)
 		}
 		for i := range p.names {
 			switch unknown := here != i || len(own) == 0; {
-			case p.sources[i][r.Name].IsValid():
+			case sources[i].IsValid():
 			case unknown && len(free) > 0:
-				p.sources[i][r.Name], free = free[0], free[1:]
+				sources[i], free = free[0], free[1:]
 			default:
-				p.sources[i][r.Name] = invented(r.Family(), i)
+				sources[i] = invented(r.Family(), i)
 			}
 		}
 	}
@@ -106,7 +97,7 @@ func (p *plan) routersOf(i int) []vrrp.RouterConfig {
 			v.Peers = nil // without names, the addresses cannot be assigned to nodes
 		}
 		if v.Priority = v.Priorities.For(p.names[i]); v.Priority != 0 {
-			v.Priority = p.effective(*v, v.Priority, "").Priority
+			v.Priority = p.priority(*v, i)
 		}
 	}
 	routers := p.routers(&view)
@@ -115,17 +106,14 @@ func (p *plan) routersOf(i int) []vrrp.RouterConfig {
 		r.HMAC = nil // all nodes sign alike
 
 		if p.single && len(r.Peers) > 0 { // the addresses in the files of all nodes
-			r.Peers = nil
-			for k := range p.names {
-				r.Peers = append(r.Peers, p.sources[k][r.Name])
-			}
+			r.Peers = slices.Clone(p.sources[r.Name])
 		}
 	}
 	return routers
 }
 
-// effective returns the priority that results from the trackers if only the named one is down.
-func (p *plan) effective(v config.VRRP, base uint8, down string) track.EffectivePriority {
+// effective returns the priority of a node that results from the trackers if only the named one is down.
+func (p *plan) effective(v config.VRRP, node, down string) track.EffectivePriority {
 	var factors []track.Factor
 	for _, t := range p.cfg.Trackers(v) {
 		f := t.Factor()
@@ -135,7 +123,7 @@ func (p *plan) effective(v config.VRRP, base uint8, down string) track.Effective
 		}
 		factors = append(factors, f)
 	}
-	return track.Judge(base, factors, track.EffectivePriority{}, true)
+	return track.Judge(v.Priorities.For(node), factors, track.EffectivePriority{}, true)
 }
 
 // build returns a segment with all nodes, none of which is running.
@@ -144,7 +132,7 @@ func (p *plan) build() *segment {
 	for i, name := range p.names {
 		nodes[i] = &node{name: name}
 		for _, cfg := range p.routersOf(i) {
-			nodes[i].routers = append(nodes[i].routers, &router{cfg: cfg, source: p.sources[i][cfg.Name]})
+			nodes[i].routers = append(nodes[i].routers, &router{cfg: cfg, source: p.sources[cfg.Name][i]})
 		}
 	}
 	return newSegment(nodes...)

@@ -4,6 +4,7 @@
 package simulate
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"time"
@@ -17,7 +18,6 @@ type segment struct {
 	now    time.Time
 	nodes  []*node
 	flying []flight
-	drops  map[drop]vrrp.DropReason
 }
 
 // flight is an advert on its way.
@@ -28,14 +28,12 @@ type flight struct {
 	vrrp.Datagram
 }
 
-// drop identifies the adverts of one node that another one does not accept.
-type drop struct{ router, by, from string }
-
 // node is a director.
 type node struct {
 	name    string
 	running bool
 	routers []*router
+	groups  map[string]*vrrp.SyncGroup // by name
 }
 
 // router is a virtual router of a node.
@@ -43,9 +41,8 @@ type router struct {
 	cfg     vrrp.RouterConfig
 	source  netip.Addr
 	machine *vrrp.Machine
-	group   *vrrp.SyncGroup // nil if it has none
-	took    time.Time       // when it last became master
-	sent    time.Time       // its last advert
+	took    time.Time // when it last became master
+	sent    time.Time // its last advert
 }
 
 func (r *router) master() bool {
@@ -56,31 +53,23 @@ func (r *router) master() bool {
 	return state == vrrp.Master
 }
 
-func newSegment(nodes ...*node) *segment {
-	return &segment{now: time.Unix(0, 0), nodes: nodes, drops: map[drop]vrrp.DropReason{}}
-}
+func newSegment(nodes ...*node) *segment { return &segment{now: time.Unix(0, 0), nodes: nodes} }
 
 // start starts the routers of a node, except groups with an ineligible member.
 func (s *segment) start(n *node) {
 	n.running = true
-	groups := map[string][]*router{}
+	members := map[string][]*vrrp.Machine{}
 	hindered := map[string]bool{}
 	for _, r := range n.routers {
-		r.machine, r.group = vrrp.NewMachine(r.cfg, r.source, s.now), nil
+		r.machine = vrrp.NewMachine(r.cfg, r.source, s.now)
 		if name := r.cfg.Group; name != "" {
-			groups[name] = append(groups[name], r)
+			members[name] = append(members[name], r.machine)
 			hindered[name] = hindered[name] || r.cfg.Ineligible != ""
 		}
 	}
-	for _, members := range groups {
-		machines := make([]*vrrp.Machine, len(members))
-		for i, r := range members {
-			machines[i] = r.machine
-		}
-		group := vrrp.NewSyncGroup(machines...)
-		for _, r := range members {
-			r.group = group
-		}
+	n.groups = map[string]*vrrp.SyncGroup{}
+	for name, machines := range members {
+		n.groups[name] = vrrp.NewSyncGroup(machines...)
 	}
 	for _, r := range n.routers {
 		if !hindered[r.cfg.Group] {
@@ -94,16 +83,6 @@ func (s *segment) kill(n *node) {
 	n.running = false
 	for _, r := range n.routers {
 		r.machine = nil
-	}
-}
-
-// configure changes the configuration of a node's routers, as its trackers do.
-func (s *segment) configure(n *node, change func(*vrrp.RouterConfig)) {
-	for _, r := range n.routers {
-		cfg := r.cfg
-		change(&cfg)
-		r.cfg = cfg
-		s.step(n, r, vrrp.Event{Kind: vrrp.EventConfigure, Config: &cfg})
 	}
 }
 
@@ -136,7 +115,7 @@ func (s *segment) run(d time.Duration) {
 		for _, n := range s.nodes {
 			for _, r := range n.routers {
 				if at, ok := r.deadline(); ok && !at.After(s.now) {
-					s.advance(n, r)
+					s.drive(n, r, func() []vrrp.Action { return r.machine.Advance(s.now) })
 				}
 			}
 		}
@@ -151,28 +130,20 @@ func (r *router) deadline() (time.Time, bool) {
 }
 
 func (s *segment) step(n *node, r *router, ev vrrp.Event) {
-	if r.machine == nil {
-		return
+	if r.machine != nil {
+		s.drive(n, r, func() []vrrp.Action { return r.machine.Step(s.now, ev) })
 	}
-	from, _, _ := r.machine.State()
-	s.perform(n, r, r.machine.Step(s.now, ev))
-	s.move(n, r, from)
 }
 
-func (s *segment) advance(n *node, r *router) {
+// drive performs the actions of one call of a router's machine, and makes the other members of its group follow.
+func (s *segment) drive(n *node, r *router, call func() []vrrp.Action) {
 	from, _, _ := r.machine.State()
-	s.perform(n, r, r.machine.Advance(s.now))
-	s.move(n, r, from)
-}
-
-// move makes the other members of the group follow.
-func (s *segment) move(n *node, r *router, from vrrp.State) {
-	if r.group == nil {
-		return
-	}
-	for _, move := range r.group.Moves(r.machine, from) {
-		i := slices.IndexFunc(n.routers, func(other *router) bool { return other.machine == move.Member })
-		s.step(n, n.routers[i], move.Event)
+	s.perform(n, r, call())
+	if group := n.groups[r.cfg.Group]; group != nil {
+		for _, move := range group.Moves(r.machine, from) {
+			i := slices.IndexFunc(n.routers, func(other *router) bool { return other.machine == move.Member })
+			s.step(n, n.routers[i], move.Event)
+		}
 	}
 }
 
@@ -181,10 +152,7 @@ func (s *segment) perform(n *node, r *router, actions []vrrp.Action) {
 		switch a.Kind {
 		case vrrp.ActionSend:
 			r.sent = s.now
-			to := a.To
-			if !to.IsValid() {
-				to = r.cfg.Family().Group()
-			}
+			to := cmp.Or(a.To, r.cfg.Family().Group())
 			s.flying = append(s.flying, flight{n, r.cfg.Interface, !a.To.IsValid(), vrrp.Datagram{Source: r.source, Destination: to, TTL: 255, Payload: a.Message}})
 		case vrrp.ActionTransition:
 			if a.Transition.To == vrrp.Master && a.Transition.From != vrrp.Master {
@@ -215,10 +183,8 @@ func (s *segment) receive(n *node, f *flight) {
 			continue
 		}
 		var p vrrp.Packet
-		if reason := p.ParseFor(&r.cfg, &f.Datagram); reason != vrrp.Accepted {
-			s.drops[drop{r.cfg.Name, n.name, f.from.name}] = reason
-			continue
+		if p.ParseFor(&r.cfg, &f.Datagram) == vrrp.Accepted {
+			s.step(n, r, vrrp.Event{Kind: vrrp.EventPacket, From: f.Source, Packet: &p})
 		}
-		s.step(n, r, vrrp.Event{Kind: vrrp.EventPacket, From: f.Source, Packet: &p})
 	}
 }
