@@ -233,7 +233,7 @@ func present[T any](block *T) []T {
 
 // each applies a function to each value. It returns nil for an empty list.
 func each[T, U any](values []T, of func(T) U) []U {
-	var all []U
+	all := slices.Grow([]U(nil), len(values))
 	for _, v := range values {
 		all = append(all, of(v))
 	}

@@ -135,10 +135,7 @@ func readDNS(t *table) healthcheck.Spec {
 		// Each name has one form, so that the digest is the same.
 		Name: strings.TrimSuffix(strings.ToLower(name.value), ".") + ".", Record: record.or("SOA"), TCP: tcp.value,
 	}
-	for _, f := range expect {
-		if !f.good {
-			continue
-		}
+	for _, f := range only(expect, field[string].isGood) {
 		if f.value == "" {
 			t.found.add(f.place, problem{message: "an empty string", legal: "a value of the record"})
 		}
@@ -181,20 +178,19 @@ func readSMTP(t *table) healthcheck.Spec {
 	return spec
 }
 
-func readUser(t *table) string {
-	user := t.text("user", "the name of a user")
-	if f := user; f.good && (f.value == "" || healthcheck.Encode(healthcheck.MySQL{User: f.value}).Validate("mysql") != nil) {
-		t.found.add(f.place, problem{message: "not the name of a user", legal: "1 to 63 bytes"})
+// readIdentifier reads the key user or database. The checks of databases have the same rules for both.
+func readIdentifier(t *table, key string) field[string] {
+	f := t.text(key, "the name of a "+key)
+	if f.good && (f.value == "" || healthcheck.Encode(healthcheck.MySQL{User: f.value}).Validate("mysql") != nil) {
+		t.found.add(f.place, problem{message: "not the name of a " + key, legal: "1 to 63 bytes"})
 	}
-	return user.or("haldir")
+	return f
 }
 
+func readUser(t *table) string { return readIdentifier(t, "user").or("haldir") }
+
 func readPostgreSQL(t *table) healthcheck.Spec {
-	database := t.text("database", "the name of a database")
-	if f := database; f.good && (f.value == "" || healthcheck.Encode(healthcheck.PostgreSQL{Database: f.value}).Validate("postgresql") != nil) {
-		t.found.add(f.place, problem{message: "not the name of a database", legal: "1 to 63 bytes"})
-	}
-	return healthcheck.PostgreSQL{User: readUser(t), Database: database.value}
+	return healthcheck.PostgreSQL{Database: readIdentifier(t, "database").value, User: readUser(t)}
 }
 
 func readFile(t *table) healthcheck.Spec {

@@ -141,14 +141,7 @@ func (c *Config) UsesHMAC() bool {
 
 // VIPs returns all addresses of the block, advertised or not, without prefix length.
 func (v VRRP) VIPs() []netip.Addr {
-	all := make([]netip.Addr, 0, len(v.Addresses)+len(v.Also))
-	for _, p := range v.Addresses {
-		all = append(all, p.Addr())
-	}
-	for _, e := range v.Also {
-		all = append(all, e.Prefix.Addr())
-	}
-	return all
+	return append(each(v.Addresses, netip.Prefix.Addr), each(v.Also, func(e ExtraAddress) netip.Addr { return e.Prefix.Addr() })...)
 }
 
 // Secret is a text that must not be printed.
@@ -323,13 +316,7 @@ func (c *Config) Uses(ifname string) bool {
 }
 
 // VIPs returns the addresses of all virtual routers in the order of the files.
-func (c *Config) VIPs() []netip.Addr {
-	var all []netip.Addr
-	for _, v := range c.VRRP {
-		all = append(all, v.VIPs()...)
-	}
-	return all
-}
+func (c *Config) VIPs() []netip.Addr { return slices.Concat(each(c.VRRP, VRRP.VIPs)...) }
 
 // Timeouts are how long the kernel keeps idle connections: whole seconds up to 31 days. Zero keeps the
 // kernel's value.

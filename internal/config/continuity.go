@@ -112,12 +112,12 @@ func (doc *document) takesPart(b *vrrpBlock) bool {
 
 // checkPresent checks that this host has an interface, if one is named. A missing one is an error unless the
 // director may wait for it.
-func (doc *document) checkPresent(at place, name string, interfaces []string) {
-	if name == "" || slices.Contains(interfaces, name) {
+func (doc *document) checkPresent(at place, name string) {
+	if name == "" || slices.Contains(doc.interfaces, name) {
 		return
 	}
 	device, _, _ := strings.Cut(name, "@") // ip shows "eth0@if4"
-	what := problem{message: fmt.Sprintf("this host has no interface %q", name), legal: alternatives(interfaces), suggestion: nearestQuoted(device, interfaces)}
+	what := problem{message: fmt.Sprintf("this host has no interface %q", name), legal: alternatives(doc.interfaces), suggestion: nearestQuoted(device, doc.interfaces)}
 	switch {
 	case doc.opt.KernelName != nil && doc.opt.KernelName(name) != name:
 		doc.report.add(at, problem{message: name + " is an alternative name, which only the key interface accepts", legal: strconv.Quote(doc.opt.KernelName(name))})
@@ -141,22 +141,24 @@ func alternatives(interfaces []string) string {
 // interfaceOf returns the name of an interface, and the template or alternative name that yielded
 // it, if any.
 func (l *loader) interfaceOf(f *field[string]) (name, template string) {
-	if !f.good {
+	if f.good && !isTemplate(f.value) {
+		f.good = l.found.accept(f.place, checkInterface(f.value))
+	}
+	switch {
+	case !f.good:
 		return "", ""
-	}
-	if !isTemplate(f.value) {
-		if what := checkInterface(f.value); what.message != "" {
-			f.good = false
-			l.found.add(f.place, what)
-			return "", ""
+	case isTemplate(f.value):
+		return l.interfaceByTemplate(f), f.value
+	case l.opt.KernelName != nil:
+		if name := l.opt.KernelName(f.value); name != f.value {
+			return name, f.value
 		}
-		if l.opt.KernelName != nil {
-			if name := l.opt.KernelName(f.value); name != f.value {
-				return name, f.value
-			}
-		}
-		return f.value, ""
 	}
+	return f.value, ""
+}
+
+// interfaceByTemplate returns the interface that a template yields, or an empty string.
+func (l *loader) interfaceByTemplate(f *field[string]) string {
 	name, what, ours := l.host.one(f.value)
 	if what.message == "" {
 		if what = checkInterface(name); what.message != "" {
@@ -165,13 +167,12 @@ func (l *loader) interfaceOf(f *field[string]) (name, template string) {
 	}
 	switch {
 	case what.message == "":
-		return name, f.value
+		return name
 	case ours && !l.opt.RequireDirector:
 		// This host may be a real server, which does not need the interface.
 		l.found.warn(f.place, what)
 	default:
-		f.good = false
-		l.found.add(f.place, what)
+		f.good = l.found.accept(f.place, what)
 	}
-	return "", f.value
+	return ""
 }

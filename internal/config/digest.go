@@ -57,12 +57,9 @@ type canonicalConfig struct {
 
 // canonicalHead returns the canonical form without the services.
 func (c *Config) canonicalHead() canonicalConfig {
-	var doc canonicalConfig
-	for _, v := range sortedBy(c.VRRP, func(v VRRP) string { return v.Name }) {
-		doc.VRRP = append(doc.VRRP, vrrpKeys.canonical(&v))
-	}
-	for _, g := range sortedBy(c.SyncGroups, func(g SyncGroup) string { return g.Name }) {
-		doc.Groups = append(doc.Groups, syncGroupKeys.canonical(&g))
+	doc := canonicalConfig{
+		VRRP:   canonicalBlocks(vrrpKeys, c.VRRP, func(v VRRP) string { return v.Name }),
+		Groups: canonicalBlocks(syncGroupKeys, c.SyncGroups, func(g SyncGroup) string { return g.Name }),
 	}
 	if c.Sync != nil {
 		doc.Sync = connectionSyncKeys.canonical(c.Sync)
@@ -73,6 +70,11 @@ func (c *Config) canonicalHead() canonicalConfig {
 		}{map[string]string{"tcp": plain.Duration(t.TCP), "tcp_fin": plain.Duration(t.TCPFin), "udp": plain.Duration(t.UDP)}}
 	}
 	return doc
+}
+
+// canonicalBlocks returns the canonical form of blocks, in the order of their names.
+func canonicalBlocks[T any](s *section, blocks []T, name func(T) string) []canonicalBlock {
+	return each(sortedBy(blocks, name), func(block T) canonicalBlock { return s.canonical(&block) })
 }
 
 // sortedBy returns a copy of values that is sorted by a text of each.

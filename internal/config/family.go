@@ -217,14 +217,12 @@ func (doc *document) checkFamilies(b *serviceBlock) {
 		return
 	}
 	for _, f := range b.listen {
-		other := slices.IndexFunc(s.At(f.at).Real, func(r Real) bool { return r.Address.Is4() != f.at.Addr().Is4() })
-		if other >= 0 {
-			real := s.At(f.at).Real[other].Address
+		if foreign := only(s.At(f.at).Real, func(r Real) bool { return r.Address.Is4() != f.at.Addr().Is4() }); foreign != nil {
 			doc.report.add(f.place, problem{
-				message: fmt.Sprintf("an %s listener with %s servers, which the kernel refuses while it synchronises connections", family(f.at.Addr()), family(real)),
+				message: fmt.Sprintf("an %s listener with %s servers, which the kernel refuses while it synchronises connections", family(f.at.Addr()), family(foreign[0].Address)),
 				legal:   family(f.at.Addr()) + " real servers for it, or no [connection_sync]",
 			})
-			break
+			return
 		}
 	}
 }

@@ -218,10 +218,7 @@ func meanings[T any](list []listed[T]) []T { return each(list, func(p listed[T])
 // after the ones before it.
 func readList[T any](t *table, key string, k kind, refuse func(f listed[T], before []listed[T]) problem) (all []listed[T], good bool) {
 	fields, _ := t.strings(key, k.legal())
-	for _, f := range fields {
-		if !f.good {
-			continue
-		}
+	for _, f := range only(fields, field[string].isGood) {
 		element := listed[T]{field: f}
 		what := k.read(value{f.place, t.found}, &element.is)
 		if what.message == "" && refuse != nil {
@@ -237,7 +234,7 @@ func readList[T any](t *table, key string, k kind, refuse func(f listed[T], befo
 // once returns a function for readList that refuses repeated elements.
 func once[T comparable](message, legal string) func(listed[T], []listed[T]) problem {
 	return func(f listed[T], before []listed[T]) problem {
-		if slices.Contains(meanings(before), f.is) {
+		if slices.ContainsFunc(before, func(other listed[T]) bool { return other.is == f.is }) {
 			return problem{message: message, legal: legal}
 		}
 		return problem{}

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -22,8 +23,7 @@ var marksKeys = newSection("[checks]",
 var ipvsKeys = newSection("[ipvs]", key{name: "timeouts", kind: group{timeoutKeys}, in: in(func(c *Config) *Timeouts { return &c.Timeouts })})
 
 var (
-	vrrpNotifyKeys = newSection("[vrrp.notify]",
-		notifyKeys(NotifyStates())...)
+	vrrpNotifyKeys    = newSection("[vrrp.notify]", notifyKeys(NotifyStates())...)
 	groupNotifyKeys   = newSection("[sync_group.notify]", notifyKeys(NotifyStates())...)
 	serviceNotifyKeys = newSection("[service.notify]", notifyKeys(ServiceNotifyStates())...)
 )
@@ -35,10 +35,7 @@ func notifyKeys(states []string) []key {
 	}
 	var keys []key
 	for _, state := range states {
-		sample := samples[state]
-		if sample == "" {
-			sample = `["/usr/local/bin/page", "` + state + `"]`
-		}
+		sample := cmp.Or(samples[state], `["/usr/local/bin/page", "`+state+`"]`)
 		keys = append(keys, key{name: state, kind: special(notifyLegal), traits: secretive, sample: sample})
 	}
 	return append(keys,

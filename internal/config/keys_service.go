@@ -123,13 +123,7 @@ var serviceKeys = newSection("[[service]]",
 	key{name: "notify", kind: special("[service.notify]"), traits: brief | late | secretive, value: valueOf(func(s *Service) any { return canonicalNotify(s.Notify) })},
 	key{
 		name: "real", kind: special("[[service.real]]"), traits: must, parts: valueOf(func(s *Service) any { return s.Real }),
-		value: valueOf(func(s *Service) any {
-			reals := make([]canonicalBlock, len(s.Real))
-			for i, r := range sortedBy(s.Real, Real.String) {
-				reals[i] = realKeys.canonical(&r)
-			}
-			return reals
-		}),
+		value: valueOf(func(s *Service) any { return canonicalBlocks(realKeys, s.Real, Real.String) }),
 	},
 )
 

@@ -39,15 +39,11 @@ func (doc *document) checkListeners() {
 				continue
 			}
 			key := listener{f.at.Addr(), b.Service.Protocol}
-			first, taken := ports[port{key, f.at.Port()}]
-			if wide[key] {
-				overlaps := func(o *listenField) bool { return o.at.Port() <= f.to && f.at.Port() <= o.to }
-				i := slices.IndexFunc(ranges[key], overlaps)
-				if taken = i >= 0; taken {
-					first = ranges[key][i]
-				}
+			first := ports[port{key, f.at.Port()}]
+			if i := slices.IndexFunc(ranges[key], f.overlaps); i >= 0 {
+				first = ranges[key][i]
 			}
-			if taken {
+			if first != nil {
 				doc.report.add(f.place, problem{message: fmt.Sprintf("%s %s is already in use, at %s", key.protocol, f.at, first.seenFrom(f.place))})
 				reported = f.node
 				continue
@@ -60,13 +56,18 @@ func (doc *document) checkListeners() {
 	}
 }
 
+// overlaps reports whether two listeners have a port in common.
+func (f *listenField) overlaps(o *listenField) bool {
+	return o.at.Port() <= f.to && f.at.Port() <= o.to
+}
+
 // checkHeld checks that one virtual router holds all addresses of a service.
 func (doc *document) checkHeld(b *serviceBlock) {
 	var reported *node // a range gets one message
 	for _, f := range b.listen {
-		switch {
+		switch holder := doc.holders[f.at.Addr()]; {
 		case f.node == reported:
-		case f.holder == nil && !doc.vipsUnknown:
+		case holder == nil && !doc.vipsUnknown:
 			all := each(doc.config.VIPs(), netip.Addr.String)
 			what := problem{message: fmt.Sprintf("no [[vrrp]] block has the address %s", f.at.Addr()), legal: shorten(list(all))}
 			if len(doc.vrrp) == 0 {
@@ -77,9 +78,9 @@ func (doc *document) checkHeld(b *serviceBlock) {
 			}
 			doc.report.add(f.place, what)
 			reported = f.node
-		case f.holder != nil && f.holder.VRRP.Name != b.Service.VRRP:
+		case holder != nil && holder.VRRP.Name != b.Service.VRRP:
 			doc.report.add(f.place, problem{
-				message: fmt.Sprintf("this address belongs to vrrp %q, and an earlier listener to vrrp %q: they may have different masters", f.holder.VRRP.Name, b.Service.VRRP),
+				message: fmt.Sprintf("this address belongs to vrrp %q, and an earlier listener to vrrp %q: they may have different masters", holder.VRRP.Name, b.Service.VRRP),
 				legal:   "a service for each",
 			})
 			reported = f.node

@@ -80,9 +80,14 @@ type document struct {
 	config   Config     // the result
 	named    []named
 	programs []program
-	unread   findings      // secrets whose files or credentials could not be read
-	networks []HostAddress // see ownNetworks
-	report   findings      // of the rules
+	unread   findings                  // secrets whose files or credentials could not be read
+	networks []HostAddress             // see ownNetworks
+	holders  map[netip.Addr]*vrrpBlock // by virtual address
+	report   findings                  // of the rules
+
+	// The result of Options.Interfaces.
+	interfaces []string
+	unlisted   error
 
 	// An error can hide names and addresses. Rules then do not report these as missing, so that one
 	// mistake causes only one message.
@@ -135,9 +140,7 @@ func (l *loader) read(sources []*source) error {
 	if l.sync != nil {
 		l.sync.Interface, l.sync.InterfaceTemplate = l.interfaceOf(&l.sync.iface)
 	}
-	for _, t := range l.pending {
-		l.services = append(l.services, l.decodeService(t))
-	}
+	l.services = each(l.pending, l.decodeService)
 	var err error
 	if l.node, err = l.nodeName(); err == nil {
 		l.complete(sources)
@@ -151,17 +154,20 @@ func (l *loader) complete(sources []*source) {
 	l.readErrors, l.unread = l.found.haveErrors(), l.found.unread
 	l.here = l.opt.RequireDirector || slices.ContainsFunc(l.vrrp, l.takesPart)
 	l.networks = l.ownNetworks()
+	if l.opt.Interfaces != nil {
+		l.interfaces, l.unlisted = l.opt.Interfaces()
+	}
 	c := &l.config
 	c.Node = l.node
 	c.Files = each(sources, func(s *source) string { return s.name })
 	c.Texts, c.Secrets = textsIn(sources), l.found.secrets
-	holders := map[netip.Addr]*vrrpBlock{}
+	l.holders = map[netip.Addr]*vrrpBlock{}
 	for _, b := range l.vrrp {
 		if routers := b.VRRP.appendRouters(nil); len(routers) == 1 {
 			b.only = routers[0].Name
 		}
 		for _, a := range b.VRRP.VIPs() {
-			holders[a] = b
+			l.holders[a] = b
 		}
 		b.VRRP.Priority = b.Priorities.For(l.node)
 		if len(b.VRRP.Addresses) > 0 && !slices.ContainsFunc(b.VRRP.Addresses, func(p netip.Prefix) bool { return p.Addr().Is4() }) {
@@ -173,7 +179,7 @@ func (l *loader) complete(sources []*source) {
 	c.SyncGroups = each(l.groups, func(g *groupBlock) SyncGroup { return g.SyncGroup })
 	c.Services = make([]Service, len(l.services))
 	for i, b := range l.services {
-		l.finishService(b, holders)
+		l.finishService(b)
 		c.Services[i] = b.Service
 	}
 	if l.sync != nil {
@@ -188,45 +194,36 @@ func textsIn(sources []*source) []Text {
 // readBlocks reads all files, except for the services, which need the virtual addresses.
 func (l *loader) readBlocks(sources []*source) {
 	for _, src := range sources {
-		top := parseSource(src, &l.found)
-		if top == nil {
-			l.vipsUnknown, l.nodesUnknown = true, true
-			continue
-		}
-		single := func(name string, read func(*table)) {
-			if t := top.table(name); t != nil {
-				if where, again := l.tables.recordPlace(name, t.place); again {
-					l.found.add(t.as(theBlock), problem{message: fmt.Sprintf("the table [%s] exists already, at %s", name, where)})
-				}
-				read(t)
-			}
-		}
-		single("node", func(t *table) {
-			t.fill(nodeKeys, &l.config)
-			l.head = t
-		})
-		blocks, ok := top.tables("vrrp")
-		if !ok {
-			l.vipsUnknown, l.nodesUnknown = true, true
-		}
-		for _, t := range blocks {
-			l.vrrp = append(l.vrrp, l.decodeVRRP(t))
-		}
-		groups, _ := top.tables("sync_group")
-		for _, t := range groups {
-			l.groups = append(l.groups, l.decodeGroup(t))
-		}
-		services, _ := top.tables("service")
-		l.pending = append(l.pending, services...)
-		single("connection_sync", l.decodeConnectionSync)
-		single("ipvs", func(t *table) { t.fill(ipvsKeys, &l.config) })
-		single("checks", func(t *table) { t.fill(marksKeys, &l.config) })
-		single("api", l.decodeAPI)
-		top.finish()
-		if slices.Contains(top.meant, "vrrp") || top.unknown > 0 && len(l.vrrp) == 0 {
+		if top := parseSource(src, &l.found); top == nil || !l.readFile(top) {
 			l.vipsUnknown, l.nodesUnknown = true, true
 		}
 	}
+}
+
+// readFile reads the tables of one file. It returns false if an error may hide a [[vrrp]] block.
+func (l *loader) readFile(top *table) bool {
+	single := func(name string, read func(*table)) {
+		if t := top.table(name); t != nil {
+			l.tables.claim(name, t.as(theBlock), &l.found.findings, problem{message: "the table [" + name + "] exists already"})
+			read(t)
+		}
+	}
+	single("node", func(t *table) {
+		t.fill(nodeKeys, &l.config)
+		l.head = t
+	})
+	blocks, ok := top.tables("vrrp")
+	l.vrrp = append(l.vrrp, each(blocks, l.decodeVRRP)...)
+	groups, _ := top.tables("sync_group")
+	l.groups = append(l.groups, each(groups, l.decodeGroup)...)
+	services, _ := top.tables("service")
+	l.pending = append(l.pending, services...)
+	single("connection_sync", l.decodeConnectionSync)
+	single("ipvs", func(t *table) { t.fill(ipvsKeys, &l.config) })
+	single("checks", func(t *table) { t.fill(marksKeys, &l.config) })
+	single("api", l.decodeAPI)
+	top.finish()
+	return ok && !slices.Contains(top.meant, "vrrp") && (len(top.meant) == 0 || len(l.vrrp) > 0)
 }
 
 // nodeName returns Config.Node.

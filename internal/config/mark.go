@@ -112,15 +112,8 @@ func (r Range) addresses() iter.Seq[netip.Addr] {
 	}
 }
 
-func (r Range) bounded() bool {
-	n := 0
-	for range r.addresses() {
-		if n++; n > maxRange {
-			return false
-		}
-	}
-	return true
-}
+// bounded reports whether r has at most maxRange addresses. With a single port, each of them is one listener.
+func (r Range) bounded() bool { return Range{From: r.From, To: r.To}.listeners(maxRange) != nil }
 
 // listeners returns every address and port of r, or nil if there are more than limit.
 func (r Range) listeners(limit int) []netip.AddrPort {
@@ -140,15 +133,15 @@ func (r Range) listeners(limit int) []netip.AddrPort {
 // With a mark, the ranges stay whole, and there is a listener for each address.
 func (l *loader) decodeListeners(t *table, b *serviceBlock) {
 	listen, _ := t.strings("listen", listenLegal)
-	for _, f := range listen {
-		if !f.good {
-			continue
-		}
-		r, ok := resolve(l, f, parseRange)
-		if !ok {
-			continue
-		}
-		if b.child("fwmark") == nil {
+	for _, f := range only(listen, field[string].isGood) {
+		switch r, ok := resolve(l, f, parseRange); {
+		case !ok:
+		case b.has("fwmark"):
+			b.marked = append(b.marked, r)
+			for a := range r.addresses() {
+				b.listen = append(b.listen, listenField{field: f, at: netip.AddrPortFrom(a, r.FromPort), to: r.ToPort})
+			}
+		default:
 			all := r.listeners(maxListen)
 			if all == nil {
 				l.found.add(f.place, problem{message: fmt.Sprintf("more than %d addresses and ports", maxListen), legal: "a firewall-mark service: fwmark = 1"})
@@ -156,11 +149,6 @@ func (l *loader) decodeListeners(t *table, b *serviceBlock) {
 			for _, at := range all {
 				b.listen = append(b.listen, listenField{field: f, at: at, to: at.Port()})
 			}
-			continue
-		}
-		b.marked = append(b.marked, r)
-		for a := range r.addresses() {
-			b.listen = append(b.listen, listenField{field: f, at: netip.AddrPortFrom(a, r.FromPort), to: r.ToPort})
 		}
 	}
 }
@@ -228,11 +216,8 @@ func (doc *document) checkMark(b *serviceBlock) {
 func (doc *document) checkMarks() {
 	seen := firsts[uint32]{}
 	for _, b := range doc.services {
-		if !b.isSet("fwmark") {
-			continue
-		}
-		if where, again := seen.recordPlace(b.FWMark, b.at("fwmark")); again {
-			doc.report.add(b.at("fwmark"), problem{message: fmt.Sprintf("another [[service]] block has this mark, at %s", where), legal: "a mark for each service"})
+		if b.isSet("fwmark") {
+			seen.claim(b.FWMark, b.at("fwmark"), &doc.report, problem{message: "another [[service]] block has this mark", legal: "a mark for each service"})
 		}
 	}
 }

@@ -42,7 +42,7 @@ func (l *loader) decodeMove(t *table, own bool) *Move {
 	moveKeys.presets(m)
 	c.fill(moveKeys, m)
 	m.Take, m.Here = l.decodeProgram(c, "take", m.User), l.decodeProgram(c, "here", m.User)
-	if c.child("addresses") == nil && !own && c.unknown == 0 {
+	if c.child("addresses") == nil && !own && len(c.meant) == 0 {
 		c.found.add(c.as(theBlock), problem{message: "the virtual router has no addresses, so the ones that clients use are missing", legal: `addresses = ["203.0.113.10"] in this table`})
 	}
 	addresses, _ := readList(c, "addresses", parsed[netip.Addr]{movedLegal, parseMoved}, once[netip.Addr]("this address occurs twice", movedLegal))

@@ -22,32 +22,25 @@ func (l *loader) name(f field[string], name, consequence string) {
 
 // warnMissing warns of interfaces and addresses that this host lacks.
 func (doc *document) warnMissing() {
-	if !doc.here || doc.opt.Interfaces == nil {
+	for _, n := range doc.named {
+		doc.warnLacking(n)
+	}
+}
+
+// warnLacking warns if this host is a director, and lacks an interface or address.
+func (doc *document) warnLacking(n named) {
+	if !doc.here || doc.opt.Interfaces == nil || doc.unlisted != nil { // checkInterfaces reports that error
 		return
 	}
-	interfaces, err := doc.opt.Interfaces()
-	if err != nil {
-		return // checkInterfaces reports it
-	}
-	all := slices.Clone(doc.named)
-	for blocks, primary := range doc.tracks {
-		for _, b := range blocks {
-			if b.Kind == TrackInterface && b.Subject != primary {
-				all = append(all, named{b.subject, b.Subject, "the tracker is down"})
-			}
+	if address, err := netip.ParseAddr(n.name); err == nil {
+		if doc.host.loadedOwn() && doc.host.lacks(address) {
+			doc.report.warn(n.place, problem{message: "this host does not have this address: " + n.consequence, legal: "the name of an interface, which works on all directors"})
 		}
-	}
-	for _, n := range all {
-		if address, err := netip.ParseAddr(n.name); err == nil {
-			if doc.host.loadedOwn() && doc.host.lacks(address) {
-				doc.report.warn(n.place, problem{message: "this host does not have this address: " + n.consequence, legal: "the name of an interface, which works on all directors"})
-			}
-		} else if !slices.Contains(interfaces, n.name) {
-			doc.report.warn(n.place, problem{
-				message: fmt.Sprintf("this host has no interface %q now: %s until it exists", n.name, n.consequence),
-				legal:   alternatives(interfaces), suggestion: nearestQuoted(n.name, interfaces),
-			})
-		}
+	} else if !slices.Contains(doc.interfaces, n.name) {
+		doc.report.warn(n.place, problem{
+			message: fmt.Sprintf("this host has no interface %q now: %s until it exists", n.name, n.consequence),
+			legal:   alternatives(doc.interfaces), suggestion: nearestQuoted(n.name, doc.interfaces),
+		})
 	}
 }
 

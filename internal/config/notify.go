@@ -58,7 +58,7 @@ func (l *loader) decodeNotify(t *table, keys *section, states []string) *Notify 
 			n.On[state] = l.decodeHook(c, state, n.User)
 		}
 	}
-	if c.unknown == 0 && len(n.On) == 0 {
+	if len(c.meant) == 0 && len(n.On) == 0 {
 		c.found.add(c.as(theBlock), problem{message: "this table has no hook", legal: "at least one of " + list(states)})
 	}
 	return n
@@ -82,7 +82,7 @@ func (l *loader) decodeHook(t *table, state, user string) (hook NotifyHook) {
 			}
 			hook.URL = Secret(f.value)
 		}
-		if c.finish(); c.unknown == 0 && v.node.size == 0 {
+		if c.finish(); len(c.meant) == 0 && v.node.size == 0 {
 			t.found.add(v.place, problem{message: "this hook does nothing", legal: notifyLegal})
 		}
 	default:

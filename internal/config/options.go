@@ -77,11 +77,9 @@ func HostAddresses() ([]HostAddress, error) {
 			return nil, fmt.Errorf("listing addresses of %s: %w", ifi.Name, err)
 		}
 		for _, addr := range addrs {
-			prefix, err := netip.ParsePrefix(addr.String())
-			if err != nil {
-				continue // not an IP address
+			if prefix, err := netip.ParsePrefix(addr.String()); err == nil { // others are no IP addresses
+				all = append(all, HostAddress{Interface: ifi, Prefix: prefix})
 			}
-			all = append(all, HostAddress{Interface: ifi, Prefix: prefix})
 		}
 	}
 	return all, nil

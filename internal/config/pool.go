@@ -83,7 +83,7 @@ func (doc *document) checkQuorum(b *serviceBlock, quorum, hysteresis, total uint
 }
 
 // finishSorry reads the sorry server, which must not be one of the real servers.
-func (b *serviceBlock) finishSorry(h *host) {
+func (b *serviceBlock) finishSorry(h *host, reals firsts[netip.AddrPort]) {
 	f := read[netip.AddrPort](b.table, "sorry", parsed[netip.AddrPort]{realLegal, parseReal})
 	if !f.good {
 		return
@@ -92,16 +92,14 @@ func (b *serviceBlock) finishSorry(h *host) {
 	if !b.found.accept(f.place, b.finishReal(h, sorry)) {
 		return
 	}
-	for _, r := range b.real {
-		for _, listen := range b.listen {
-			at := func(r Real) netip.AddrPort { return netip.AddrPortFrom(r.Address, b.portOf(r, listen.at)) }
-			if at(r.Real) == at(sorry.Real) {
-				b.found.add(f.place, problem{
-					message: fmt.Sprintf("%s is a real server of this service, at %s", at(r.Real), r.seenFrom(f.place)),
-					legal:   "a server that is not one of the real servers",
-				})
-				return
-			}
+	for _, listen := range b.listen {
+		at := b.inKernel(sorry.Real, listen.at)
+		if real, taken := reals[at]; taken {
+			b.found.add(f.place, problem{
+				message: fmt.Sprintf("%s is a real server of this service, at %s", at, real.seenFrom(f.place)),
+				legal:   "a server that is not one of the real servers",
+			})
+			return
 		}
 	}
 	b.sorry, b.Pool.Sorry = sorry, &sorry.Real

@@ -58,50 +58,39 @@ func (c *Config) PriorityRange(v VRRP, base uint8) PriorityRange {
 }
 
 // ineffective returns which weights of the trackers of v can never have an effect.
-func (c *Config) ineffective(v VRRP) []string {
+func (c *Config) ineffective(v VRRP) (out []string) {
 	if !slices.ContainsFunc(c.Trackers(v), func(t Tracker) bool { return t.Weight != 0 || t.Kind == TrackNumber }) {
 		return nil
 	}
-	var out []string
 	if !v.Preempt {
 		out = append(out, "with preempt = false the weights of trackers have no effect: a master stays master at any priority")
 	}
-	type node struct {
-		name string
-		base uint8
-		PriorityRange
-	}
-	var nodes []node
-	for _, name := range c.Nodes() {
-		if base := v.Priorities.For(name); base != 0 {
-			nodes = append(nodes, node{name, base, c.PriorityRange(v, base)})
-		}
+	nodes := only(c.Nodes(), func(name string) bool { return v.Priorities.For(name) != 0 })
+	for _, name := range nodes {
 		if v.Priorities.For(name) == track.Owner {
-			out = append(out, fmt.Sprintf("weights have no effect on the priority 255 of %s", name))
+			out = append(out, "weights have no effect on the priority 255 of "+name)
 		}
 	}
 	if len(nodes) < 2 || !v.Preempt {
 		return out
 	}
 	// A backup of equal priority does not preempt (RFC 9568, section 6.4.2).
-	slices.SortStableFunc(nodes, func(a, b node) int { return cmp.Compare(b.Healthy, a.Healthy) })
-	first, second := nodes[0], nodes[1]
-	if first.base != track.Owner && !first.Out && first.Low >= second.Healthy {
+	of := func(node string) PriorityRange { return c.PriorityRange(v, v.Priorities.For(node)) }
+	slices.SortStableFunc(nodes, func(a, b string) int { return cmp.Compare(of(b).Healthy, of(a).Healthy) })
+	if first, second := of(nodes[0]), of(nodes[1]); first.Healthy != track.Owner && !first.Out && first.Low >= second.Healthy {
 		out = append(out, fmt.Sprintf("no tracker can move the addresses away from %s, whose priority is at least %d, while %s has %d: %s",
-			first.name, first.Low, second.name, second.Healthy, "use larger weights, or none"))
+			nodes[0], first.Low, nodes[1], second.Healthy, "use larger weights, or none"))
 	}
 	return out
 }
 
 // warnIneffective warns of trackers that can have no effect.
-func (doc *document) warnIneffective() {
-	for i, b := range doc.vrrp {
-		at := b.place
-		if len(b.track) > 0 {
-			at = b.track[0].head
-		}
-		for _, message := range doc.config.ineffective(doc.config.VRRP[i]) {
-			doc.report.warn(at, problem{message: message})
-		}
+func (doc *document) warnIneffective(b *vrrpBlock) {
+	at := b.place
+	if len(b.track) > 0 {
+		at = b.track[0].head
+	}
+	for _, message := range doc.config.ineffective(b.VRRP) {
+		doc.report.warn(at, problem{message: message})
 	}
 }

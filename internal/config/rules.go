@@ -29,11 +29,11 @@ func rules() []rule {
 		(*document).checkNames, (*document).checkRouterIDs, (*document).checkVIPs, (*document).checkRouting, (*document).checkListeners,
 		(*document).checkMarks, (*document).checkGroups, (*document).checkSync, (*document).checkMember, (*document).checkInterfaces,
 		(*document).checkEmpty, (*document).checkTracks, (*document).checkPrograms, (*document).warnMissing, (*document).warnNodes,
-		(*document).warnOwnName, (*document).warnIneffective,
+		(*document).warnOwnName,
 		routers((*document).checkPeers), routers((*document).checkRouterFamilies), routers((*document).checkOwnPeer),
 		routers((*document).checkDevices), routers((*document).checkTrackedAddress), routers((*document).warnEqual),
 		routers((*document).warnSeparateInterface), routers((*document).warnAddresses), routers((*document).warnLabels),
-		routers((*document).warnNetworks),
+		routers((*document).warnNetworks), routers((*document).warnIneffective),
 		services((*document).checkHeld), services((*document).warnReals), services((*document).checkMark),
 		services((*document).checkPool), services((*document).checkContinuity), services((*document).checkStateless),
 		services((*document).checkFamilies), services((*document).warnPersistence), services((*document).warnUnreachableReals),
@@ -79,11 +79,8 @@ func (doc *document) checkNames() {
 	check := func(kind string, tables []*table) {
 		seen := firsts[string]{}
 		for _, t := range tables {
-			if !t.isSet("name") {
-				continue
-			}
-			if where, again := seen.recordPlace(t.child("name").text, t.at("name")); again {
-				doc.report.add(t.at("name"), problem{message: fmt.Sprintf("another %s has this name, at %s", kind, where)})
+			if t.isSet("name") {
+				seen.claim(t.child("name").text, t.at("name"), &doc.report, problem{message: "another " + kind + " has this name"})
 			}
 		}
 	}
@@ -106,12 +103,9 @@ func (doc *document) checkRouterIDs() {
 		if !b.iface.good || !b.isSet("router_id") {
 			continue
 		}
+		taken := problem{message: "another [[vrrp]] block uses this router_id on the same interface", legal: "one router_id for each block on an interface"}
 		for _, r := range b.VRRP.appendRouters(nil) {
-			if where, again := seen.recordPlace(router{iface, b.RouterID, r.Six()}, b.at("router_id")); again {
-				doc.report.add(b.at("router_id"), problem{
-					message: fmt.Sprintf("another [[vrrp]] block uses this router_id on the same interface, at %s", where),
-					legal:   "one router_id for each block on an interface",
-				})
+			if !seen.claim(router{iface, b.RouterID, r.Six()}, b.at("router_id"), &doc.report, taken) {
 				break
 			}
 		}
@@ -139,20 +133,16 @@ func (doc *document) checkVIPs() {
 		iface string
 	}
 	seen := firsts[held]{}
-	taken := func(b *vrrpBlock, e ExtraAddress, at place) bool {
-		key := held{Addr: e.Prefix.Addr()}
+	claim := func(b *vrrpBlock, f listed[ExtraAddress]) bool {
+		key := held{Addr: f.is.Prefix.Addr()}
 		if key.IsLinkLocalUnicast() {
-			key.iface = cmp.Or(e.Interface, b.VRRP.Interface, b.VRRP.InterfaceTemplate)
+			key.iface = cmp.Or(f.is.Interface, b.VRRP.Interface, b.VRRP.InterfaceTemplate)
 		}
-		where, again := seen.recordPlace(key, at)
-		if again {
-			doc.report.add(at, problem{message: fmt.Sprintf("%s is already a virtual address, at %s", key.Addr, where)})
-		}
-		return again
+		return seen.claim(key, f.place, &doc.report, problem{message: key.Addr.String() + " is already a virtual address"})
 	}
 	for _, b := range doc.vrrp {
 		for _, f := range b.addresses {
-			if !taken(b, f.is, f.place) && b.VMAC && f.is.Interface != "" {
+			if claim(b, f) && b.VMAC && f.is.Interface != "" {
 				doc.report.add(f.place, problem{
 					message: "with vmac all advertised addresses are on the interface with the virtual MAC address",
 					legal:   "an address without dev, or in the key also",
@@ -162,7 +152,7 @@ func (doc *document) checkVIPs() {
 	}
 	for _, b := range doc.vrrp {
 		for _, f := range b.extra {
-			taken(b, f.is, f.place)
+			claim(b, f)
 		}
 	}
 }
@@ -176,17 +166,11 @@ func (doc *document) checkRouting() {
 	routes, rules := firsts[slot]{}, firsts[Rule]{}
 	for _, b := range doc.vrrp {
 		for _, f := range b.routes {
-			if where, again := routes.recordPlace(slot{f.is.Destination, f.is.Table, f.is.Metric}, f.place); again {
-				doc.report.add(f.place, problem{
-					message: fmt.Sprintf("another route has this destination, table and metric, at %s", where),
-					legal:   "a different metric or table",
-				})
-			}
+			taken := problem{message: "another route has this destination, table and metric", legal: "a different metric or table"}
+			routes.claim(slot{f.is.Destination, f.is.Table, f.is.Metric}, f.place, &doc.report, taken)
 		}
 		for _, f := range b.rules {
-			if where, again := rules.recordPlace(f.is, f.place); again {
-				doc.report.add(f.place, problem{message: fmt.Sprintf("this rule exists already, at %s", where)})
-			}
+			rules.claim(f.is, f.place, &doc.report, problem{message: "this rule exists already"})
 		}
 	}
 }
@@ -213,36 +197,35 @@ func (doc *document) checkInterfaces() {
 	if doc.opt.Interfaces == nil {
 		return
 	}
-	interfaces, err := doc.opt.Interfaces()
 	for _, b := range doc.vrrp {
 		if b.VRRP.Interface == "" || !doc.takesPart(b) {
 			continue
 		}
-		if err != nil {
-			doc.report.add(b.iface.place, problem{message: fmt.Sprintf("cannot list the interfaces of this host: %v", err)})
+		if doc.unlisted != nil {
+			doc.report.add(b.iface.place, problem{message: fmt.Sprintf("cannot list the interfaces of this host: %v", doc.unlisted)})
 			return
 		}
-		doc.checkPresent(b.iface.place, b.VRRP.Interface, interfaces)
-		if slices.Contains(interfaces, b.VRRP.Interface) {
+		doc.checkPresent(b.iface.place, b.VRRP.Interface)
+		if slices.Contains(doc.interfaces, b.VRRP.Interface) {
 			doc.warnSource(b)
 		}
 		for _, f := range b.addresses {
-			doc.checkPresent(f.place, f.is.Interface, interfaces)
+			doc.checkPresent(f.place, f.is.Interface)
 		}
 	}
-	if doc.sync != nil && err == nil && slices.ContainsFunc(doc.vrrp, doc.takesPart) {
-		doc.checkPresent(doc.sync.iface.place, doc.sync.Interface, interfaces)
+	if doc.sync != nil && doc.unlisted == nil && slices.ContainsFunc(doc.vrrp, doc.takesPart) {
+		doc.checkPresent(doc.sync.iface.place, doc.sync.Interface)
 	}
 }
 
 // checkMember checks that a priority names this node, if it has to be a director.
 func (doc *document) checkMember() {
-	if !doc.opt.RequireDirector || doc.nodesUnknown || len(doc.vrrp) == 0 || slices.ContainsFunc(doc.vrrp, doc.names) ||
-		doc.opt.Node == "" && doc.head != nil && !doc.head.sound("name") {
+	named := doc.opt.Node == "" && doc.head != nil && doc.head.has("name")
+	if !doc.opt.RequireDirector || doc.nodesUnknown || len(doc.vrrp) == 0 || slices.ContainsFunc(doc.vrrp, doc.names) || named && !doc.head.sound("name") {
 		return
 	}
 	at := doc.vrrp[0].at("priority")
-	if doc.opt.Node == "" && doc.head != nil && doc.head.isSet("name") {
+	if named {
 		at = doc.head.at("name")
 	}
 	names := doc.config.Nodes()

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 // key describes one key of the configuration. Reading, messages, suggestions, the digest and the
@@ -73,12 +74,21 @@ func (s *section) find(name string) *key {
 // presets sets the defaults.
 func (s *section) presets(block any) {
 	for _, k := range s.keys {
-		if k.preset == "" || k.in == nil {
-			continue
+		if inner, ok := k.kind.(group); ok {
+			inner.presets(k.in(block))
+		} else if k.preset != "" {
+			root, _ := parseTree(k.name + " = " + k.preset)
+			k.kind.read(value{place: place{node: root.first}}, k.in(block))
 		}
-		root, _ := parseTree(k.name + " = " + k.preset)
-		k.kind.read(value{place: place{node: root.first}}, k.in(block))
 	}
+}
+
+// defaults returns a function that returns a block with the presets of a section. It parses them only once.
+func defaults[T any](s *section) func() T {
+	return sync.OnceValue(func() (block T) {
+		s.presets(&block)
+		return block
+	})
 }
 
 // fill reads the keys of a table into a block, which has the defaults. It reports unknown keys and

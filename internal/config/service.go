@@ -1,12 +1,10 @@
 package config
 
 import (
-	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
 	"strconv"
-	"sync"
 )
 
 // serviceBlock is one [[service]]: the result, and the places of its parts.
@@ -26,8 +24,6 @@ type listenField struct {
 	field[string]
 	at netip.AddrPort
 	to uint16 // the last port of a range that is not split into single ports
-	// holder is the [[vrrp]] block that has the address, or nil.
-	holder *vrrpBlock
 }
 
 type realField struct {
@@ -35,16 +31,9 @@ type realField struct {
 	Real
 }
 
-var defaultService = sync.OnceValue(func() (s Service) {
-	serviceKeys.presets(&s)
-	tunnelKeys.presets(&s.Attributes.Tunnel)
-	return s
-})
+var defaultService = defaults[Service](serviceKeys)
 
-var defaultReal = sync.OnceValue(func() (r Real) {
-	realKeys.presets(&r)
-	return r
-})
+var defaultReal = defaults[Real](realKeys)
 
 func (l *loader) decodeService(t *table) *serviceBlock {
 	b := &serviceBlock{Service: defaultService(), table: t}
@@ -92,28 +81,25 @@ func (t *table) checkThresholds(r Real) {
 }
 
 // finishService derives what depends on the virtual addresses and on other keys.
-func (l *loader) finishService(b *serviceBlock, holders map[netip.Addr]*vrrpBlock) {
+func (l *loader) finishService(b *serviceBlock) {
 	s := &b.Service
-	var first *vrrpBlock
-	for i := range b.listen {
-		f := &b.listen[i]
-		f.holder = holders[f.at.Addr()]
-		first = cmp.Or(first, f.holder)
-	}
-	if first != nil {
-		s.VRRP, s.Single = first.VRRP.Name, first.single(b)
+	for _, at := range s.Listen {
+		if holder := l.holders[at.Addr()]; holder != nil {
+			s.VRRP, s.Single = holder.VRRP.Name, holder.single(b)
+			break
+		}
 	}
 	s.Redirect = s.Redirect && s.Forward == "dr"
 	if s.Stateless && s.Forward != "nat" && b.child("scheduler") == nil {
 		s.Scheduler = statelessScheduler
 	}
-	l.finishReals(b)
-	b.finishSorry(l.host)
+	b.finishSorry(l.host, l.finishReals(b))
 	b.finishMark()
 }
 
-// finishReals adds the real servers to the result, and reports what is wrong with them.
-func (l *loader) finishReals(b *serviceBlock) {
+// finishReals adds the real servers to the result, and reports what is wrong with them. It returns
+// their places by their addresses in IPVS.
+func (l *loader) finishReals(b *serviceBlock) firsts[netip.AddrPort] {
 	seen := make(firsts[netip.AddrPort], len(b.real)*len(b.listen))
 	b.Service.Real = make([]Real, 0, len(b.real))
 	for i := range b.real {
@@ -123,7 +109,7 @@ func (l *loader) finishReals(b *serviceBlock) {
 			if what.message != "" {
 				break
 			}
-			key := netip.AddrPortFrom(r.Address, b.portOf(r.Real, listen.at))
+			key := b.inKernel(r.Real, listen.at)
 			if first, ok := seen[key]; ok && first.node != r.node {
 				what.message = fmt.Sprintf("%s is already a real server of this service, at %s", key, first.seenFrom(r.place))
 			}
@@ -132,6 +118,7 @@ func (l *loader) finishReals(b *serviceBlock) {
 		b.unread = !l.found.accept(r.place, what) || b.unread
 		b.Service.Real = append(b.Service.Real, r.Real)
 	}
+	return seen
 }
 
 // finishReal removes a port that equals that of the listeners, so that each meaning has one
@@ -182,13 +169,13 @@ const (
 // mapsPorts reports whether real servers may have a port of their own.
 func (b *serviceBlock) mapsPorts() bool { return b.Service.Forward == "nat" || b.Service.Redirect }
 
-// portOf returns the port of a real server in IPVS. A server that redirects has the port of the
+// inKernel returns the address and port of a real server in IPVS. A server that redirects has the port of the
 // listener there.
-func (b *serviceBlock) portOf(r Real, listen netip.AddrPort) uint16 {
+func (b *serviceBlock) inKernel(r Real, listen netip.AddrPort) netip.AddrPort {
 	if r.Port == 0 || b.Service.Redirect {
-		return listen.Port()
+		r.Port = listen.Port()
 	}
-	return r.Port
+	return netip.AddrPortFrom(r.Address, r.Port)
 }
 
 // portLegal returns what to write instead of a port that is not allowed.

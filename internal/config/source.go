@@ -88,13 +88,17 @@ func (p place) seenFrom(q place) string {
 // firsts has the first place of each thing.
 type firsts[K comparable] map[K]place
 
-// recordPlace records the place of a thing. If the thing already has one, it returns the earlier place.
-func (f firsts[K]) recordPlace(thing K, second place) (where string, is bool) {
-	if first, ok := f[thing]; ok {
-		return first.seenFrom(second), true
+// claim records the place of a thing. If the thing already has one, claim reports what, followed by that place, and
+// returns false.
+func (f firsts[K]) claim(thing K, at place, report *findings, what problem) bool {
+	first, again := f[thing]
+	if again {
+		what.message += ", at " + first.seenFrom(at)
+		report.add(at, what)
+	} else {
+		f[thing] = at
 	}
-	f[thing] = second
-	return "", false
+	return !again
 }
 
 // severity is the effect of a finding on the configuration; see rules.

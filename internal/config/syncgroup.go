@@ -87,11 +87,7 @@ func (doc *document) checkGroups() {
 	for _, g := range doc.groups {
 		var blocks []*vrrpBlock
 		for _, m := range g.members {
-			if !m.good {
-				continue
-			}
-			if where, again := member.recordPlace(m.value, m.place); again {
-				doc.report.add(m.place, problem{message: fmt.Sprintf("already a member of a group, at %s", where), legal: "each [[vrrp]] in one group"})
+			if !m.good || !member.claim(m.value, m.place, &doc.report, problem{message: "already a member of a group", legal: "each [[vrrp]] in one group"}) {
 				continue
 			}
 			names := each(doc.vrrp, func(b *vrrpBlock) string { return b.VRRP.Name })
@@ -117,11 +113,11 @@ func (doc *document) reportDifference(at place, b, other *vrrpBlock) bool {
 	}
 	nodes := doc.config.Nodes()
 	for _, node := range nodes {
-		if (b.Priorities.For(node) == 0) != (other.Priorities.For(node) == 0) {
-			with, without := b, other
-			if b.Priorities.For(node) == 0 {
-				with, without = other, b
-			}
+		with, without := b, other
+		if b.Priorities.For(node) == 0 {
+			with, without = other, b
+		}
+		if with.Priorities.For(node) != 0 && without.Priorities.For(node) == 0 {
 			doc.report.add(at, problem{
 				message: fmt.Sprintf("%s has a priority in vrrp %q but none in vrrp %q", node, with.VRRP.Name, without.VRRP.Name),
 				legal:   "members with the same nodes",

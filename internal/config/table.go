@@ -14,8 +14,7 @@ type table struct {
 	section *section
 	known   []string // the keys that it may have; shared with section, if that is set
 	needed  []string // the keys that it must have; also shared
-	unknown int      // the number of unknown keys
-	meant   []string // the correct names of misspelt unknown keys
+	meant   []string // the correct names of the unknown keys, with "" for each that has no suggestion
 	// base has the values of keys that are missing in this table. It may be nil.
 	base *table
 }
@@ -45,6 +44,8 @@ func (f field[T]) or(fallback T) T {
 
 func (f field[T]) text() T { return f.value }
 
+func (f field[T]) isGood() bool { return f.good }
+
 // sound reports whether the value has no error, so that rules may use it or its default.
 func (f field[T]) sound() bool { return f.good || !f.set }
 
@@ -53,14 +54,13 @@ func (t *table) get(key string) (value, bool) {
 	if t.section == nil && !slices.Contains(t.known, key) {
 		t.known = append(t.known, key)
 	}
-	n := t.child(key)
-	if n == nil && t.base != nil {
+	switch n := t.child(key); {
+	case n != nil:
+		return t.valueOf(n), true
+	case t.base != nil:
 		return t.base.get(key)
 	}
-	if n == nil {
-		return value{t.place, t.found}, false
-	}
-	return t.valueOf(n), true
+	return value{t.place, t.found}, false
 }
 
 func (t *table) valueOf(n *node) value { return value{place{src: t.src, node: n}, t.found} }
@@ -111,7 +111,6 @@ func (t *table) finish() {
 		if slices.Contains(t.known, n.key) {
 			continue
 		}
-		t.unknown++
 		what := t.unknownKey(n)
 		for part := range strings.SplitSeq(what.suggestion, ", ") {
 			name, _, _ := strings.Cut(part, " ")

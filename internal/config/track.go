@@ -3,7 +3,6 @@ package config
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"net/netip"
 	"path/filepath"
 	"slices"
@@ -30,6 +29,13 @@ type trackBlock struct {
 // trackSubjects are the keys that say what to track. Each tracker has one of them.
 func trackSubjects() []string {
 	return []string{"interface", "script", "file", "process", "gateway", "service", "check"}
+}
+
+// trackDecoders read the keys of a tracker, by its subject.
+var trackDecoders = map[string]func(*loader, *table, *trackBlock){
+	"interface": (*loader).decodeTrackInterface, "script": (*loader).decodeTrackScript, "file": (*loader).decodeTrackFile,
+	"process": (*loader).decodeTrackProcess, "gateway": (*loader).decodeTrackGateway, "service": (*loader).decodeTrackService,
+	"check": (*loader).decodeTrackHealth,
 }
 
 // decodeTrack reads the list called track. It omits trackers with errors.
@@ -76,22 +82,7 @@ func (l *loader) decodeTracker(t *table) (trackBlock, bool) {
 	before := len(t.found.findings)
 	b.Label = t.name("name").value
 	b.weight = t.number("weight", -track.MaxWeight, track.MaxWeight)
-	switch given[0] {
-	case "interface":
-		l.decodeTrackInterface(t, &b)
-	case "script":
-		l.decodeTrackScript(t, &b)
-	case "file":
-		l.decodeTrackFile(t, &b)
-	case "process":
-		l.decodeTrackProcess(t, &b)
-	case "gateway":
-		l.decodeTrackGateway(t, &b)
-	case "service":
-		l.decodeTrackService(t, &b)
-	case "check":
-		l.decodeTrackHealth(t, &b)
-	}
+	trackDecoders[given[0]](l, t, &b)
 	t.finish()
 	if b.weight.good && b.weight.value == 0 {
 		t.found.add(b.weight.place, problem{message: "a weight of 0 has no effect", legal: "-254 to 254, or no weight to make the node not eligible while the tracker is down"})
@@ -253,22 +244,11 @@ func trackers(blocks []trackBlock) []Tracker {
 
 // checkTracks checks the trackers of each virtual router and each group.
 func (doc *document) checkTracks() {
-	for blocks, primary := range doc.tracks {
-		doc.checkTrack(blocks, primary)
-	}
-}
-
-// tracks yields the trackers of each virtual router with its interface, and the trackers of each group.
-func (doc *document) tracks(yield func(blocks []trackBlock, primary string) bool) {
 	for _, b := range doc.vrrp {
-		if !yield(b.track, b.VRRP.Interface) {
-			return
-		}
+		doc.checkTrack(b.track, b.VRRP.Interface)
 	}
 	for _, g := range doc.groups {
-		if !yield(g.track, "") {
-			return
-		}
+		doc.checkTrack(g.track, "")
 	}
 }
 
@@ -277,27 +257,23 @@ func (doc *document) tracks(yield func(blocks []trackBlock, primary string) bool
 func (doc *document) checkTrack(blocks []trackBlock, primary string) {
 	seen := firsts[string]{}
 	for _, b := range blocks {
-		if where, again := seen.recordPlace(b.Name()+strings.Join(b.command, " "), b.subject); again {
-			what := problem{message: fmt.Sprintf("tracked already, at %s", where)}
-			if b.Kind == TrackCheck {
-				what.legal = "a different name for each, if the checks differ"
-			}
-			doc.report.add(b.subject, what)
-			continue
+		again := problem{message: "tracked already"}
+		if b.Kind == TrackCheck {
+			again.legal = "a different name for each, if the checks differ"
 		}
-		switch b.Kind {
-		case TrackInterface:
-			if b.Subject != primary {
-				continue
-			}
+		switch {
+		case !seen.claim(b.Name()+strings.Join(b.command, " "), b.subject, &doc.report, again):
+		case b.Kind == TrackInterface && b.Subject == primary:
 			what := problem{message: "the router's own interface is always tracked"}
 			if b.DownDelay > 0 {
 				what.message += ", without down_delay"
 			}
 			doc.report.warn(b.subject, what)
-		case TrackService:
+		case b.Kind == TrackInterface:
+			doc.warnLacking(named{b.subject, b.Subject, "the tracker is down"})
+		case b.Kind == TrackService:
 			doc.checkTrackedService(b)
-		case TrackScript:
+		case b.Kind == TrackScript:
 			doc.checkProgram(b.subject, b.command, b.user, isError)
 		}
 	}

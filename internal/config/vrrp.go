@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/plain"
@@ -38,11 +37,7 @@ const defaultPriority = 100
 // byNetwork is an example of a template, which finds an interface by its network.
 const byNetwork = `: '{{ GetAllInterfaces | include "network" "192.0.2.0/24" | attr "name" }}'`
 
-var defaultVRRP = sync.OnceValue(func() (v VRRP) {
-	vrrpKeys.presets(&v)
-	garpKeys.presets(&v.GARP)
-	return v
-})
+var defaultVRRP = defaults[VRRP](vrrpKeys)
 
 func (l *loader) decodeVRRP(t *table) *vrrpBlock {
 	b := &vrrpBlock{VRRP: defaultVRRP(), table: t}
@@ -191,7 +186,7 @@ func (l *loader) resolveVIPs() {
 		}
 	}
 	for _, b := range l.vrrp {
-		good := only(b.addresses, func(f listed[ExtraAddress]) bool { return f.good })
+		good := only(b.addresses, listed[ExtraAddress].isGood)
 		b.addressesUnread = len(good) < len(b.addresses)
 		l.vipsUnknown = l.vipsUnknown || b.addressesUnread
 		b.addresses, b.moving = good, slices.Concat(good, b.extra)
