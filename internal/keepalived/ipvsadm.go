@@ -45,11 +45,8 @@ func ImportIPVS(name string, data []byte) (*Result, error) {
 			t.addReal(known[service], s)
 		}
 	}
-	if len(services) == 0 && named != nil {
-		return nil, named
-	}
 	if len(services) == 0 {
-		return nil, fmt.Errorf("%s: not a table saved by ipvsadm-save: it has no line such as -A -t 192.0.2.100:80 -s wlc", name)
+		return nil, cmp.Or(named, fmt.Errorf("%s: not a table saved by ipvsadm-save: it has no line such as -A -t 192.0.2.100:80 -s wlc", name))
 	}
 	for _, s := range services {
 		t.virtualServer(s)

@@ -64,9 +64,7 @@ func (t *translator) virtualServer(s *statement) {
 	t.hooks(s.Place, v.block, "[service.notify]", hook{"quorum_lost", lost}, hook{"quorum_regained", s.get("quorum_up")},
 		hook{"real_down", down}, hook{"real_up", t.common(reals, "notify_up")})
 	v.shareChecks()
-	for _, r := range v.real {
-		v.tables = append(v.tables, r.block)
-	}
+	v.tables = append(v.tables, each(v.real, func(r *real) *block { return r.block })...)
 	t.services = append(t.services, v)
 }
 
@@ -298,15 +296,10 @@ func (t *translator) pool(s *statement, v *service, reals []*statement) {
 			t.notes.do(sorry.Place, sorry.text(), "not an address, so keepalived ignores it")
 		}
 	}
-	inhibited := 0
-	for _, r := range reals {
-		if r.get("inhibit_on_failure").truth() {
-			inhibited++
-		}
-	}
-	if all := s.get("inhibit_on_failure").truth(); all || inhibited > 0 {
+	inhibited := each(reals, func(r *statement) bool { return r.get("inhibit_on_failure").truth() })
+	if all := s.get("inhibit_on_failure").truth(); all || slices.Contains(inhibited, true) {
 		v.text(s.Place, "on_failure", "quiesce")
-		if !all && inhibited < len(reals) {
+		if !all && slices.Contains(inhibited, false) {
 			t.notes.differs(s.Place, "inhibit_on_failure", "applies to all real servers of a service")
 		}
 	}

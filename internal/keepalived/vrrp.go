@@ -156,15 +156,13 @@ func (t *translator) election(s *statement, r *router) {
 		t.notes.do(state.Place, state.text(), "unknown to keepalived, which uses BACKUP")
 	}
 	master := state.arg(0) == "MASTER"
-	p, at := s.get("priority"), s.Place
-	if r.priority = 100; p == nil && master {
+	p := s.get("priority")
+	r.priority = t.number(p, 0, 1, 255, 100)
+	if p == nil && master {
 		r.priority = 255
 		t.notes.do(s.Place, s.text(), "has state MASTER and no priority, so its priority is 255")
 	}
-	if p != nil {
-		at, r.priority = p.Place, t.number(p, 0, 1, 255, 100)
-	}
-	r.number(at, "priority", r.priority)
+	r.number(cmp.Or(p, s).Place, "priority", r.priority)
 
 	a, d := t.positive("advert_int", second, s)
 	if r.version == 2 {
@@ -304,19 +302,12 @@ func (t *translator) group(s *statement) {
 		t.groups = append(t.groups, g)
 		return
 	}
-	for _, r := range t.routers { // haldir has no groups with one member
-		if r.value("name") != members.values[0] {
-			continue
-		}
-		for _, k := range trackers {
-			if find(r.track, k.id) == nil {
-				r.track = append(r.track, k)
-			}
-		}
-		t.notify(s, g, "[vrrp.notify]")
-		for _, table := range g.tables {
-			r.addHooks(table, t.notes)
-		}
+	// haldir has no groups with one member.
+	r := firstOf(t.routers, func(r *router) bool { return r.value("name") == members.values[0] })
+	r.track = append(r.track, slices.DeleteFunc(trackers, func(k *tracker) bool { return find(r.track, k.id) != nil })...)
+	t.notify(s, g, "[vrrp.notify]")
+	for _, table := range g.tables {
+		r.addHooks(table, t.notes)
 	}
 }
 

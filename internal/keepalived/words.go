@@ -19,11 +19,7 @@ type token struct {
 func decode(data []byte) []string {
 	text := plain.Decode(string(data))
 	if !utf8.ValidString(text) {
-		runes := make([]rune, len(text))
-		for i := range len(text) {
-			runes[i] = rune(text[i])
-		}
-		text = string(runes)
+		text = string(each([]byte(text), func(b byte) rune { return rune(b) }))
 	}
 	return strings.Split(strings.ReplaceAll(text, "\r\n", "\n"), "\n")
 }
