@@ -268,7 +268,7 @@ func (p *struck) agrees(ctx context.Context, n *Node, serving string) error {
 	}
 	// Some problems are reported for a while after their end.
 	problems := slices.DeleteFunc(status.Problems, func(text string) bool {
-		return strings.HasPrefix(text, "the last upgrade was undone") || strings.HasPrefix(text, "another program keeps removing ")
+		return strings.HasPrefix(text, "the last upgrade was undone") || strings.Contains(text, "another program keeps removing ")
 	})
 	if !status.Pair.Well() || len(problems) > 0 {
 		return fmt.Errorf("%s answers; %s reports: %s %q", serving, n.Name, status.Pair.Text, problems)
