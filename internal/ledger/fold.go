@@ -16,78 +16,61 @@ const (
 // phase has the booked requests of one phase.
 type phase struct {
 	Report
-	from, to  time.Duration
-	seen      bool
-	answers   map[uint8]*Server // by index of servers
-	latency   []time.Duration
-	lateness  []time.Duration
-	lastReply time.Duration
+	first             uint64 // number of its first request
+	latency, lateness []time.Duration
+	lastReply         time.Duration
 }
 
-func newPhase(name string) *phase {
-	return &phase{Report: Report{Phase: name}, answers: make(map[uint8]*Server)}
-}
-
-// fold is the state between the booking of one request and the next.
-type fold struct {
-	good    time.Duration // when the last successful request was sent
-	hasGood bool
-	gap     *openGap
-	episode *openEpisode
-}
-
-type openGap struct {
-	from, first, last time.Duration
-	failed            uint64
-}
-
-type openEpisode struct {
+// episode is an Episode that is not over yet. All times are those at which requests were sent.
+type episode struct {
 	Episode
-	phases      map[*phase]uint64 // number of failed requests
-	from, until time.Duration     // until is the time of the last failed request
-	calmSince   time.Duration     // the first successful request after until, if calmed
-	calmed      bool
-	tail        uint64 // successful requests since then, which are not part of the episode
+	from     time.Duration
+	failures map[*phase]uint64
+	failed   time.Duration // the last failed request
+	tail     uint64        // successful requests since then, which are not part of the episode
+
+	gap      Gap           // the current one; zero after a successful request
+	gapFirst time.Duration // its first failed request
 }
 
-// book adds one request to its phase.
-func (l *Ledger) book(seq uint64, r *record) {
-	for len(l.marks) > 0 && seq >= l.marks[0].seq {
-		l.phases = append(l.phases, newPhase(l.marks[0].name))
-		l.marks = l.marks[1:]
+// book adds the oldest open request to its phase.
+func (l *Ledger) book(r record) {
+	for l.booking+1 < len(l.phases) && l.first >= l.phases[l.booking+1].first {
+		l.booking++
 	}
 	p := l.current()
-	if !p.seen {
-		p.seen, p.from = true, r.sent
+	if p.To = l.begin.Add(r.sent); p.Sent == 0 {
+		p.From = p.To
 	}
-	p.to = r.sent
 	p.Sent++
 	p.lateness = append(p.lateness, r.late)
+	if e := l.episode; e != nil && e.tail > 0 && r.sent-e.failed > Calm {
+		l.endEpisode()
+	}
 	switch r.outcome {
 	case Unsent:
 		p.Unsent++
 	case Answered:
-		p.answered(r, l.servers)
-		l.fold.succeeded(r.sent)
+		p.answered(r)
+		l.good = r.sent
+		if l.episode != nil {
+			l.episode.succeeded(r.sent)
+		}
 	default:
-		l.fold.failed(p, r)
 		p.count(r.outcome)
+		l.failed(p, r)
 	}
 }
 
-func (p *phase) answered(r *record, servers []string) {
+func (p *phase) answered(r record) {
 	p.Answered++
-	s := p.answers[r.server]
-	if s == nil {
-		s = &Server{Name: servers[r.server]}
-		p.answers[r.server] = s
+	i, known := slices.BinarySearchFunc(p.Servers, r.server, func(s Server, name string) int { return cmp.Compare(s.Name, name) })
+	if !known {
+		p.Servers = slices.Insert(p.Servers, i, Server{Name: r.server, TTLs: make(map[uint8]uint64)})
 	}
-	s.Answered++
+	p.Servers[i].Answered++
 	if r.ttl != 0 {
-		if s.TTLs == nil {
-			s.TTLs = make(map[uint8]uint64)
-		}
-		s.TTLs[r.ttl]++
+		p.Servers[i].TTLs[r.ttl]++
 	}
 	p.latency = append(p.latency, r.done-r.sent)
 	if r.done < p.lastReply {
@@ -96,126 +79,74 @@ func (p *phase) answered(r *record, servers []string) {
 	p.lastReply = max(p.lastReply, r.done)
 }
 
-func (f *fold) succeeded(sent time.Duration) {
-	if f.gap != nil {
-		f.endGap(sent, false)
+// failed adds a failed request to the current episode and its current gap, and starts them if necessary.
+func (l *Ledger) failed(p *phase, r record) {
+	if l.good < 0 {
+		l.good = r.sent // the first gap begins with the first request
 	}
-	if e := f.episode; e != nil {
-		if !e.calmed {
-			e.calmed, e.calmSince = true, sent
-		}
-		e.tail++
-		if sent-e.until > Calm {
-			f.endEpisode(false)
-		}
+	if l.episode == nil {
+		l.episode = &episode{Episode: Episode{Start: l.begin.Add(l.good)}, from: l.good, failures: make(map[*phase]uint64)}
 	}
-	f.good, f.hasGood = sent, true
-}
-
-func (f *fold) failed(p *phase, r *record) {
-	if f.gap == nil {
-		f.gap = &openGap{from: r.sent, first: r.sent}
-		if f.hasGood {
-			f.gap.from = f.good
-		}
+	e := l.episode
+	if e.gap.Failed == 0 {
+		e.gap.After, e.gapFirst = l.good-e.from, r.sent
 	}
-	f.gap.last = r.sent
-	f.gap.failed++
-	if f.episode != nil && f.episode.calmed && r.sent-f.episode.until > Calm {
-		f.endEpisode(false)
-	}
-	if f.episode == nil {
-		f.episode = &openEpisode{phases: make(map[*phase]uint64), from: f.gap.from}
-	}
-	e := f.episode
-	e.phases[p]++
-	e.until = r.sent
-	e.Answered += e.tail
-	e.tail, e.calmed = 0, false
+	e.gap.Failed++
+	e.failures[p]++
 	e.count(r.outcome)
+	e.Answered += e.tail
+	e.failed, e.tail = r.sent, 0
 }
 
-// endGap ends the gap with the successful request sent at to.
-func (f *fold) endGap(to time.Duration, open bool) {
-	e := f.episode
-	g := Gap{After: f.gap.from - e.from, Duration: to - f.gap.from, AtLeast: f.gap.last - f.gap.first, Failed: f.gap.failed, Open: open}
-	f.gap = nil
-	if g.Duration > e.Gap.Duration {
-		e.Gap = g
+func (e *episode) succeeded(sent time.Duration) {
+	if e.tail == 0 {
+		e.endGap(sent)
 	}
+	e.tail++
 }
 
-func (f *fold) endEpisode(open bool) {
-	e := f.episode
-	f.episode = nil
-	end := e.calmSince
-	if !e.calmed {
-		end = e.until
-	}
-	e.Duration, e.Open = end-e.from, open
-	p := e.mainPhase()
-	if e.Gap.Duration > p.Gap.Duration {
-		p.Gap = e.Gap
-	}
-	if len(p.Episodes) < keptEpisodes {
-		p.Episodes = append(p.Episodes, e.finished())
-	}
+// endGap ends the current gap at the given time. The episode ends there too, unless more requests fail.
+func (e *episode) endGap(to time.Duration) {
+	e.Duration = to - e.from
+	e.gap.Duration, e.gap.AtLeast = e.Duration-e.gap.After, e.failed-e.gapFirst
+	e.Gap, e.gap = longer(e.Gap, e.gap), Gap{}
 }
 
-// mainPhase returns the phase with most failures of the episode. An event at the start of a phase can also fail
+// longer returns the longer gap, or a if both are equally long.
+func longer(a, b Gap) Gap {
+	if b.Duration > a.Duration {
+		return b
+	}
+	return a
+}
+
+// endEpisode adds the episode to the phase with most of its failures. An event at the start of a phase can also fail
 // requests that were sent just before it.
-func (e *openEpisode) mainPhase() *phase {
-	var most *phase
-	for p, failed := range e.phases {
-		if most == nil || failed > e.phases[most] {
-			most = p
-		}
+func (l *Ledger) endEpisode() {
+	e := l.episode
+	l.episode = nil
+	if e.tail == 0 {
+		e.Open, e.gap.Open = true, true
+		e.endGap(e.failed)
 	}
-	return most
-}
-
-// finished returns the episode with its start as an offset, which Reports converts.
-func (e *openEpisode) finished() Episode {
-	out := e.Episode
-	out.Start = time.Time{}.Add(e.from)
-	return out
+	p := slices.MaxFunc(l.phases, func(a, b *phase) int { return cmp.Compare(e.failures[a], e.failures[b]) })
+	p.Gap = longer(p.Gap, e.Gap)
+	if len(p.Episodes) < keptEpisodes {
+		p.Episodes = append(p.Episodes, e.Episode)
+	}
 }
 
 // Reports books all open requests, pending ones as lost, and returns the report of every phase. The ledger must
 // not be used afterwards.
 func (l *Ledger) Reports() []Report {
 	l.bookOldest(len(l.open))
-	f := &l.fold
-	if f.gap != nil {
-		f.endGap(f.gap.last, true)
+	if l.episode != nil {
+		l.endEpisode()
 	}
-	if f.episode != nil {
-		f.endEpisode(!f.episode.calmed)
-	}
-	for _, m := range l.marks {
-		l.phases = append(l.phases, newPhase(m.name))
-	}
-	l.marks = nil
 	var reports []Report
 	for _, p := range l.phases {
-		reports = append(reports, l.report(p))
+		p.Latency, p.Lateness = spreadOf(p.latency), spreadOf(p.lateness)
+		reports = append(reports, p.Report)
 	}
 	return reports
-}
-
-func (l *Ledger) report(p *phase) Report {
-	r := p.Report
-	r.Stream = l.stream
-	if p.seen {
-		r.From, r.To = l.begin.Add(p.from), l.begin.Add(p.to)
-	}
-	for _, s := range p.answers {
-		r.Servers = append(r.Servers, *s)
-	}
-	slices.SortFunc(r.Servers, func(a, b Server) int { return cmp.Compare(a.Name, b.Name) })
-	for i := range r.Episodes {
-		r.Episodes[i].Start = l.begin.Add(r.Episodes[i].Start.Sub(time.Time{}))
-	}
-	r.Latency, r.Lateness = spreadOf(p.latency), spreadOf(p.lateness)
-	return r
 }

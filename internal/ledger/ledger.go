@@ -3,7 +3,10 @@
 // take the time as an argument.
 package ledger
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Outcome is the result of a request.
 type Outcome uint8
@@ -27,34 +30,29 @@ type Ledger struct {
 
 	open    []record // requests from number first on, which are not booked yet
 	first   uint64
-	servers []string
-	names   map[string]uint8
+	servers map[string]bool
 
-	phases []*phase
-	marks  []mark
-	fold   fold
-	ticks  ticks
+	phases  []*phase
+	booking int           // index of the phase of the last booked request
+	good    time.Duration // when the last successful request was sent; negative before the first one
+	episode *episode      // nil while all is calm
+
+	ticks  []Tick // those that Ticks has not returned yet
+	ticked int    // how many it has returned
 }
 
 // record is one request.
 type record struct {
 	sent, late, done time.Duration
 	outcome          Outcome
-	server           uint8 // index of servers
+	server           string
 	ttl              uint8
-}
-
-// mark is the first request of a phase.
-type mark struct {
-	seq  uint64
-	name string
 }
 
 // New returns an empty ledger in the phase "start". Requests without an answer after the timeout are lost.
 func New(stream string, begin time.Time, timeout time.Duration) *Ledger {
-	l := &Ledger{stream: stream, begin: begin, timeout: timeout, names: make(map[string]uint8)}
-	l.phases = []*phase{newPhase("start")}
-	l.ticks.ledger = l
+	l := &Ledger{stream: stream, begin: begin, timeout: timeout, servers: make(map[string]bool), good: -1}
+	l.Mark("start")
 	return l
 }
 
@@ -62,7 +60,9 @@ func New(stream string, begin time.Time, timeout time.Duration) *Ledger {
 func (l *Ledger) Sent(at, late time.Duration) uint64 {
 	seq := l.Next()
 	l.open = append(l.open, record{sent: at, late: late})
-	l.ticks.sent(at, late)
+	t := l.tick(at)
+	t.Sent++
+	t.Late = max(t.Late, late)
 	return seq
 }
 
@@ -80,8 +80,12 @@ func (l *Ledger) Answer(seq uint64, at time.Duration, server string, ttl uint8) 
 	case r.outcome != Pending:
 		l.current().Duplicates++
 	default:
-		r.outcome, r.done, r.server, r.ttl = Answered, at, l.server(server), ttl
-		l.ticks.answered(r.sent, r.server)
+		if !l.servers[server] && len(l.servers) >= maxServers {
+			server = "(others)"
+		}
+		l.servers[server] = true
+		r.outcome, r.done, r.server, r.ttl = Answered, at, server, ttl
+		l.tick(r.sent).Answered[server]++
 	}
 }
 
@@ -89,7 +93,7 @@ func (l *Ledger) Answer(seq uint64, at time.Duration, server string, ttl uint8) 
 func (l *Ledger) Fail(seq uint64, at time.Duration, outcome Outcome) {
 	if r := l.record(seq); r != nil && r.outcome == Pending {
 		r.outcome, r.done = outcome, at
-		l.ticks.failed(r.sent)
+		l.tick(r.sent).Failed++
 	}
 }
 
@@ -98,7 +102,7 @@ func (l *Ledger) Skip(n uint64) { l.current().Skipped += n }
 
 // Mark starts a new phase with the next request.
 func (l *Ledger) Mark(name string) {
-	l.marks = append(l.marks, mark{l.Next(), name})
+	l.phases = append(l.phases, &phase{Report: Report{Stream: l.stream, Phase: name}, first: l.Next()})
 }
 
 // Settle books the requests whose timeout has passed. Answered requests wait for that too, so that duplicate
@@ -113,24 +117,17 @@ func (l *Ledger) Settle(now time.Duration) {
 
 // bookOldest books the first n open requests.
 func (l *Ledger) bookOldest(n int) {
-	for i := range n {
-		l.book(l.first+uint64(i), &l.open[i])
+	for _, r := range l.open[:n] {
+		l.book(r)
+		l.first++
 	}
-	l.first += uint64(n)
-	l.open = l.open[:copy(l.open, l.open[n:])]
+	l.open = slices.Delete(l.open, 0, n)
 }
 
 // Waiting reports whether a request with a number below next is still pending.
 func (l *Ledger) Waiting(next uint64) bool {
-	for i := range l.open {
-		if l.first+uint64(i) >= next {
-			return false
-		}
-		if l.open[i].outcome == Pending {
-			return true
-		}
-	}
-	return false
+	i := slices.IndexFunc(l.open, func(r record) bool { return r.outcome == Pending })
+	return i >= 0 && l.first+uint64(i) < next
 }
 
 // record returns an open request, or nil.
@@ -144,21 +141,5 @@ func (l *Ledger) record(seq uint64) *record {
 // maxServers limits the number of names, because other hosts could invent any number of them.
 const maxServers = 250
 
-func (l *Ledger) server(name string) uint8 {
-	i, ok := l.names[name]
-	if !ok {
-		if len(l.servers) == maxServers {
-			name = "(others)"
-			if i, ok = l.names[name]; ok {
-				return i
-			}
-		}
-		i = uint8(len(l.servers))
-		l.servers = append(l.servers, name)
-		l.names[name] = i
-	}
-	return i
-}
-
-// current returns the phase of the next request to book.
-func (l *Ledger) current() *phase { return l.phases[len(l.phases)-1] }
+// current returns the phase of the last booked request.
+func (l *Ledger) current() *phase { return l.phases[l.booking] }

@@ -10,30 +10,24 @@ const maxBacklog = time.Second
 type Pacer struct {
 	period  time.Duration
 	due     time.Duration // of the next request
-	last    time.Duration // when the last request was sent
-	started bool
+	soonest time.Duration // half a period after the last request
 	skipped uint64
 }
 
 // NewPacer returns a pacer for rate requests per second, at least 1. The first request is due at begin.
 func NewPacer(begin time.Duration, rate int) *Pacer {
-	return &Pacer{period: time.Second / time.Duration(rate), due: begin}
+	return &Pacer{period: time.Second / time.Duration(rate), due: begin, soonest: begin}
 }
 
 // Next returns when to send the next request.
-func (p *Pacer) Next() time.Duration {
-	if p.started && p.last+p.period/2 > p.due {
-		return p.last + p.period/2
-	}
-	return p.due
-}
+func (p *Pacer) Next() time.Duration { return max(p.due, p.soonest) }
 
 // Sent records that the next request was sent at now, and returns how late that was. If it is more than a second
 // late, the requests that were due in the meantime are skipped.
 func (p *Pacer) Sent(now time.Duration) (late time.Duration) {
 	late = max(now-p.due, 0)
 	p.due += p.period
-	p.last, p.started = now, true
+	p.soonest = now + p.period/2
 	if behind := now - p.due; behind > maxBacklog {
 		missed := behind / p.period
 		p.skipped += uint64(missed)
