@@ -43,9 +43,8 @@ func (p *examination) duplicates() {
 	for _, a := range p.Host.Addresses {
 		addr := a.Prefix.Addr()
 		_, virtual := p.directs(addr)
-		_, hidden := p.hiddenVIPs()[addr]
 		real := slices.ContainsFunc(p.duties, func(d duty) bool { return d.real.Address == addr })
-		if a.Refused && (virtual || hidden || real) {
+		if a.Refused && (virtual || p.hides(addr) || real) {
 			p.found("dad-failed", fmt.Sprintf("ip address shows %s with the flag dadfailed", a.Address),
 				fmt.Sprintf("find the other station with haldir arp %s and remove the address there; then run ip address del %s dev %s and add it here again", addr, a.Prefix, a.Interface),
 				"another station had %s when it was added to %s", addr, a.Interface)
@@ -55,12 +54,10 @@ func (p *examination) duplicates() {
 
 func (p *examination) realServerAddresses() {
 	for _, vip := range p.sortedHidden() {
-		service := p.hiddenVIPs()[vip]
-		owned := p.Host.Has(vip)
-		if len(owned) == 0 && p.Host.Addresses != nil {
-			if _, director := p.directs(vip); director && p.Status != nil {
-				continue // the role of a director decides whether it has the address
-			}
+		service, owned := p.hidden[vip], p.Host.Has(vip)
+		_, director := p.directs(vip)
+		// The role of a running director decides whether it has the address.
+		if len(owned) == 0 && p.Host.Addresses != nil && !(director && p.Status != nil) {
 			p.found("vip-missing",
 				fmt.Sprintf("no interface has %s, and service %s forwards to this host by %s", vip, service.Name, service.Forward),
 				"haldir realserver apply",
@@ -94,7 +91,19 @@ func (p *examination) hiddenAddress(a facts.Address) {
 }
 
 func (p *examination) sortedHidden() []netip.Addr {
-	return slices.SortedFunc(maps.Keys(p.hiddenVIPs()), netip.Addr.Compare)
+	return slices.SortedFunc(maps.Keys(p.hidden), netip.Addr.Compare)
+}
+
+// concealed returns the hidden IPv4 addresses that this host has on lo or a tunnel.
+func (p *examination) concealed() (all []facts.Address) {
+	for _, vip := range p.sortedHidden() {
+		for _, a := range p.Host.Has(vip) {
+			if link, ok := p.Host.Link(a.Interface); ok && !answers(link) && vip.Is4() {
+				all = append(all, a)
+			}
+		}
+	}
+	return all
 }
 
 func (p *examination) directorAddresses() {
@@ -114,10 +123,9 @@ func (p *examination) directorAddress(a facts.Address) {
 	}
 	evidence := fmt.Sprintf("ip -d address shows %s, with %s", a.Address, tag(a))
 	switch {
+	case !addedByHaldir(a) && p.hides(a.Prefix.Addr()):
+		// reported as vip-on-segment
 	case !addedByHaldir(a):
-		if _, hidden := p.hiddenVIPs()[a.Prefix.Addr()]; hidden {
-			return // reported as vip-on-segment
-		}
 		p.found("vip-foreign", evidence,
 			fmt.Sprintf("find what added it (the system's network configuration, keepalived, a script) and stop that; then ip address del %s dev %s",
 				a.Prefix, a.Interface),

@@ -1,9 +1,9 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
-	"slices"
 
 	"github.com/haldir-lb/haldir/internal/facts"
 	"github.com/haldir-lb/haldir/internal/netif"
@@ -20,18 +20,12 @@ var arpKinds = []Kind{
 
 // hiding checks that this host does not reveal virtual addresses on lo or a tunnel.
 func (p *examination) hiding() {
-	var hidden []facts.Address
-	for _, vip := range p.sortedHidden() {
-		for _, a := range p.Host.Has(vip) {
-			if link, ok := p.Host.Link(a.Interface); ok && !answers(link) && vip.Is4() {
-				hidden = append(hidden, a)
-			}
+	hidden := p.concealed()
+	for _, link := range p.Host.Links {
+		// Ports of a bridge or bond have no addresses of their own.
+		if len(hidden) == 0 || !link.Up || !answers(link) || link.Master != 0 {
+			continue
 		}
-	}
-	if len(hidden) == 0 {
-		return
-	}
-	for _, link := range p.arpInterfaces() {
 		if ignore, ok := p.Host.Larger(link.Name, "arp_ignore"); ok {
 			p.ignore(link, ignore, hidden)
 		}
@@ -45,11 +39,11 @@ func (p *examination) hiding() {
 func (p *examination) ignore(link netif.Link, ignore int, hidden []facts.Address) {
 	evidence := p.effective(link.Name, "arp_ignore")
 	remedy := bothSysctls(link.Name, "arp_ignore", 1)
-	switch {
-	case ignore == 8:
+	switch ignore {
+	case 8:
 		p.found("arp-ignore-deaf", evidence, remedy, "arp_ignore is 8 on %s, so it answers no ARP request", link.Name)
-	case ignore == 1 || ignore == 2:
-	case ignore == 3:
+	case 1, 2:
+	case 3:
 		for _, a := range hidden {
 			if a.Scope != "host" {
 				p.found("arp-ignore", evidence+fmt.Sprintf("; %s has scope %s", a.Address, a.Scope), remedy,
@@ -82,11 +76,8 @@ func (p *examination) flux() {
 		if !ok || !link.Up || !answers(link) || link.Master != 0 || !prefix.Addr().Is4() || prefix.Bits() > 30 {
 			continue
 		}
-		other, seen := first[prefix]
-		if !seen {
-			first[prefix] = a.Interface
-			continue
-		}
+		other := cmp.Or(first[prefix], a.Interface)
+		first[prefix] = other
 		if other == a.Interface || p.answersOwnOnly(other) && p.answersOwnOnly(a.Interface) {
 			continue
 		}
@@ -110,10 +101,8 @@ func (p *examination) answersOwnOnly(name string) bool {
 // on each interface.
 func (p *examination) directorARP() {
 	for _, v := range p.routers {
-		var seen []string
 		for _, vip := range v.Addresses {
-			if name := v.InterfaceOf(vip.Addr()); !slices.Contains(seen, name) {
-				seen = append(seen, name)
+			if name := v.InterfaceOf(vip.Addr()); p.first("ARP of "+v.Name, name) {
 				p.answersFor(vip, name)
 			}
 		}

@@ -23,15 +23,17 @@ func (p *examination) continuity() {
 	if !p.active() {
 		return
 	}
-	p.syncDaemons()
-	p.syncSettings()
+	if p.Config.Sync != nil {
+		p.syncDaemons()
+		p.syncSettings()
+	}
 	p.sloppy()
 }
 
 // syncDaemons compares the kernel's sync daemons with the configuration.
 func (p *examination) syncDaemons() {
 	want := p.Config.Sync
-	if want == nil || p.Host.SyncDaemons == nil || p.Status == nil && len(p.Host.SyncDaemons) == 0 {
+	if p.Host.SyncDaemons == nil || p.Status == nil && len(p.Host.SyncDaemons) == 0 {
 		return
 	}
 	at := func(ifname string, id uint8, group netip.Addr, port uint16) string {
@@ -56,9 +58,6 @@ func (p *examination) syncDaemons() {
 // syncSettings compares the kernel parameters with the configuration.
 func (p *examination) syncSettings() {
 	want := p.Config.Sync
-	if want == nil {
-		return
-	}
 	for _, s := range ipvsctl.SyncSettings(want.Refresh, want.Retries, want.Queue) {
 		if s.Name == "backup_only" {
 			p.backupOnly()
@@ -89,11 +88,11 @@ func (p *examination) backupOnly() {
 // which stateless services need.
 func (p *examination) sloppy() {
 	for _, protocol := range []string{"tcp", "sctp"} {
-		i := slices.IndexFunc(p.served(), func(s config.Service) bool { return s.Stateless && s.Protocol == protocol })
+		i := slices.IndexFunc(p.served, func(s config.Service) bool { return s.Stateless && s.Protocol == protocol })
 		path := "net.ipv4.vs.sloppy_" + protocol
 		if v, ok := p.Host.Number("net/ipv4/vs/sloppy_" + protocol); ok && v == 0 && i >= 0 {
 			p.found("sloppy-off", path+" = 0", "sysctl -w "+path+"=1",
-				"service %s is stateless, but the kernel schedules only the first packet of a connection", p.served()[i].Name)
+				"service %s is stateless, but the kernel schedules only the first packet of a connection", p.served[i].Name)
 		}
 	}
 }

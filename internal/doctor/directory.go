@@ -51,14 +51,13 @@ func NewDirectory(in Input) *Directory {
 }
 
 func (d *Directory) add(p *examination, addr netip.Addr, name string) {
-	if len(p.Host.Has(addr)) > 0 {
-		return
-	}
-	if mac := p.Host.MACOf(addr); mac != nil {
+	switch mac := p.Host.MACOf(addr); {
+	case len(p.Host.Has(addr)) > 0: // this host
+	case mac != nil:
 		d.Learn(mac, name)
-		return
+	default:
+		d.ask[addr] = name
 	}
-	d.ask[addr] = name
 }
 
 // Ask returns the names of the machines with an unknown MAC, by IP address. The caller
@@ -67,10 +66,7 @@ func (d *Directory) Ask() map[netip.Addr]string { return d.ask }
 
 // Learn adds a name for a MAC.
 func (d *Directory) Learn(mac net.HardwareAddr, name string) {
-	key := mac.String()
-	if !slices.Contains(d.names[key], name) {
-		d.names[key] = append(d.names[key], name)
-	}
+	d.names[mac.String()] = include(d.names[mac.String()], name)
 }
 
 // Name returns the names of the machine with this MAC, or "" if it is unknown.

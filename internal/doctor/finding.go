@@ -43,16 +43,6 @@ func Kinds() []Kind {
 	return slices.Concat(addressKinds, arpKinds, forwardingKinds, pathKinds, reachKinds, kernelKinds, firewallKinds, segmentKinds, machineKinds, tunnelKinds, markKinds, continuityKinds, peerKinds)
 }
 
-// kindOf returns the kind with this ID, which must exist.
-func kindOf(id string) Kind {
-	for _, k := range Kinds() {
-		if k.ID == id {
-			return k
-		}
-	}
-	panic("doctor: no kind of finding " + id)
-}
-
 // Examine checks for every kind of mistake. The worst findings come first.
 func Examine(in Input) []Finding {
 	p := newExamination(in)
@@ -89,11 +79,20 @@ func Examine(in Input) []Finding {
 	return p.findings
 }
 
-// found adds a finding.
+// found adds a finding of the kind with this ID, which must exist.
 func (p *examination) found(id, evidence, remedy, title string, args ...any) {
-	k := kindOf(id)
+	kinds := Kinds()
+	k := kinds[slices.IndexFunc(kinds, func(k Kind) bool { return k.ID == id })]
 	p.findings = append(p.findings, Finding{
 		ID: k.ID, Severity: k.Severity, Title: fmt.Sprintf(title, args...),
 		Evidence: evidence, Consequence: k.Consequence, Remedy: remedy,
 	})
+}
+
+// first reports whether this is the first call for a topic and subject, so that a mistake is reported only once.
+func (p *examination) first(topic string, subject any) bool {
+	key := [2]any{topic, subject}
+	seen := p.seen[key]
+	p.seen[key] = true
+	return !seen
 }

@@ -55,7 +55,7 @@ func (p *examination) firewall() {
 		p.found("firewall-unclear", "the doctor cannot trace all test packets: "+p.Segment.Untraced, rulesPassed, "the firewall may drop packets that the doctor did not test")
 	}
 	sctp := func(s config.Service) bool { return protocolNumbers[s.Protocol] == 0 }
-	if len(p.Host.Firewall.NFT) > 0 && slices.ContainsFunc(p.served(), sctp) {
+	if len(p.Host.Firewall.NFT) > 0 && slices.ContainsFunc(p.served, sctp) {
 		p.found("firewall-unclear", "the doctor has no test packets for SCTP", rulesPassed, "the firewall may drop packets of SCTP services")
 	}
 	tests, drops, order := p.tests(), map[string]*drop{}, []string(nil)
@@ -69,7 +69,7 @@ func (p *examination) firewall() {
 		d := drop{id: t.id, evidence: by.String(), title: "the firewall drops " + t.what, remedy: "%s", blocker: way.Blocker}
 		switch shown, _ := p.passage(test{}, 2*number+1); {
 		case seen && t.mark != 0:
-			p.unmarked(t, way, drops)
+			p.unmarked(t, way)
 			continue
 		case !seen, way.Arrived(), !dropped && t.packet.In != "" && t.packet.Out != "": // a host that does not forward
 			continue
@@ -88,9 +88,7 @@ func (p *examination) firewall() {
 			d.path = firewall.Path{Interface: cmp.Or(t.packet.In, t.packet.Out), Out: t.packet.In == ""}
 			drops[key], order = &d, append(order, key)
 		}
-		if accept := matchOf(t.packet); !slices.Contains(drops[key].accept, accept) {
-			drops[key].accept = append(drops[key].accept, accept)
-		}
+		drops[key].accept = include(drops[key].accept, matchOf(t.packet))
 	}
 	for _, key := range order {
 		d := drops[key]
@@ -153,12 +151,11 @@ func matchOf(p nftrace.Packet) firewall.Match {
 }
 
 // unmarked adds a finding if packets of a firewall-mark service lack the mark when they reach IPVS.
-func (p *examination) unmarked(t test, way firewall.Passage, reported map[string]*drop) {
+func (p *examination) unmarked(t test, way firewall.Passage) {
 	mark, by := way.Mark()
-	if mark == t.mark || reported[t.id+t.what] != nil {
+	if mark == t.mark || !p.first(t.id, t.what) {
 		return
 	}
-	reported[t.id+t.what] = &drop{}
 	evidence, remedy := "no rule at the hook prerouting marks them", "systemctl reload haldir, which restores its rules; see nft list table ip haldir, and ip6 haldir"
 	if mark != 0 {
 		evidence, remedy = fmt.Sprintf("%s sets mark %d", by, mark), "exclude them from that rule: see nft -a list ruleset, or iptables -t mangle -L -v -n"

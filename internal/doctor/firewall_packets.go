@@ -39,7 +39,7 @@ const mostTests = 1000
 // tests returns the tests for this host. It does not depend on what was observed in the segment.
 func (p *examination) tests() []test {
 	f := &tester{examination: p}
-	for _, s := range p.served() {
+	for _, s := range p.served {
 		if p.active() && s.FWMark != 0 {
 			f.marked(s)
 		}
@@ -54,12 +54,12 @@ func (p *examination) tests() []test {
 		}
 	}
 	f.connections()
-	for _, s := range p.served() {
+	for _, s := range p.served {
 		f.balanced(s)
 	}
 	for _, d := range p.duties {
 		f.resolution(d.ifname, d.real.Address)
-		f.served(d)
+		f.delivered(d)
 	}
 	return f.list
 }
@@ -77,11 +77,12 @@ const clientPort = 61000
 func packets(tests []test) []nftrace.Packet {
 	var list []nftrace.Packet
 	for _, t := range tests[:min(len(tests), mostTests)] {
-		list = append(list, t.packet, nftrace.Packet{})
+		var shown nftrace.Packet
 		if t.packet.Hidden {
-			list[len(list)-1] = t.packet
-			list[len(list)-1].Hidden = false
+			shown = t.packet
+			shown.Hidden = false
 		}
+		list = append(list, t.packet, shown)
 	}
 	return list
 }
@@ -119,9 +120,10 @@ func (f *tester) directors(v config.VRRP) {
 			add(" to "+other.String(), sent(v.Interface), own, other)
 		}
 	}
-	if like, group := netip.IPv4Unspecified(), netip.AddrFrom4([4]byte{224, 0, 0, 18}); len(v.Peers) == 0 {
+	if len(v.Peers) == 0 {
+		like, group := netip.IPv4Unspecified(), vrrp.IPv4.Group()
 		if v.Six() {
-			like, group = netip.AddrFrom16([16]byte{0xfe, 0x80}), netip.AddrFrom16([16]byte{0: 0xff, 1: 0x02, 15: 0x12})
+			like, group = netip.MustParseAddr("fe80::"), vrrp.IPv6.Group()
 		}
 		add(" received on "+v.Interface, received(v.Interface), f.neighbour(v.Interface, like), group)
 		add(" sent on "+v.Interface, sent(v.Interface), f.own(v.Interface, like).Addr(), group)
@@ -235,11 +237,7 @@ func (f *tester) forwarded(s config.Service, real config.Real, listen netip.Addr
 		request.packet.Hidden, request.packet.Next = hidden, real.Address
 		f.add(request, protocol, client, to)
 	}
-	checks := s.Checks
-	if len(real.Checks) > 0 {
-		checks = real.Checks
-	}
-	for _, c := range checks {
+	for _, c := range s.ChecksOf(real) {
 		protocol := uint8(rawip.TCP)
 		switch c.Type {
 		case "udp", "dns":
@@ -252,8 +250,8 @@ func (f *tester) forwarded(s config.Service, real config.Real, listen netip.Addr
 	}
 }
 
-// served adds tests with the packets of a service on its real server.
-func (f *tester) served(d duty) {
+// delivered adds tests with the packets of a service on its real server.
+func (f *tester) delivered(d duty) {
 	protocol, tested := protocolNumbers[d.service.Protocol]
 	for _, listen := range d.endpoints() {
 		at, in := destination(d, listen), d.ifname

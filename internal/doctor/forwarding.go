@@ -3,6 +3,7 @@ package doctor
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/haldir-lb/haldir/internal/netif"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -18,15 +19,12 @@ var forwardingKinds = []Kind{
 }
 
 func (p *examination) routing() {
-	if !p.active() {
-		return
-	}
 	global, ok := p.Host.Number("net/ipv4/ip_forward")
-	if !ok {
+	if !ok || !p.active() {
 		return
 	}
 	if !p.forwards(ipvsctl.NAT, true) {
-		if global != 0 && len(p.served()) > 0 {
+		if global != 0 && len(p.served) > 0 {
 			p.found("forwarding-needless", fmt.Sprintf("net.ipv4.ip_forward = %d", global),
 				"sysctl -w net.ipv4.ip_forward=0, unless this host is a router for other reasons",
 				"this director routes IPv4, but no service needs that")
@@ -80,14 +78,11 @@ func (p *examination) routing6() {
 // IPv4 or IPv6.
 func (p *examination) replyInterfaces(four bool) []string {
 	var names []string
-	for _, s := range p.served() {
-		if s.Forward != "nat" {
-			continue
-		}
+	for _, s := range p.served {
 		for _, real := range servers(s) {
 			way, ok := p.Host.Ways[real.Address]
-			if ok && !way.Local && real.Address.Is4() == four && !slices.Contains(names, way.Interface) {
-				names = append(names, way.Interface)
+			if s.Forward == "nat" && ok && !way.Local && real.Address.Is4() == four {
+				names = include(names, way.Interface)
 			}
 		}
 	}
@@ -95,7 +90,7 @@ func (p *examination) replyInterfaces(four bool) []string {
 }
 
 func (p *examination) sendRedirects() {
-	if !p.active() || len(p.served()) == 0 {
+	if !p.active() || len(p.served) == 0 {
 		return
 	}
 	for _, name := range p.interfaces() {
@@ -113,16 +108,11 @@ func (p *examination) sendRedirects() {
 }
 
 func (p *examination) acceptRedirects() {
-	seen := map[string]bool{}
 	for _, d := range p.duties {
-		family := "ipv4"
-		if d.real.Address.Is6() {
-			family = "ipv6"
-		}
-		if d.service.Forward != "nat" || seen[family+d.ifname] {
+		family := strings.ToLower(familyName(d.real.Address.Is4()))
+		if d.service.Forward != "nat" || !p.first("redirects of "+family, d.ifname) {
 			continue
 		}
-		seen[family+d.ifname] = true
 		all, ok := p.Host.Conf(family, "all", "accept_redirects")
 		own, okOwn := p.Host.Conf(family, d.ifname, "accept_redirects")
 		router, okRouter := p.Host.Conf(family, d.ifname, "forwarding")

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 
@@ -31,8 +32,15 @@ type examination struct {
 	// does not exist.
 	absent []config.VRRP
 	// duties are the services that this host is a real server of.
-	duties   []duty
+	duties []duty
+	// served are the services that this host is a director of.
+	served []config.Service
+	// hidden are the virtual addresses that this host must have without answering ARP for them, with the first service that
+	// needs each.
+	hidden map[netip.Addr]config.Service
+
 	findings []Finding
+	seen     map[any]bool // for first
 }
 
 // duty is an address of this host as a real server of a service.
@@ -43,17 +51,19 @@ type duty struct {
 }
 
 func newExamination(in Input) *examination {
-	if in.Host == nil {
-		in.Host = &facts.Host{}
-	}
-	if in.Config == nil {
-		in.Config = &config.Config{}
-	}
-	p := &examination{Input: in}
+	in.Host, in.Config = cmp.Or(in.Host, &facts.Host{}), cmp.Or(in.Config, &config.Config{})
+	p := &examination{Input: in, hidden: map[netip.Addr]config.Service{}, seen: map[any]bool{}}
 	for _, service := range in.Config.Services {
 		for _, real := range servers(service) {
 			for _, a := range in.Host.Has(real.Address) {
 				p.duties = append(p.duties, duty{service, real, a.Interface})
+			}
+		}
+	}
+	for _, d := range p.duties {
+		for _, vip := range d.service.Addresses() {
+			if !p.hides(vip) && needsVIP(d.service) && d.serves(vip) {
+				p.hidden[vip] = d.service
 			}
 		}
 	}
@@ -69,7 +79,16 @@ func newExamination(in Input) *examination {
 			p.absent = append(p.absent, v)
 		}
 	}
+	p.served = matching(in.Config.Services, func(s config.Service) bool {
+		return slices.ContainsFunc(p.routers, func(v config.VRRP) bool { return v.Name == s.VRRP })
+	})
 	return p
+}
+
+// hides reports whether this host must have a virtual address without answering ARP for it.
+func (p *examination) hides(vip netip.Addr) bool {
+	_, ok := p.hidden[vip]
+	return ok
 }
 
 // Roles describes the roles of this host in the configuration.
@@ -80,10 +99,7 @@ func Roles(in Input) []string {
 		roles = append(roles, "director of "+v.Name)
 	}
 	for _, d := range p.duties {
-		role := "real server of " + d.service.Name
-		if !slices.Contains(roles, role) {
-			roles = append(roles, role)
-		}
+		roles = include(roles, "real server of "+d.service.Name)
 	}
 	return roles
 }
@@ -94,33 +110,18 @@ func (p *examination) active() bool {
 	return len(p.routers) > 0 && (p.Status != nil || len(p.Host.Table) > 0)
 }
 
-// served returns the services that this host is a director of.
-func (p *examination) served() []config.Service {
-	var list []config.Service
-	for _, s := range p.Config.Services {
-		if slices.ContainsFunc(p.routers, func(v config.VRRP) bool { return v.Name == s.VRRP }) {
-			list = append(list, s)
-		}
-	}
-	return list
-}
-
 // interfaces returns the interfaces for virtual addresses, each once.
 func (p *examination) interfaces() []string {
 	var names []string
 	for _, v := range p.routers {
-		for _, name := range v.Interfaces() {
-			if !slices.Contains(names, name) {
-				names = append(names, name)
-			}
-		}
+		names = include(names, v.Interfaces()...)
 	}
 	return names
 }
 
 // balances reports whether this director has a service for IPv4, or for IPv6.
 func (p *examination) balances(four bool) bool {
-	return slices.ContainsFunc(p.served(), func(s config.Service) bool { return listens(s, four) })
+	return slices.ContainsFunc(p.served, func(s config.Service) bool { return listens(s, four) })
 }
 
 func listens(s config.Service, four bool) bool {
@@ -130,15 +131,11 @@ func listens(s config.Service, four bool) bool {
 // forwards reports whether this director has a service with this mode and family, in the
 // configuration or in the kernel.
 func (p *examination) forwards(mode ipvsctl.Forward, four bool) bool {
-	if slices.ContainsFunc(p.served(), func(s config.Service) bool { return s.Forward == mode.String() && listens(s, four) }) {
-		return true
+	configured := func(s config.Service) bool { return s.Forward == mode.String() && listens(s, four) }
+	loaded := func(s ipvsctl.LiveService) bool {
+		return slices.ContainsFunc(s.Dests, func(d ipvsctl.LiveDest) bool { return d.Forward == mode && d.Key.Address.Is4() == four })
 	}
-	for _, s := range p.Host.Table {
-		if slices.ContainsFunc(s.Dests, func(d ipvsctl.LiveDest) bool { return d.Forward == mode && d.Key.Address.Is4() == four }) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(p.served, configured) || slices.ContainsFunc(p.Host.Table, loaded)
 }
 
 // servers returns the real servers and the sorry server of a service, except for the
@@ -162,40 +159,11 @@ func (d duty) serves(vip netip.Addr) bool {
 
 // endpoints returns the listeners of the service whose packets the real server can receive.
 func (d duty) endpoints() []netip.AddrPort {
-	return slices.DeleteFunc(slices.Clone(d.service.Endpoints()), func(at netip.AddrPort) bool { return !d.serves(at.Addr()) })
-}
-
-// hiddenVIPs returns the virtual addresses that this host must have without answering ARP
-// for them, with the first service that needs each.
-func (p *examination) hiddenVIPs() map[netip.Addr]config.Service {
-	vips := map[netip.Addr]config.Service{}
-	for _, d := range p.duties {
-		if !needsVIP(d.service) {
-			continue
-		}
-		for _, vip := range d.service.Addresses() {
-			if _, ok := vips[vip]; !ok && d.serves(vip) {
-				vips[vip] = d.service
-			}
-		}
-	}
-	return vips
+	return matching(d.service.Endpoints(), func(at netip.AddrPort) bool { return d.serves(at.Addr()) })
 }
 
 // answers reports whether the kernel answers ARP on an interface for its addresses.
 func answers(l netif.Link) bool { return !l.Loopback && !l.NoARP }
-
-// arpInterfaces returns the interfaces that can answer ARP requests. Ports of a bridge or
-// bond have no addresses of their own.
-func (p *examination) arpInterfaces() []netif.Link {
-	var list []netif.Link
-	for _, l := range p.Host.Links {
-		if l.Up && answers(l) && l.Master == 0 {
-			list = append(list, l)
-		}
-	}
-	return list
-}
 
 // directs returns the virtual router with the address if this host is its director.
 func (p *examination) directs(vip netip.Addr) (config.VRRP, bool) {

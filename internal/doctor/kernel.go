@@ -21,10 +21,9 @@ var kernelKinds = []Kind{
 
 // Modules returns the kernel modules that the configuration needs on this host.
 func Modules(in Input) []string {
-	needs := newExamination(in).modulesFor()
-	names := make([]string, len(needs))
-	for i, n := range needs {
-		names[i] = n.module
+	var names []string
+	for _, n := range newExamination(in).modulesFor() {
+		names = append(names, n.module)
 	}
 	return names
 }
@@ -40,7 +39,7 @@ func (p *examination) modulesFor() []need {
 			needs = append(needs, need{module, id, of})
 		}
 	}
-	for _, s := range p.served() {
+	for _, s := range p.served {
 		add("ip_vs", "module-missing", "a director with services")
 		add("ip_vs_"+s.Scheduler, "scheduler-missing", "scheduler "+s.Scheduler+" of service "+s.Name)
 		if engine := s.Attributes.PersistenceEngine; engine != "" {

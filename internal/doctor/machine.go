@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -24,9 +25,7 @@ func (p *examination) time() {
 	}
 	shortest := time.Duration(0)
 	for _, v := range p.routers {
-		if shortest == 0 || v.Interval < shortest {
-			shortest = v.Interval
-		}
+		shortest = min(cmp.Or(shortest, v.Interval), v.Interval)
 	}
 	if late := p.Segment.Late; shortest > 0 && late >= shortest {
 		p.found("scheduler-late", fmt.Sprintf("within %s a sleep of 1ms ended %s too late; adverts are due every %s",

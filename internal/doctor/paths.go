@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/haldir-lb/haldir/internal/netif"
 )
@@ -23,31 +22,22 @@ var pathKinds = []Kind{
 const strict = 1
 
 func (p *examination) reversePath() {
-	for _, vip := range p.sortedHidden() {
-		for _, a := range p.Host.Has(vip) {
-			link, ok := p.Host.Link(a.Interface)
-			filter, read := p.Host.Larger(a.Interface, "rp_filter")
-			if ok && read && vip.Is4() && !link.Loopback && !answers(link) && filter == strict {
-				p.found("rp-filter-tunnel", p.effective(a.Interface, "rp_filter"),
-					fmt.Sprintf("haldir realserver apply, or sysctl -w %s=2", conf("ipv4", a.Interface, "rp_filter")),
-					"rp_filter is strict on %s, which receives packets for %s", a.Interface, vip)
-			}
+	for _, a := range p.concealed() {
+		link, _ := p.Host.Link(a.Interface)
+		if filter, ok := p.Host.Larger(a.Interface, "rp_filter"); ok && !link.Loopback && filter == strict {
+			p.found("rp-filter-tunnel", p.effective(a.Interface, "rp_filter"),
+				fmt.Sprintf("haldir realserver apply, or sysctl -w %s=2", conf("ipv4", a.Interface, "rp_filter")),
+				"rp_filter is strict on %s, which receives packets for %s", a.Interface, a.Prefix.Addr())
 		}
 	}
+	routes := best(p.Host.Routes, netip.IPv4Unspecified())
 	for _, name := range p.entrances() {
-		filter, ok := p.Host.Larger(name, "rp_filter")
-		if !ok || filter != strict {
-			continue
-		}
-		for _, route := range best(p.Host.Routes, netip.IPv4Unspecified()) {
-			if route.Interface == name {
-				continue
-			}
+		other := slices.IndexFunc(routes, func(r netif.Route) bool { return r.Interface != name })
+		if filter, ok := p.Host.Larger(name, "rp_filter"); ok && filter == strict && other >= 0 {
 			p.found("rp-filter-path",
-				fmt.Sprintf("%s; the default route leaves by %s", p.effective(name, "rp_filter"), route.Interface),
+				fmt.Sprintf("%s; the default route leaves by %s", p.effective(name, "rp_filter"), routes[other].Interface),
 				fmt.Sprintf("sysctl -w %s=2", conf("ipv4", name, "rp_filter")),
-				"rp_filter is strict on %s, but the default route leaves by %s", name, route.Interface)
-			break
+				"rp_filter is strict on %s, but the default route leaves by %s", name, routes[other].Interface)
 		}
 	}
 }
@@ -55,12 +45,12 @@ func (p *examination) reversePath() {
 // entrances returns the interfaces that receive IPv4 packets of clients.
 func (p *examination) entrances() []string {
 	var names []string
-	if len(p.served()) > 0 {
+	if len(p.served) > 0 {
 		names = p.interfaces()
 	}
 	for _, d := range p.duties {
-		if d.service.Forward == "dr" && d.real.Address.Is4() && !slices.Contains(names, d.ifname) {
-			names = append(names, d.ifname)
+		if d.service.Forward == "dr" && d.real.Address.Is4() {
+			names = include(names, d.ifname)
 		}
 	}
 	return names
@@ -68,21 +58,14 @@ func (p *examination) entrances() []string {
 
 // best returns the default routes of the address's family that the kernel uses.
 func best(routes []netif.Route, family netip.Addr) []netif.Route {
-	var list []netif.Route
-	for _, r := range routes {
-		same := !r.Gateway.IsValid() || r.Gateway.Is4() == family.Is4()
-		if same && (len(list) == 0 || r.Metric == list[0].Metric) {
-			list = append(list, r)
-		}
-	}
-	return list
+	same := matching(routes, func(r netif.Route) bool { return !r.Gateway.IsValid() || r.Gateway.Is4() == family.Is4() })
+	return matching(same, func(r netif.Route) bool { return r.Metric == same[0].Metric })
 }
 
 // replyPath checks the routes of replies, once for each source address.
 func (p *examination) replyPath() {
 	vips := p.Config.VIPs()
 	seen := map[netip.Addr]bool{}
-	missing := map[bool]bool{}
 	for _, d := range p.duties {
 		for _, at := range d.endpoints() {
 			from, four := at.Addr(), at.Addr().Is4()
@@ -93,21 +76,20 @@ func (p *examination) replyPath() {
 			if used == nil || seen[from] {
 				continue // a missing address is a separate finding
 			}
-			through := throughDirector(used, vips)
+			through := len(used) > 0 && !slices.ContainsFunc(used, func(r netif.Route) bool { return !slices.Contains(vips, r.Gateway) })
+			evidence := fmt.Sprintf("route for replies from %s: %s", from, join(used, " and ", hop))
 			switch {
 			case d.service.Forward == "nat" && !through:
-				p.found("nat-bypass", fmt.Sprintf("route for replies from %s: %s", from, hops(used)),
-					natRemedy(d, vips),
+				p.found("nat-bypass", evidence, natRemedy(d, vips),
 					"replies of NAT service %s bypass the director", d.service.Name)
 			case d.service.Forward != "nat" && through:
-				p.found("reply-by-director", fmt.Sprintf("route for replies from %s: %s", from, hops(used)),
+				p.found("reply-by-director", evidence,
 					fmt.Sprintf("ip%s route replace default via ROUTER, and the same in the system's network configuration; with NAT services on this host, "+
 						"only for this address: ip%s route add default via ROUTER table 100; ip%s rule add from %s lookup 100",
 						familyFlag(four), familyFlag(four), familyFlag(four), from),
 					"replies of service %s, which forwards by %s, are sent to the director", d.service.Name, d.service.Forward)
-			case d.service.Forward != "nat" && slices.Contains(used, netif.Route{}) && !missing[four]:
-				missing[four] = true
-				p.found("no-way-back", fmt.Sprintf("route for replies from %s: %s", from, hops(used)),
+			case d.service.Forward != "nat" && slices.Contains(used, netif.Route{}) && p.first("no-way-back", four):
+				p.found("no-way-back", evidence,
 					"ip"+familyFlag(four)+" route add default via ROUTER, and the same in the system's network configuration",
 					"this real server of %s has no default route for %s", d.service.Name, familyName(four))
 			default:
@@ -137,27 +119,11 @@ func familyFlag(four bool) string {
 // addresses of the family, one of which is in the real server's network.
 func natRemedy(d duty, vips []netip.Addr) string {
 	four := d.real.Address.Is4()
-	same := slices.DeleteFunc(slices.Clone(vips), func(a netip.Addr) bool { return a.Is4() != four })
+	same := matching(vips, func(a netip.Addr) bool { return a.Is4() == four })
 	return fmt.Sprintf("ip%s route replace default via %s, the directors' address in this host's network, and the same in the system's network configuration",
 		familyFlag(four), anyOf(same))
 }
 
-func throughDirector(used []netif.Route, vips []netip.Addr) bool {
-	return len(used) > 0 && !slices.ContainsFunc(used, func(r netif.Route) bool { return !slices.Contains(vips, r.Gateway) })
-}
+func hop(r netif.Route) string { return cmp.Or(r.String(), "none") }
 
-func hops(routes []netif.Route) string {
-	var list []string
-	for _, r := range routes {
-		list = append(list, cmp.Or(r.String(), "none"))
-	}
-	return strings.Join(list, " and ")
-}
-
-func anyOf(addrs []netip.Addr) string {
-	list := make([]string, len(addrs))
-	for i, a := range addrs {
-		list[i] = a.String()
-	}
-	return strings.Join(list, " or ")
-}
+func anyOf(addrs []netip.Addr) string { return join(addrs, " or ", netip.Addr.String) }

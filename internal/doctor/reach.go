@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -19,7 +20,7 @@ var reachKinds = []Kind{
 }
 
 func (p *examination) realServersInReach() {
-	for _, s := range p.served() {
+	for _, s := range p.served {
 		for _, real := range servers(s) {
 			way, ok := p.Host.Ways[real.Address]
 			switch {
@@ -56,18 +57,15 @@ func (p *examination) listening() {
 	if p.Host.Listeners == nil {
 		return
 	}
-	seen := map[string]bool{}
 	for _, d := range p.duties {
 		if d.service.Protocol != "tcp" && d.service.Protocol != "udp" {
 			continue
 		}
 		for _, listen := range d.endpoints() {
 			at := destination(d, listen)
-			key := d.service.Protocol + at.String()
-			if seen[key] || at.Port() == 0 || p.listens(d.service.Protocol, at) {
+			if at.Port() == 0 || p.listens(d.service.Protocol, at) || !p.first("listener for "+d.service.Protocol, at) {
 				continue
 			}
-			seen[key] = true
 			p.found("no-listener", p.listenersAt(d.service.Protocol, at.Port()),
 				fmt.Sprintf("start the server, and let it listen on %s or on every address", at),
 				"nothing listens on %s %s for service %s", d.service.Protocol, at, d.service.Name)
@@ -85,10 +83,7 @@ func destination(d duty, listen netip.AddrPort) netip.AddrPort {
 }
 
 func realPort(real config.Real, listen netip.AddrPort) netip.AddrPort {
-	if real.Port != 0 {
-		return netip.AddrPortFrom(real.Address, real.Port)
-	}
-	return netip.AddrPortFrom(real.Address, listen.Port())
+	return netip.AddrPortFrom(real.Address, cmp.Or(real.Port, listen.Port()))
 }
 
 func (p *examination) listens(protocol string, at netip.AddrPort) bool {
@@ -99,18 +94,9 @@ func (p *examination) listens(protocol string, at netip.AddrPort) bool {
 }
 
 func (p *examination) listenersAt(protocol string, port uint16) string {
-	var at []facts.Listener
-	for _, l := range p.Host.Listeners {
-		if l.Protocol == protocol && l.At.Port() == port {
-			at = append(at, l)
-		}
-	}
+	at := matching(p.Host.Listeners, func(l facts.Listener) bool { return l.Protocol == protocol && l.At.Port() == port })
 	if len(at) == 0 {
 		return fmt.Sprintf("no %s socket listens on port %d", protocol, port)
 	}
-	text := fmt.Sprintf("sockets on %s port %d:", protocol, port)
-	for _, l := range at {
-		text += " " + l.At.Addr().String()
-	}
-	return text
+	return fmt.Sprintf("sockets on %s port %d: %s", protocol, port, join(at, " ", func(l facts.Listener) string { return l.At.Addr().String() }))
 }

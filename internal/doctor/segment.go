@@ -69,12 +69,9 @@ func (p *examination) segmentOf(v config.VRRP, addr netip.Addr) (string, bool) {
 // answersOn reports whether this host answers for its address a on an interface: the address
 // is on that interface, or on one with a virtual MAC address on top of it.
 func (p *examination) answersOn(ifname string, a facts.Address) bool {
-	if a.Interface == ifname {
-		return true
-	}
 	above, ok := p.Host.Link(a.Interface)
 	link, there := p.Host.Link(ifname)
-	return ok && there && above.Virtual && above.Up && above.Parent == link.Index
+	return a.Interface == ifname || ok && there && above.Virtual && above.Up && above.Parent == link.Index
 }
 
 func (p *examination) segment() {
@@ -164,8 +161,8 @@ func (p *examination) adverts(v config.VRRP) {
 			p.found("vrrp-mismatch", fmt.Sprintf("%s; the configuration has version %d, every %s", evidence, v.Version, v.Interval),
 				"use the same version and interval on both directors; keepalived calls them vrrp_version and advert_int", "the adverts of %s for %s differ from this host's configuration", a.Source, v.Name)
 		}
-		if from := a.Source.String(); a.Priority != 0 && !slices.Contains(masters, from) {
-			masters = append(masters, from)
+		if a.Priority != 0 {
+			masters = include(masters, a.Source.String())
 		}
 	}
 	if len(masters) > 1 {
@@ -186,10 +183,10 @@ func addressesOf(v config.VRRP) []netip.Addr {
 
 // sameAddresses compares regardless of order.
 func sameAddresses(a, b []netip.Addr) bool {
-	a, b = slices.Clone(a), slices.Clone(b)
-	slices.SortFunc(a, netip.Addr.Compare)
-	slices.SortFunc(b, netip.Addr.Compare)
-	return slices.Equal(a, b)
+	sorted := func(list []netip.Addr) []netip.Addr {
+		return slices.SortedFunc(slices.Values(list), netip.Addr.Compare)
+	}
+	return slices.Equal(sorted(a), sorted(b))
 }
 
 // foreign reports whether a source sends adverts with the VRID of a router, but for other addresses.
@@ -204,9 +201,8 @@ func (p *examination) foreign(source netip.Addr, id uint8) bool {
 func (p *examination) foreignAdverts() {
 	var foreign []string
 	for _, a := range p.Segment.Adverts {
-		ours := slices.ContainsFunc(p.Config.VRRP, func(v config.VRRP) bool { return v.RouterID == a.VRID && v.Interface == a.Interface })
-		if text := fmt.Sprintf("virtual router %d of %s on %s", a.VRID, a.Source, a.Interface); !ours && !slices.Contains(foreign, text) {
-			foreign = append(foreign, text)
+		if !slices.ContainsFunc(p.Config.VRRP, func(v config.VRRP) bool { return v.RouterID == a.VRID && v.Interface == a.Interface }) {
+			foreign = include(foreign, fmt.Sprintf("virtual router %d of %s on %s", a.VRID, a.Source, a.Interface))
 		}
 	}
 	if len(foreign) > 0 {

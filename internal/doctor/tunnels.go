@@ -34,21 +34,18 @@ func (d duty) tunnel(vip netip.Addr) (name string, overhead int) {
 }
 
 func (p *examination) tunnels() {
-	missing, large := map[string]bool{}, map[string]bool{}
 	for _, d := range p.duties {
 		if d.service.Forward != "tun" || p.Host.Links == nil {
 			continue
 		}
 		for _, at := range d.endpoints() {
 			name, overhead := d.tunnel(at.Addr())
-			if !p.up(devices[name].kind) && !missing[name] {
-				missing[name] = true
+			if !p.up(devices[name].kind) && p.first("tunnel", name) {
 				p.found("tunnel-missing", "no interface of type "+devices[name].kind+" is up", "haldir realserver apply",
 					"this real server of TUN service %s has no tunnel", d.service.Name)
 			}
-			p.portOfGUE(d, missing)
-			if key := d.service.Name + familyName(at.Addr().Is4()); d.service.Protocol == "tcp" && !large[key] {
-				large[key] = true
+			p.portOfGUE(d)
+			if d.service.Protocol == "tcp" && p.first("MTU of "+d.service.Name, at.Addr().Is4()) {
 				p.tunnelMTU(d, at, overhead)
 			}
 		}
@@ -60,15 +57,13 @@ func (p *examination) up(kind string) bool {
 }
 
 // portOfGUE checks that the kernel has a socket that receives GUE.
-func (p *examination) portOfGUE(d duty, missing map[string]bool) {
+func (p *examination) portOfGUE(d duty) {
 	tunnel := d.service.Attributes.Tunnel
 	at := netip.AddrPortFrom(d.real.Address, tunnel.Port)
-	if tunnel.Type != "gue" || p.Host.Listeners == nil || missing[at.String()] || p.listens("udp", at) {
-		return
+	if tunnel.Type == "gue" && p.Host.Listeners != nil && !p.listens("udp", at) && p.first("GUE", at) {
+		p.found("tunnel-missing", p.listenersAt("udp", at.Port()), "haldir realserver apply",
+			"this real server of TUN service %s does not receive GUE on port %d", d.service.Name, at.Port())
 	}
-	missing[at.String()] = true
-	p.found("tunnel-missing", p.listenersAt("udp", at.Port()), "haldir realserver apply",
-		"this real server of TUN service %s does not receive GUE on port %d", d.service.Name, at.Port())
 }
 
 // The headers of a TCP segment, in bytes.
