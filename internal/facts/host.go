@@ -1,11 +1,11 @@
 package facts
 
 import (
+	"io/fs"
 	"net"
 	"net/netip"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/haldir-lb/haldir/internal/firewall"
 	"github.com/haldir-lb/haldir/internal/netif"
@@ -47,6 +47,14 @@ type Host struct {
 	Unknown []Unknown
 }
 
+// Wants selects optional values for Read.
+type Wants struct {
+	WaysTo []netip.Addr // read the routes to these addresses
+	// Files is the file system with the files of the programs that manage the network; nil
+	// means the host's own.
+	Files fs.FS
+}
+
 // Unknown is a value that could not be read.
 type Unknown struct {
 	What   string `json:"what"`
@@ -85,11 +93,7 @@ type Managers struct {
 }
 
 // Clock is the state of the system clock.
-type Clock struct {
-	Synchronised bool
-	// Error is the maximum error, as the kernel estimates it.
-	Error time.Duration
-}
+type Clock struct{ Synchronised bool }
 
 // Link finds an interface by name.
 func (h *Host) Link(name string) (netif.Link, bool) {
@@ -101,8 +105,7 @@ func (h *Host) Link(name string) (netif.Link, bool) {
 }
 
 // Has returns the entries for an address, on any interface.
-func (h *Host) Has(addr netip.Addr) []Address {
-	var found []Address
+func (h *Host) Has(addr netip.Addr) (found []Address) {
 	for _, a := range h.Addresses {
 		if a.Prefix.Addr() == addr {
 			found = append(found, a)

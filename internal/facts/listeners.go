@@ -13,11 +13,8 @@ import (
 	"strings"
 )
 
-// Socket states in /proc/net/tcp and /proc/net/udp.
-const (
-	tcpListen      = "0A"
-	udpUnconnected = "07"
-)
+// waitingState has the states of waiting sockets in /proc/net/tcp and /proc/net/udp: listening, and unconnected.
+var waitingState = map[string]string{"tcp": "0A", "udp": "07"}
 
 // readListeners lists the sockets that wait for connections or datagrams.
 func (h *Host) readListeners() error {
@@ -66,14 +63,10 @@ type socket struct {
 // "sl local_address rem_address st tx_queue:rx_queue tr:tm->when retrnsmt uid timeout inode ...",
 // addresses as the host's 32-bit words.
 func parseSockets(protocol, table string) ([]socket, error) {
-	state := tcpListen
-	if protocol == "udp" {
-		state = udpUnconnected
-	}
 	var found []socket
 	for line := range strings.Lines(table) {
 		fields := strings.Fields(line)
-		if len(fields) < 4 || fields[3] != state { // the line of headings has no state
+		if len(fields) < 4 || fields[3] != waitingState[protocol] { // the line of headings has no state
 			continue
 		}
 		at, err := parseSocketAddress(fields[1])
@@ -92,11 +85,8 @@ func parseSockets(protocol, table string) ([]socket, error) {
 func parseSocketAddress(text string) (netip.AddrPort, error) {
 	address, port, _ := strings.Cut(text, ":")
 	words, err := hex.DecodeString(address)
-	if err != nil || len(words) != 4 && len(words) != 16 {
-		return netip.AddrPort{}, fmt.Errorf("%q is not a socket address", text)
-	}
-	number, err := strconv.ParseUint(port, 16, 16)
-	if err != nil {
+	number, portErr := strconv.ParseUint(port, 16, 16)
+	if err != nil || portErr != nil || len(words) != 4 && len(words) != 16 {
 		return netip.AddrPort{}, fmt.Errorf("%q is not a socket address", text)
 	}
 	for i := 0; i < len(words); i += 4 {

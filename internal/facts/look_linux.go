@@ -1,11 +1,13 @@
 package facts
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
+	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -19,6 +21,7 @@ import (
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/internal/firewall"
 	"github.com/haldir-lb/haldir/internal/nftrace"
+	"github.com/haldir-lb/haldir/internal/rawip"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -28,11 +31,11 @@ import (
 // unreadable values in Unknown. It needs CAP_NET_RAW.
 func LookAround(ctx context.Context, want Look) *Segment {
 	s := &Segment{Owners: map[Question][]arp.Answer{}, Listened: want.For}
-	var mu sync.Mutex
+	var mu sync.Mutex // guards s while the observations run
 	unknown := func(what string, err error) {
-		mu.Lock()
-		defer mu.Unlock()
-		s.Unknown = append(s.Unknown, Unknown{what, err.Error()})
+		if err != nil {
+			s.Unknown = append(s.Unknown, Unknown{what, err.Error()})
+		}
 	}
 	finish := func() error { return nil }
 	if len(want.Packets) > 0 {
@@ -42,25 +45,22 @@ func LookAround(ctx context.Context, want Look) *Segment {
 	for _, q := range want.Ask {
 		wait.Go(func() {
 			answers, err := arp.Probe(ctx, q.Interface, q.Address, want.For)
-			if err != nil {
-				unknown("which station has "+q.Address.String(), err)
-				return
-			}
 			mu.Lock()
 			defer mu.Unlock()
-			s.Owners[q] = answers
+			if err == nil {
+				s.Owners[q] = answers
+			}
+			unknown("which station has "+q.Address.String(), err)
 		})
 	}
 	for _, name := range want.Listen {
-		for _, family := range []int{unix.ETH_P_IP, unix.ETH_P_IPV6} {
+		for _, family := range []vrrp.Family{vrrp.IPv4, vrrp.IPv6} {
 			wait.Go(func() {
 				heard, err := listenVRRP(ctx, name, family, want.For)
-				if err != nil {
-					unknown("the VRRP adverts on "+name, err)
-				}
 				mu.Lock()
 				defer mu.Unlock()
 				s.Adverts = append(s.Adverts, heard...)
+				unknown("the VRRP adverts on "+name, err)
 			})
 		}
 	}
@@ -70,12 +70,9 @@ func LookAround(ctx context.Context, want Look) *Segment {
 		s.Untraced = err.Error()
 	}
 	slices.SortFunc(s.Adverts, func(a, b Advert) int { return a.Source.Compare(b.Source) })
-	clock, err := readClock()
-	if err != nil {
-		unknown("the state of the clock", err)
-	} else {
-		s.Clock = &clock
-	}
+	var err error
+	s.Clock, err = readClock()
+	unknown("the state of the clock", err)
 	return s
 }
 
@@ -85,27 +82,23 @@ const maxAdvert = 2048
 const maxAdverts = 64
 
 // listenVRRP collects the adverts on an interface. It drops repetitions.
-func listenVRRP(ctx context.Context, name string, etherType int, wait time.Duration) ([]Advert, error) {
+func listenVRRP(ctx context.Context, name string, family vrrp.Family, wait time.Duration) ([]Advert, error) {
 	ifi, err := net.InterfaceByName(name)
 	if err != nil {
 		return nil, err
 	}
-	protocolAt := uint32(9)
-	if etherType == unix.ETH_P_IPV6 {
-		protocolAt = 6
+	etherType, protocolAt := rawip.EtherIPv4, uint32(9)
+	if family == vrrp.IPv6 {
+		etherType, protocolAt = rawip.EtherIPv6, 6
 	}
-	filter, err := bpf.Assemble([]bpf.Instruction{
+	leave := joinGroup(ifi, family.Group())
+	defer leave()
+	conn, err := rawip.Listen(ifi, packet.Datagram, etherType, []bpf.Instruction{
 		bpf.LoadAbsolute{Off: protocolAt, Size: 1},
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: vrrp.Protocol, SkipFalse: 1},
 		bpf.RetConstant{Val: maxAdvert},
 		bpf.RetConstant{Val: 0},
 	})
-	if err != nil {
-		return nil, fmt.Errorf("assembling the filter: %w", err)
-	}
-	leave := joinGroup(ifi, vrrpGroups[etherType])
-	defer leave()
-	conn, err := packet.Listen(ifi, packet.Datagram, etherType, &packet.Config{Filter: filter})
 	if err != nil {
 		return nil, err
 	}
@@ -124,17 +117,11 @@ func listenVRRP(ctx context.Context, name string, etherType int, wait time.Durat
 		}
 		a, ok := parseAdvert(buffer[:n])
 		a.Interface = name
-		known := slices.ContainsFunc(heard, func(h Advert) bool { return equal(h, a) })
+		known := slices.ContainsFunc(heard, func(h Advert) bool { return reflect.DeepEqual(h, a) })
 		if ok && !known && len(heard) < maxAdverts {
 			heard = append(heard, a)
 		}
 	}
-}
-
-// equal reports whether two adverts differ in nothing but the interface.
-func equal(a, b Advert) bool {
-	return a.Source == b.Source && a.Version == b.Version && a.VRID == b.VRID && a.Priority == b.Priority &&
-		a.Interval == b.Interval && slices.Equal(a.Addresses, b.Addresses)
 }
 
 // observeFirewall sends test packets through the firewall, and observes what directors send one another until
@@ -152,9 +139,7 @@ func (s *Segment) observeFirewall(ctx context.Context, packets []nftrace.Packet)
 		if ifi, err := net.InterfaceByName(p.In); err == nil && p.Destination.Addr().IsMulticast() {
 			leave = joinGroup(ifi, p.Destination.Addr())
 		}
-		if sendErr := session.Send(i, p); err == nil {
-			err = sendErr // the first one
-		}
+		err = cmp.Or(err, session.Send(i, p))
 		leave()
 	}
 	return func() error {
@@ -166,8 +151,6 @@ func (s *Segment) observeFirewall(ctx context.Context, packets []nftrace.Packet)
 		return errors.Join(err, stopErr, readErr)
 	}
 }
-
-var vrrpGroups = map[int]netip.Addr{unix.ETH_P_IP: netip.MustParseAddr("224.0.0.18"), unix.ETH_P_IPV6: netip.MustParseAddr("ff02::12")}
 
 // joinGroup makes the interface accept the packets of a multicast group. If that fails, adverts
 // to unicast peers still arrive.
@@ -202,12 +185,11 @@ func lateness(ctx context.Context, span time.Duration) time.Duration {
 	return latest
 }
 
-func readClock() (Clock, error) {
+func readClock() (*Clock, error) {
 	var t unix.Timex
 	state, err := unix.Adjtimex(&t)
 	if err != nil {
-		return Clock{}, fmt.Errorf("adjtimex: %w", err)
+		return nil, fmt.Errorf("adjtimex: %w", err)
 	}
-	synchronised := state != unix.TIME_ERROR && t.Status&unix.STA_UNSYNC == 0
-	return Clock{synchronised, time.Duration(t.Maxerror) * time.Microsecond}, nil
+	return &Clock{Synchronised: state != unix.TIME_ERROR && t.Status&unix.STA_UNSYNC == 0}, nil
 }

@@ -3,7 +3,8 @@ package facts
 import (
 	"cmp"
 	"context"
-	"net"
+	"errors"
+	"io/fs"
 	"net/netip"
 	"os"
 	"slices"
@@ -90,7 +91,7 @@ func (h *Host) readNeighbours(ctx context.Context) error {
 		if !ok || len(n.HardwareAddr) == 0 || n.State&useless != 0 {
 			continue
 		}
-		h.Neighbours = append(h.Neighbours, Neighbour{names[n.LinkIndex], addr.Unmap(), net.HardwareAddr(n.HardwareAddr)})
+		h.Neighbours = append(h.Neighbours, Neighbour{names[n.LinkIndex], addr.Unmap(), n.HardwareAddr})
 	}
 	slices.SortFunc(h.Neighbours, func(a, b Neighbour) int {
 		return cmp.Or(a.Address.Compare(b.Address), cmp.Compare(a.Interface, b.Interface))
@@ -100,10 +101,9 @@ func (h *Host) readNeighbours(ctx context.Context) error {
 
 // readTable opens no handle if IPVS is not loaded, because that would load the module.
 func (h *Host) readTable(ctx context.Context) error {
-	if _, err := os.Stat("/proc/thread-self/net/ip_vs"); err != nil {
-		if isAbsent(err) {
-			return nil
-		}
+	if _, err := os.Stat("/proc/thread-self/net/ip_vs"); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
 		return err
 	}
 	h.HasIPVS = true
@@ -112,14 +112,11 @@ func (h *Host) readTable(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = handle.Close() }()
-	h.Table, err = handle.Read(ctx)
-	if err != nil {
+	if h.Table, err = handle.Read(ctx); err != nil {
 		return err
 	}
-	h.SyncDaemons, err = handle.SyncDaemons(ctx)
-	if h.SyncDaemons == nil {
-		h.SyncDaemons = []ipvsctl.SyncDaemon{}
-	}
+	daemons, err := handle.SyncDaemons(ctx)
+	h.SyncDaemons = append([]ipvsctl.SyncDaemon{}, daemons...)
 	return err
 }
 
@@ -127,16 +124,14 @@ func (h *Host) readTable(ctx context.Context) error {
 func (h *Host) ReadModules(names ...string) {
 	h.Modules = map[string]netif.ModuleState{}
 	for _, name := range names {
-		state, err := netif.Module(name)
-		if err != nil || state == netif.ModuleUnknown {
-			reason := "the list of this kernel's modules is missing"
-			if err != nil {
-				reason = err.Error()
+		h.try("whether there is a kernel module "+name, func() error {
+			state, err := netif.Module(name)
+			if err != nil || state == netif.ModuleUnknown {
+				return cmp.Or(err, errors.New("the list of this kernel's modules is missing"))
 			}
-			h.Unknown = append(h.Unknown, Unknown{"whether there is a kernel module " + name, reason})
-			continue
-		}
-		h.Modules[name] = state
+			h.Modules[name] = state
+			return nil
+		})
 	}
 }
 
@@ -159,26 +154,19 @@ var sysctlPaths = []string{
 func (h *Host) readSysctls() error {
 	h.Sysctls = map[string]string{}
 	paths := slices.Clone(sysctlPaths)
-	for family, keys := range sysctlKeys {
-		names := []string{"all", "default"}
-		for _, l := range h.Links {
-			names = append(names, l.Name)
-		}
-		for _, name := range names {
+	for _, l := range append([]netif.Link{{Name: "all"}, {Name: "default"}}, h.Links...) {
+		for family, keys := range sysctlKeys {
 			for _, key := range keys {
-				paths = append(paths, "net/"+family+"/conf/"+name+"/"+key)
+				paths = append(paths, "net/"+family+"/conf/"+l.Name+"/"+key)
 			}
 		}
 	}
 	for _, path := range paths {
-		value, err := netif.ReadSysctl(path)
-		if isAbsent(err) {
-			continue
-		}
-		if err != nil {
+		if value, err := netif.ReadSysctl(path); err == nil {
+			h.Sysctls[path] = value
+		} else if !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		h.Sysctls[path] = value
 	}
 	return nil
 }

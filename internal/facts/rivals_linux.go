@@ -18,10 +18,7 @@ func readRivals() ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading this network namespace: %w", err)
 	}
-	names, err := filepath.Glob("/proc/[0-9]*/comm")
-	if err != nil {
-		return nil, err
-	}
+	names, _ := filepath.Glob("/proc/[0-9]*/comm") // fails only for an invalid pattern
 	var found []string
 	for _, name := range names {
 		comm, err := os.ReadFile(name)

@@ -3,6 +3,7 @@ package facts
 import (
 	"encoding/binary"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/arp"
@@ -75,13 +76,10 @@ func parseAdvert(packet []byte) (Advert, bool) {
 		return Advert{}, false
 	}
 	size := p.Source.BitLen() / 8
-	rest := payload[8:]
-	for range payload[3] {
-		if len(rest) < size {
-			break
-		}
-		addr, _ := netip.AddrFromSlice(rest[:size])
-		a.Addresses, rest = append(a.Addresses, addr), rest[size:]
+	count := min(int(payload[3]), len(payload[8:])/size)
+	for b := range slices.Chunk(payload[8:8+count*size], size) {
+		addr, _ := netip.AddrFromSlice(b)
+		a.Addresses = append(a.Addresses, addr)
 	}
 	return a, true
 }

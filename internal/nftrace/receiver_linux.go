@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -58,7 +59,6 @@ func (r *receiver) redirect(name, ifname string) error {
 }
 
 func (r *receiver) input(source [6]byte, etherType uint16, b []byte) error {
-	frame := append(append([]byte{}, r.mac...), source[:]...)
-	_, err := r.Write(append(binary.BigEndian.AppendUint16(frame, etherType), b...))
+	_, err := r.Write(slices.Concat(r.mac, source[:], binary.BigEndian.AppendUint16(nil, etherType), b))
 	return err
 }

@@ -1,6 +1,7 @@
 package nftrace
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -145,10 +146,7 @@ func (s *Session) close() {
 
 // output sends a packet of this host.
 func (s *Session) output(p Packet, b []byte) error {
-	next := p.Next
-	if !next.IsValid() {
-		next = p.Destination.Addr()
-	}
+	next := cmp.Or(p.Next, p.Destination.Addr())
 	domain, to := unix.AF_INET6, unix.Sockaddr(&unix.SockaddrInet6{Addr: next.As16()})
 	if next.Is4() {
 		domain, to = unix.AF_INET, &unix.SockaddrInet4{Addr: next.As4()}

@@ -1,8 +1,11 @@
 package rawip
 
 import (
+	"fmt"
+	"net"
 	"os"
 
+	"github.com/mdlayher/packet"
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 )
@@ -19,4 +22,13 @@ func Filter(fd int, program []bpf.Instruction) error {
 	}
 	return os.NewSyscallError("setsockopt",
 		unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}))
+}
+
+// Listen opens a packet socket for the frames of one type on an interface that the program accepts.
+func Listen(ifi *net.Interface, kind packet.Type, etherType int, program []bpf.Instruction) (*packet.Conn, error) {
+	filter, err := bpf.Assemble(program)
+	if err != nil {
+		return nil, fmt.Errorf("assembling the filter: %w", err)
+	}
+	return packet.Listen(ifi, kind, etherType, &packet.Config{Filter: filter})
 }

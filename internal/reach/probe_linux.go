@@ -3,12 +3,14 @@ package reach
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/mdlayher/packet"
@@ -54,13 +56,13 @@ func probeServer(ctx context.Context, way Way, virtual, real netip.AddrPort, now
 
 // probe is one probe of a real server.
 type probe struct {
-	way           Way
 	virtual, real netip.AddrPort
 	from          netip.AddrPort   // local address and port
 	number        uint32           // sequence number of the SYNs
 	tap           *packet.Conn     // receives the replies
 	direct        net.Conn         // to the server's own address
 	tunnel        net.Conn         // nil for DR
+	header        []byte           // of the tunnel
 	mac           net.HardwareAddr // of the server, or of the router in front of it
 	forwarded     int              // number of SYNs for the virtual address
 	replies       replies
@@ -77,7 +79,7 @@ func newProbe(way Way, virtual, real netip.AddrPort) (p *probe, err error) {
 	if !ok || err != nil || source.Unmap() == virtual.Addr() || ifi.Flags&net.FlagLoopback != 0 || way.Tunnel == "" && (route.Gw != nil || len(ifi.HardwareAddr) != 6) {
 		return nil, errNotApplicable
 	}
-	p = &probe{way: way, virtual: virtual, real: real, number: rand.Uint32()}
+	p = &probe{virtual: virtual, real: real, number: rand.Uint32()}
 	p.replies.routed = route.Gw != nil
 	p.from = netip.AddrPortFrom(source.Unmap(), lowestPort+uint16(rand.N(1<<16-lowestPort)))
 	defer func() {
@@ -85,15 +87,11 @@ func newProbe(way Way, virtual, real netip.AddrPort) (p *probe, err error) {
 			p.close()
 		}
 	}()
-	filter, err := bpf.Assemble(repliesTo(p.from))
-	if err != nil {
-		return nil, fmt.Errorf("assembling the filter: %w", err)
-	}
-	kind, network := unix.ETH_P_IP, "ip4:"
+	etherType, network, inner := rawip.EtherIPv4, "ip4:", byte(rawip.IPIP)
 	if real.Addr().Is6() {
-		kind, network = unix.ETH_P_IPV6, "ip6:"
+		etherType, network, inner = rawip.EtherIPv6, "ip6:", rawip.IPv6
 	}
-	if p.tap, err = packet.Listen(ifi, packet.Datagram, kind, &packet.Config{Filter: filter}); err != nil {
+	if p.tap, err = rawip.Listen(ifi, packet.Datagram, etherType, repliesTo(p.from)); err != nil {
 		return nil, fmt.Errorf("listening on %s: %w", ifi.Name, err)
 	}
 	to := real.Addr().String()
@@ -102,14 +100,12 @@ func newProbe(way Way, virtual, real netip.AddrPort) (p *probe, err error) {
 	}
 	switch way.Tunnel {
 	case "ipip":
-		protocol := "4"
-		if real.Addr().Is6() {
-			protocol = "41"
-		}
-		p.tunnel, err = net.Dial(network+protocol, to)
+		p.tunnel, err = net.Dial(fmt.Sprint(network, inner), to)
 	case "gre":
-		p.tunnel, err = net.Dial(network+"47", to)
+		p.header = binary.BigEndian.AppendUint32(nil, uint32(etherType))
+		p.tunnel, err = net.Dial(fmt.Sprint(network, rawip.GRE), to)
 	case "gue":
+		p.header = []byte{0, inner, 0, 0}
 		p.tunnel, err = net.Dial("udp", netip.AddrPortFrom(real.Addr(), way.Port).String())
 	}
 	if err != nil {
@@ -160,26 +156,11 @@ func (p *probe) send() error {
 }
 
 // forward sends a segment like a director: directly to the MAC address, or through the tunnel.
-func (p *probe) forward(s segment) error {
-	b := s.packet().Encode()
-	inner := byte(4)
-	if s.to.Addr().Is6() {
-		inner = 41
-	}
-	var err error
-	switch p.way.Tunnel {
-	case "":
+func (p *probe) forward(s segment) (err error) {
+	if b := s.packet().Encode(); p.tunnel == nil {
 		_, err = p.tap.WriteTo(b, &packet.Addr{HardwareAddr: p.mac})
-	case "ipip":
-		_, err = p.tunnel.Write(b)
-	case "gre":
-		kind := []byte{0, 0, unix.ETH_P_IP >> 8, unix.ETH_P_IP & 0xff}
-		if inner == 41 {
-			kind = []byte{0, 0, unix.ETH_P_IPV6 >> 8, unix.ETH_P_IPV6 & 0xff}
-		}
-		_, err = p.tunnel.Write(append(kind, b...))
-	case "gue":
-		_, err = p.tunnel.Write(append([]byte{0, inner, 0, 0}, b...))
+	} else {
+		_, err = p.tunnel.Write(slices.Concat(p.header, b))
 	}
 	return err
 }

@@ -1,6 +1,7 @@
 package trace
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -26,49 +27,31 @@ func service(in Input) (ipvsctl.LiveService, bool) {
 // table, then the template of a persistent service, then the scheduler.
 func choose(in Input, s ipvsctl.LiveService) Choice {
 	candidates := candidatesOf(s)
-	if c, ok := connection(in); ok {
+	// Without the client's port, this finds any connection of the client.
+	existing := slices.IndexFunc(in.Connections, func(c ipvsctl.Connection) bool {
+		same := c.Client.Addr() == in.Client.Addr() && c.Virtual == in.Target && c.Protocol == in.Protocol
+		return same && !c.Template() && (in.Client.Port() == 0 || c.Client.Port() == in.Client.Port())
+	})
+	if existing >= 0 && in.Client.Port() != 0 {
+		c := in.Connections[existing]
 		return Choice{Real: c.Dest, By: "connection", Why: fmt.Sprintf("the connection table has an entry: %s, expires in %s", c.State, c.Expires), Candidates: candidates}
 	}
 	if t, ok := template(in, s); ok {
 		return Choice{Real: t.Dest, By: "template", Why: fmt.Sprintf("the client is bound to it by persistence, which expires in %s", t.Expires), Candidates: candidates}
 	}
 	c := schedule(s, candidates)
-	c.Candidates = candidates
-	if in.Client.Port() == 0 {
-		if n := slices.IndexFunc(in.Connections, func(c ipvsctl.Connection) bool { return matches(in, c) && !c.Template() }); n >= 0 {
-			c.Why += "; an existing connection of the client goes to " + in.Connections[n].Dest.String()
-		}
+	if existing >= 0 {
+		c.Why += "; an existing connection of the client goes to " + in.Connections[existing].Dest.String()
 	}
 	return c
-}
-
-// matches reports whether an entry has the client's address and the target.
-func matches(in Input, c ipvsctl.Connection) bool {
-	return c.Client.Addr() == in.Client.Addr() && c.Virtual == in.Target && c.Protocol == in.Protocol
-}
-
-func connection(in Input) (ipvsctl.Connection, bool) {
-	i := slices.IndexFunc(in.Connections, func(c ipvsctl.Connection) bool {
-		return matches(in, c) && !c.Template() && c.Client.Port() == in.Client.Port()
-	})
-	if in.Client.Port() == 0 || i < 0 {
-		return ipvsctl.Connection{}, false
-	}
-	return in.Connections[i], true
 }
 
 // template finds the entry that binds the client, or its network, to a real server. With
 // expire_quiescent_template the kernel ignores an entry whose real server has weight 0.
 func template(in Input, s ipvsctl.LiveService) (ipvsctl.Connection, bool) {
-	if s.Persistence == 0 {
-		return ipvsctl.Connection{}, false
-	}
-	bits := int(s.PersistencePrefix)
-	if bits == 0 || bits > in.Client.Addr().BitLen() {
-		bits = in.Client.Addr().BitLen()
-	}
-	network, err := in.Client.Addr().Prefix(bits)
-	if err != nil {
+	all := in.Client.Addr().BitLen()
+	network, err := in.Client.Addr().Prefix(min(cmp.Or(int(s.PersistencePrefix), all), all))
+	if err != nil || s.Persistence == 0 {
 		return ipvsctl.Connection{}, false
 	}
 	for _, c := range in.Connections {
@@ -81,9 +64,7 @@ func template(in Input, s ipvsctl.LiveService) (ipvsctl.Connection, bool) {
 		if i < 0 || ok && quiescent != 0 && s.Dests[i].Weight == 0 {
 			continue
 		}
-		if c.Dest.Port() == 0 {
-			c.Dest = netip.AddrPortFrom(c.Dest.Addr(), s.Dests[i].Key.Port)
-		}
+		c.Dest = netip.AddrPortFrom(c.Dest.Addr(), cmp.Or(c.Dest.Port(), s.Dests[i].Key.Port))
 		return c, true
 	}
 	return ipvsctl.Connection{}, false
@@ -114,25 +95,22 @@ func candidatesOf(s ipvsctl.LiveService) []Candidate {
 // returns false for schedulers that look at more than connections.
 func load(scheduler string, c Candidate) (load, weight uint64, known bool) {
 	switch scheduler {
-	case "lc", "wlc":
-		load = uint64(c.Active)<<8 + uint64(c.Inactive)
+	case "lc":
+		return uint64(c.Active)<<8 + uint64(c.Inactive), 1, true
+	case "wlc":
+		return uint64(c.Active)<<8 + uint64(c.Inactive), uint64(c.Weight), true
 	case "sed", "nq":
-		load = uint64(c.Active) + 1
+		return uint64(c.Active) + 1, uint64(c.Weight), true
 	case "fo", "ovf": // the highest weight wins
-		load = 1
-	default:
-		return 0, 0, false
+		return 1, uint64(c.Weight), true
 	}
-	if scheduler == "lc" {
-		return load, 1, true
-	}
-	return load, uint64(c.Weight), true
+	return 0, 0, false
 }
 
 // schedule predicts the choice of the scheduler, as far as this is possible.
 func schedule(s ipvsctl.LiveService, candidates []Candidate) Choice {
 	in := slices.DeleteFunc(slices.Clone(candidates), func(c Candidate) bool { return c.Out != "" })
-	choice := Choice{By: "scheduler"}
+	choice := Choice{By: "scheduler", Candidates: candidates}
 	switch len(in) {
 	case 0:
 		choice.Why = "no real server accepts new connections"
@@ -143,11 +121,10 @@ func schedule(s ipvsctl.LiveService, candidates []Candidate) Choice {
 	}
 	best, tied := winners(s.Scheduler, in)
 	switch {
+	case hashes[s.Scheduler] != "":
+		choice.Why = s.Scheduler + " chooses by a hash of " + hashes[s.Scheduler] + ", which the kernel does not show"
 	case best == nil:
 		choice.Why = s.Scheduler + " takes turns by weight, and the kernel does not show whose turn it is"
-		if hashes[s.Scheduler] != "" {
-			choice.Why = s.Scheduler + " chooses by a hash of " + hashes[s.Scheduler] + ", which the kernel does not show"
-		}
 	case tied > 1:
 		choice.Why = fmt.Sprintf("%s: %d candidates have the same load, and the kernel takes the first in its list", s.Scheduler, tied)
 	case s.Scheduler == "fo" || s.Scheduler == "ovf":
@@ -175,19 +152,12 @@ func winners(scheduler string, in []Candidate) (*Candidate, int) {
 			return &idle[0], len(idle)
 		}
 	}
-	less := func(a, b Candidate) bool {
+	compare := func(a, b Candidate) int {
 		loadA, weightA, _ := load(scheduler, a)
 		loadB, weightB, _ := load(scheduler, b)
-		return loadA*weightB < loadB*weightA
+		return cmp.Compare(loadA*weightB, loadB*weightA)
 	}
-	best, tied := in[0], 1
-	for _, c := range in[1:] {
-		switch {
-		case less(c, best):
-			best, tied = c, 1
-		case !less(best, c):
-			tied++
-		}
-	}
-	return &best, tied
+	best := slices.MinFunc(in, compare)
+	tied := slices.DeleteFunc(slices.Clone(in), func(c Candidate) bool { return compare(c, best) != 0 })
+	return &best, len(tied)
 }

@@ -44,17 +44,16 @@ func parseFrame(b []byte) (Frame, bool) {
 	}
 	f := Frame{DestinationMAC: net.HardwareAddr(b[:6]).String(), SourceMAC: net.HardwareAddr(b[6:12]).String()}
 	kind := binary.BigEndian.Uint16(b[12:])
-	if kind != rawip.EtherIPv4 && kind != rawip.EtherIPv6 {
-		return Frame{}, false
-	}
 	p, ok := rawip.Parse(b[etherLen:])
-	if !ok {
+	if !ok || kind != rawip.EtherIPv4 && kind != rawip.EtherIPv6 {
 		return Frame{}, false
 	}
 	f.Length = p.Length
-	if inner, by, ok := unwrap(p); ok {
-		f.Outer = &Outer{by.String(), p.Source, p.Destination}
-		p = inner
+	if by, header := tunnel(p); header >= 0 && header <= len(p.Payload) {
+		if inner, ok := rawip.Parse(p.Payload[header:]); ok {
+			f.Outer = &Outer{by.String(), p.Source, p.Destination}
+			p = inner
+		}
 	}
 	f.Protocol = p.Protocol
 	var ports [2]uint16
@@ -114,16 +113,6 @@ const (
 	// and the control flag. The other bits are the length of the options, in 32-bit words.
 	gueKind = 0xe0
 )
-
-// unwrap returns the packet inside the tunnel packet p, and the type of the tunnel.
-func unwrap(p rawip.Packet) (inner rawip.Packet, by ipvsctl.TunnelType, ok bool) {
-	by, header := tunnel(p)
-	if header < 0 || header > len(p.Payload) {
-		return rawip.Packet{}, 0, false
-	}
-	inner, ok = rawip.Parse(p.Payload[header:])
-	return inner, by, ok
-}
 
 // tunnel returns the type of tunnel that p may belong to, and the length of its header, or
 // -1 if it belongs to none. GUE can use any port; other UDP payloads that begin like GUE

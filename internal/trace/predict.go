@@ -1,6 +1,7 @@
 package trace
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/netip"
@@ -54,8 +55,6 @@ type route struct {
 	journey *Journey
 	mac     net.HardwareAddr // of the director
 	ifname  string           // receives the client's packet
-	back    string           // the next hop of the reply: the client or its router
-	backMAC string
 	example string
 }
 
@@ -74,20 +73,19 @@ func (r *route) director() bool {
 			return true
 		}
 	}
-	if r.Segment != nil {
-		for q, answers := range r.Segment.Owners {
-			if q.Address != vip || len(answers) == 0 {
-				continue
-			}
-			r.mac, r.ifname = answers[0].MAC, q.Interface
-			r.journey.Director = r.name(r.mac)
-			if len(answers) > 1 {
-				r.unknown("which of %d stations gets the packet: all of them answer for %s (see haldir arp %s)", len(answers), vip, vip)
-			}
-			return true
+	segment := cmp.Or(r.Segment, &facts.Segment{})
+	for q, answers := range segment.Owners {
+		if q.Address != vip || len(answers) == 0 {
+			continue
 		}
+		r.mac, r.ifname = answers[0].MAC, q.Interface
+		r.journey.Director = cmp.Or(r.Directory.Name(r.mac), r.mac.String(), "an unknown station")
+		if len(answers) > 1 {
+			r.unknown("which of %d stations gets the packet: all of them answer for %s (see haldir arp %s)", len(answers), vip, vip)
+		}
+		return true
 	}
-	if r.Segment != nil && len(r.Segment.Unknown) > 0 {
+	if len(segment.Unknown) > 0 {
 		r.journey.Ends = fmt.Sprintf("this host could not find out which station has %s", vip)
 		return false
 	}
@@ -99,36 +97,20 @@ func (r *route) director() bool {
 	return false
 }
 
-// name returns the name of the machine with this MAC, or the MAC itself.
-func (r *route) name(mac net.HardwareAddr) string {
-	if name := r.Directory.Name(mac); name != "" {
-		return name
-	}
-	if mac == nil {
-		return "an unknown station"
-	}
-	return mac.String()
-}
-
 // arrives adds the hop to the director, from the client or from its router.
 func (r *route) arrives() {
 	hop := Hop{
 		From: "client " + r.Client.Addr().String(), To: "director " + r.journey.Director, Source: r.Client, Destination: r.Target,
 		DestinationMAC: r.mac.String(),
 	}
-	var mac net.HardwareAddr
-	r.back = hop.From
-	if r.near(r.ifname, r.Client.Addr()) {
-		mac = r.Host.MACOf(r.Client.Addr())
-	} else {
+	switch way := r.Host.Ways[r.Client.Addr()]; {
+	case r.near(r.ifname, r.Client.Addr()):
+		hop.SourceMAC = r.Host.MACOf(r.Client.Addr()).String()
+	case way.Gateway.IsValid():
+		hop.From, hop.SourceMAC = "router "+way.Gateway.String(), r.Host.MACOf(way.Gateway).String()
+	default:
 		hop.From = "the router between client and director"
-		if way, ok := r.Host.Ways[r.Client.Addr()]; ok && way.Gateway.IsValid() {
-			hop.From = "router " + way.Gateway.String()
-			mac = r.Host.MACOf(way.Gateway)
-		}
-		r.back = hop.From
 	}
-	hop.SourceMAC, r.backMAC = mac.String(), mac.String()
 	r.journey.Hops = append(r.journey.Hops, hop)
 }
 
@@ -203,12 +185,18 @@ func (r *route) forwarded(d ipvsctl.Dest) {
 	switch d.Forward {
 	case ipvsctl.DR:
 		if way.Gateway.IsValid() {
+			r.journey.Hops = append(r.journey.Hops, hop)
 			r.journey.Ends = fmt.Sprintf("%s is behind router %s, which sends packets for %s back to the director", server, way.Gateway, r.Target.Addr())
+			return
 		}
-		r.direct(server, hop)
+		needs := hiddenNeeds(r.Target.Addr())
+		if named, ok := r.configured(); ok && named.Redirect {
+			needs = []string{fmt.Sprintf("an nftables rule that redirects %s to the server's port, because it does not have the address", r.Target)}
+		}
+		r.direct(server, hop, needs)
 	case ipvsctl.TUN:
 		hop.Outer = &Outer{d.Tunnel.Type.String(), way.Source, real.Addr()}
-		r.direct(server, hop)
+		r.direct(server, hop, tunnelNeeds(d, r.Target.Addr()))
 	case ipvsctl.NAT:
 		hop.Destination = real
 		r.translated(server, real, hop)
@@ -216,20 +204,6 @@ func (r *route) forwarded(d ipvsctl.Dest) {
 			r.journey.Needs = append(r.journey.Needs,
 				"no direct route to the client, which is in the same network, or the reply bypasses the director")
 		}
-	}
-	if r.journey.Ends != "" {
-		r.journey.Reply, r.journey.Needs = "", nil
-		r.journey.Hops = r.journey.Hops[:2]
-	}
-	if d.Forward == ipvsctl.TUN {
-		r.journey.Needs = append(tunnelNeeds(d, r.Target.Addr()), r.journey.Needs...)
-	}
-	if d.Forward == ipvsctl.DR && r.journey.Ends == "" {
-		needs := hiddenNeeds(r.Target.Addr())
-		if named, ok := r.configured(); ok && named.Redirect {
-			needs = []string{fmt.Sprintf("an nftables rule that redirects %s to the server's port, because it does not have the address", r.Target)}
-		}
-		r.journey.Needs = append(needs, r.journey.Needs...)
 	}
 }
 
@@ -255,28 +229,26 @@ func tunnelNeeds(d ipvsctl.Dest, vip netip.Addr) []string {
 
 // direct adds the hops with direct routing and tunnels: the real server replies directly to
 // the client.
-func (r *route) direct(server string, hop Hop) {
-	r.journey.Hops = append(r.journey.Hops, hop)
-	answer := Hop{From: server, To: r.back, SourceMAC: hop.DestinationMAC, DestinationMAC: r.backMAC, Source: r.Target, Destination: r.Client}
+func (r *route) direct(server string, hop Hop, needs []string) {
+	arrival := r.journey.Hops[0]
+	answer := Hop{From: server, To: arrival.From, SourceMAC: hop.DestinationMAC, DestinationMAC: arrival.SourceMAC, Source: r.Target, Destination: r.Client}
 	if hop.Outer != nil {
 		answer.SourceMAC, answer.DestinationMAC = "", ""
 		answer.To = "its own next hop to the client"
 	} else if !r.near(r.ifname, r.Client.Addr()) {
 		answer.To, answer.DestinationMAC = "its own router", ""
 	}
-	r.journey.Hops = append(r.journey.Hops, answer)
-	r.journey.Needs = []string{
-		fmt.Sprintf("a server that listens on %s", r.Target),
-		"a route to " + r.Client.Addr().String(),
-	}
+	r.journey.Hops = append(r.journey.Hops, hop, answer)
+	r.journey.Needs = append(needs, "a server that listens on "+r.Target.String(), "a route to "+r.Client.Addr().String())
 	r.journey.Reply = "directly from the real server to the client, with " + r.Target.String() + " as its source, bypassing the director"
 }
 
 // translated adds the hops with NAT: the reply returns through the director.
 func (r *route) translated(server string, real netip.AddrPort, hop Hop) {
+	arrival := r.journey.Hops[0]
 	r.journey.Hops = append(r.journey.Hops, hop,
 		Hop{From: server, To: hop.From, SourceMAC: hop.DestinationMAC, DestinationMAC: hop.SourceMAC, Source: real, Destination: r.Client},
-		Hop{From: hop.From, To: r.back, SourceMAC: r.mac.String(), DestinationMAC: r.backMAC, Source: r.Target, Destination: r.Client})
+		Hop{From: hop.From, To: arrival.From, SourceMAC: arrival.DestinationMAC, DestinationMAC: arrival.SourceMAC, Source: r.Target, Destination: r.Client})
 	r.journey.Needs = []string{
 		fmt.Sprintf("a server that listens on %s", real),
 		"a default route to the director's address in its network, or the reply bypasses the director",
