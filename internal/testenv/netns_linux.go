@@ -24,13 +24,14 @@ const insideVariable = "HALDIR_TEST_INSIDE_NETNS"
 // tests, and ends with them. Without root there is no new namespace, and tests that call Root
 // skip.
 func Main(m *testing.M) int {
-	if os.Geteuid() != 0 || os.Getenv(insideVariable) != "" {
-		if os.Getenv(insideVariable) != "" {
-			if err := SetUp("lo"); err != nil {
-				println("setting up lo:", err.Error())
-				return 1
-			}
+	if os.Getenv(insideVariable) != "" {
+		if err := SetUp("lo"); err != nil {
+			println("setting up lo:", err.Error())
+			return 1
 		}
+		return m.Run()
+	}
+	if os.Geteuid() != 0 {
 		return m.Run()
 	}
 	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
@@ -40,16 +41,11 @@ func Main(m *testing.M) int {
 	// Pdeathsig is tied to the thread that starts the child.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	err := cmd.Run()
-	var exit *exec.ExitError
-	switch {
-	case err == nil:
-		return 0
-	case errors.As(err, &exit):
-		return exit.ExitCode()
+	if err := cmd.Run(); cmd.ProcessState == nil {
+		println("starting the tests in a new network namespace:", err.Error())
+		return 1
 	}
-	println("starting the tests in a new network namespace:", err.Error())
-	return 1
+	return cmd.ProcessState.ExitCode()
 }
 
 // SetUp sets an interface of the current network namespace up and adds addresses, such as

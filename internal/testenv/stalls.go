@@ -51,14 +51,8 @@ func (s *Stalls) Within(from, to time.Time) (sum time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, one := range s.all {
-		begin, end := one.from, one.to
-		if begin.Before(from) {
-			begin = from
-		}
-		if end.After(to) {
-			end = to
-		}
-		sum += max(end.Sub(begin), 0)
+		// The overlap of two periods is the shortest time from a beginning to an end.
+		sum += max(0, min(one.to.Sub(one.from), one.to.Sub(from), to.Sub(one.from), to.Sub(from)))
 	}
 	return sum
 }

@@ -27,12 +27,8 @@ const Patience = time.Minute
 // Await waits until a condition is met. It fails the test if that takes longer than Patience.
 func Await(tb testing.TB, what string, met func() bool) {
 	tb.Helper()
-	poll := time.NewTicker(2 * time.Millisecond)
-	defer poll.Stop()
-	for limit := time.After(Patience); !met(); {
-		select {
-		case <-poll.C:
-		case <-limit:
+	for limit := time.Now().Add(Patience); !met(); time.Sleep(2 * time.Millisecond) {
+		if time.Now().After(limit) {
 			tb.Fatalf("waited %v for %s", Patience, what)
 		}
 	}
