@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/wake"
 )
 
 // pollEvery is the interval between checks of a condition.
@@ -15,17 +16,13 @@ const pollEvery = 5 * time.Millisecond
 // Await polls a condition until it returns nil. If ctx ends first, Await returns the last error of the
 // condition.
 func Await(ctx context.Context, what string, condition func(context.Context) error) error {
-	ticker := time.NewTicker(pollEvery)
-	defer ticker.Stop()
 	for {
 		err := condition(ctx)
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return fmt.Errorf("waiting for %s: %w: %w", what, context.Cause(ctx), err)
+		if cause := wake.After(ctx, pollEvery); cause != nil {
+			return fmt.Errorf("waiting for %s: %w: %w", what, cause, err)
 		}
 	}
 }
@@ -79,12 +76,20 @@ func inState(status control.Status, state string) error {
 	return nil
 }
 
-// exit returns the error of the supervisor, if it has ended.
+// exit returns the error of a supervisor that is not running, if it has ever run.
 func (n *Node) exit() error {
-	if n.director == nil || n.director.running() {
+	if n.director == nil {
 		return nil
 	}
 	return n.director.err
+}
+
+// awaitServing waits until the node is master, and has all real servers in its pool.
+func (n *Node) awaitServing(ctx context.Context) error {
+	if _, err := n.AwaitState(ctx, "master"); err != nil || !n.cluster.Spec.balances() {
+		return err
+	}
+	return n.AwaitPool(ctx, n.cluster.Spec.pool())
 }
 
 // AwaitPool waits until the node's kernel has this number of real servers in each service.

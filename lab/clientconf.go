@@ -57,10 +57,9 @@ func (s Spec) service(protocol string) (Service, bool) {
 func (s Spec) realPorts(streams bool) []uint16 {
 	var ports []uint16
 	for _, service := range s.Services {
-		if service.Stream != streams {
-			continue
+		if service.Stream == streams {
+			ports = append(ports, cmp.Or(service.RealPort, service.Port))
 		}
-		ports = append(ports, cmp.Or(service.RealPort, service.Port))
 	}
 	slices.Sort(ports)
 	return slices.Compact(ports)

@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,19 +20,6 @@ type Options struct {
 	Log   *slog.Logger
 }
 
-func (o Options) filled() (Options, error) {
-	if o.Haldir == "" {
-		var err error
-		if o.Haldir, err = os.Executable(); err != nil {
-			return o, fmt.Errorf("finding the running program: %w", err)
-		}
-	}
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
-	return o, nil
-}
-
 // Cluster is a lab. Its methods are not safe for concurrent use, unless documented otherwise.
 type Cluster struct {
 	Spec Spec
@@ -40,8 +28,7 @@ type Cluster struct {
 
 	options Options
 	lease   *lease
-	nodes   map[string]*Node
-	order   []*Node
+	order   []*Node // all nodes, in the order of their creation
 	clients []*ClientRun
 }
 
@@ -51,10 +38,13 @@ func New(spec Spec, options Options) (*Cluster, error) {
 	if err := spec.Validate(); err != nil {
 		return nil, err
 	}
-	options, err := options.filled()
-	if err != nil {
-		return nil, err
+	if options.Haldir == "" {
+		var err error
+		if options.Haldir, err = os.Executable(); err != nil {
+			return nil, fmt.Errorf("finding the running program: %w", err)
+		}
 	}
+	options.Log = cmp.Or(options.Log, slog.New(slog.DiscardHandler))
 	swept, err := Sweep()
 	if err != nil {
 		options.Log.Warn("removing the leftovers of earlier labs", "error", err)
@@ -66,27 +56,11 @@ func New(spec Spec, options Options) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Cluster{Spec: spec, options: options, lease: lease, nodes: make(map[string]*Node)}
-	c.ConfigPath = filepath.Join(c.Dir(), "haldir.toml")
-	if err := c.prepare(); err != nil {
+	c := &Cluster{Spec: spec, options: options, lease: lease, ConfigPath: filepath.Join(lease.dir, "haldir.toml")}
+	if err := c.build(); err != nil {
 		return nil, errors.Join(fmt.Errorf("building the lab: %w", err), c.Close())
 	}
 	return c, nil
-}
-
-func (c *Cluster) prepare() error {
-	if err := os.WriteFile(c.ConfigPath, []byte(c.Spec.Configuration()), 0o644); err != nil {
-		return fmt.Errorf("writing the configuration: %w", err)
-	}
-	if err := c.build(); err != nil {
-		return err
-	}
-	for _, n := range c.order {
-		if err := os.MkdirAll(n.RunDir(), 0o755); err != nil {
-			return fmt.Errorf("making the run directory of %s: %w", n.Name, err)
-		}
-	}
-	return nil
 }
 
 // Dir returns the lab's directory, with the configuration and the run directory and logs of each node. Close
@@ -95,11 +69,11 @@ func (c *Cluster) Dir() string { return c.lease.dir }
 
 // Node returns the node with this name; it panics if there is none.
 func (c *Cluster) Node(name string) *Node {
-	n := c.nodes[name]
-	if n == nil {
+	i := slices.IndexFunc(c.order, func(n *Node) bool { return n.Name == name })
+	if i < 0 {
 		panic("lab: no node " + name)
 	}
-	return n
+	return c.order[i]
 }
 
 // Nodes returns the nodes of a kind, in order.
@@ -116,6 +90,10 @@ func (c *Cluster) Start(ctx context.Context) error {
 	if err := c.StartServers(ctx); err != nil {
 		return err
 	}
+	return c.startDirectors()
+}
+
+func (c *Cluster) startDirectors() error {
 	for _, n := range c.Nodes(KindDirector) {
 		if err := n.StartDirector(); err != nil {
 			return err
@@ -128,13 +106,11 @@ func (c *Cluster) Start(ctx context.Context) error {
 // directors.
 func (c *Cluster) StartServers(ctx context.Context) error {
 	for _, n := range c.servers() {
-		if err := n.StartResponder(ctx); err != nil {
-			return err
+		err := n.StartResponder(ctx)
+		if err == nil && c.Spec.serves(n.Kind) {
+			err = n.ApplyRealServer(ctx)
 		}
-		if !c.Spec.serves(n.Kind) {
-			continue
-		}
-		if err := n.ApplyRealServer(ctx); err != nil {
+		if err != nil {
 			return err
 		}
 	}

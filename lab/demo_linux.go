@@ -184,10 +184,8 @@ func (d *demo) setUp(ctx context.Context) error {
 
 func (d *demo) elect(ctx context.Context) error {
 	began := time.Now()
-	for _, n := range d.cluster.Nodes(KindDirector) {
-		if err := n.StartDirector(); err != nil {
-			return err
-		}
+	if err := d.cluster.startDirectors(); err != nil {
+		return err
 	}
 	d.say("d1 and d2 run haldir. There is no master yet: both wait for adverts of one.")
 	d1 := d.cluster.Node("d1")
@@ -215,15 +213,14 @@ func (d *demo) send(ctx context.Context) error {
 		return err
 	}
 	d.say("The client sends %d UDP requests and %d TCP connections a second to %s.", d.spec.Client.UDP, d.spec.Client.TCP, d.spec.VIP())
-	by := d.answering("d1")
-	if err := d.calm(ctx, by...); err != nil {
+	if err := d.calm(ctx, "d1"); err != nil {
 		return err
 	}
 	d.recorder.begin(ctx)
 	if err := d.begin(ctx, act{phase: "steady", title: "All is well", spotless: true}); err != nil {
 		return err
 	}
-	if err := d.calm(ctx, by...); err != nil {
+	if err := d.calm(ctx, "d1"); err != nil {
 		return err
 	}
 	switch d.spec.Lab.Forward {
@@ -235,14 +232,6 @@ func (d *demo) send(ctx context.Context) error {
 		d.say("All real servers answer, and their replies bypass the director.")
 	}
 	return nil
-}
-
-// answering returns the nodes that answer the client while this director is master.
-func (d *demo) answering(master string) []string {
-	if d.spec.balances() {
-		return d.reals()
-	}
-	return []string{master}
 }
 
 // scene is an act with its text.
@@ -309,45 +298,28 @@ func (d *demo) show(ctx context.Context, s scene) error {
 	if err := d.cluster.do(ctx, s.step); err != nil {
 		return err
 	}
-	master := d.cluster.Node(s.master)
-	if _, err := master.AwaitState(ctx, "master"); err != nil {
+	if err := d.cluster.Node(s.master).awaitServing(ctx); err != nil {
 		return err
 	}
-	by := d.answering(s.master)
-	if d.spec.balances() {
-		if err := master.AwaitPool(ctx, len(by)); err != nil {
-			return err
-		}
-	}
-	if err := d.calm(ctx, by...); err != nil {
+	if err := d.calm(ctx, s.master); err != nil {
 		return err
 	}
 	d.say("%s", s.ends)
 	return nil
 }
 
-// reals returns the names of the real servers.
-func (d *demo) reals() []string {
-	var names []string
-	for _, n := range d.cluster.Nodes(KindReal) {
-		names = append(names, n.Name)
+// calm waits until all requests have been answered for some time, by all real servers or else only by the master.
+func (d *demo) calm(ctx context.Context, master string) error {
+	by := []string{master}
+	if d.spec.balances() {
+		by = d.spec.nodeNames(KindReal)
 	}
-	return names
-}
-
-// calm waits until only these nodes have answered all requests for some time.
-func (d *demo) calm(ctx context.Context, by ...string) error {
 	good := 0
 	return d.client.Until(ctx, "udp", fmt.Sprintf("answers by %v to every request", by), func(t traffic.Tick) bool {
-		ok := t.Sent > 0 && t.Good() == t.Sent && len(t.Answered) == len(by)
-		for _, name := range by {
-			ok = ok && t.Answered[name] > 0
-		}
-		if !ok {
-			good = 0
-			return false
-		}
 		good++
+		if t.Sent == 0 || t.Good() != t.Sent || len(t.Answered) != len(by) || slices.ContainsFunc(by, func(name string) bool { return t.Answered[name] == 0 }) {
+			good = 0
+		}
 		return good >= 20
 	})
 }

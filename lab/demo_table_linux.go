@@ -30,9 +30,9 @@ func (d *demo) result(reports []traffic.Report, remarks []string) string {
 		failed += tcp.Failed()
 		sent += r.Sent
 		skipped += r.Skipped
-		rows = append(rows, []string{a.title, outage(r), a.limit(), fmt.Sprint(r.Failed()), fmt.Sprint(r.Sent), served(r)})
+		rows = append(rows, []string{a.title, outage(r.Gap.Duration), outage(a.floor), fmt.Sprint(r.Failed()), fmt.Sprint(r.Sent), served(r)})
 		if a.floor > 0 {
-			notes = append(notes, a.limit()+": "+a.why)
+			notes = append(notes, outage(a.floor)+": "+a.why)
 		}
 	}
 	var b strings.Builder
@@ -61,21 +61,13 @@ func pace(wanted int, sent, skipped uint64) string {
 	return fmt.Sprintf("This machine was too slow for %d requests a second: the client sent %d, and did not make up for the others.", wanted, achieved)
 }
 
-func outage(r traffic.Report) string {
-	if r.Gap.Duration == 0 {
+// outage formats the duration of an outage.
+func outage(d time.Duration) string {
+	if d == 0 {
 		return "none"
 	}
-	return fmt.Sprintf("%.0f ms", milliseconds(r.Gap.Duration))
+	return fmt.Sprintf("%.0f ms", float64(d)/float64(time.Millisecond))
 }
-
-func (a act) limit() string {
-	if a.floor == 0 {
-		return "none"
-	}
-	return fmt.Sprintf("%.0f ms", milliseconds(a.floor))
-}
-
-func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
 func served(r traffic.Report) string {
 	var parts []string

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -31,11 +32,10 @@ func (n *Node) StartDirector() error {
 		"-c", cmp.Or(n.ConfigPath, n.cluster.ConfigPath), "--run-dir", n.RunDir(), "--state-dir", n.StateDir()}
 	argv = append(argv, n.cluster.options.Flags...)
 	p, err := start(n.ns, "haldir run on "+n.Name, n.LogPath("haldir"), argv, nil, nil)
-	if err != nil {
-		return err
+	if err == nil {
+		n.director = p
 	}
-	n.director = p
-	return nil
+	return err
 }
 
 // Running reports whether the node's supervisor is running.
@@ -57,7 +57,7 @@ func (n *Node) StopDirector(ctx context.Context) error {
 
 // Status returns the status of the node.
 func (n *Node) Status(ctx context.Context) (control.Status, error) {
-	status, err := control.NewClient(filepath.Join(n.RunDir(), "haldir.sock")).Status(ctx)
+	status, err := control.NewClient(filepath.Join(n.RunDir(), control.SocketName)).Status(ctx)
 	if err != nil {
 		return status, fmt.Errorf("%s: %w", n.Name, err)
 	}
@@ -79,24 +79,16 @@ func (n *Node) Processes() (map[process.Role]int, error) {
 	for _, entry := range entries {
 		pid, err := strconv.Atoi(entry.Name())
 		state, parent := process.StateOf(filepath.Join("/proc", entry.Name(), "stat"))
-		if role, ok := roleOf(pid); ok && err == nil && state != "Z" && parent == strconv.Itoa(supervisor) {
-			found[role] = pid
+		if err != nil || state == "Z" || parent != strconv.Itoa(supervisor) {
+			continue
+		}
+		// The command line of a child shows its role: "haldir internal-speaker".
+		cmdline, _ := os.ReadFile(filepath.Join("/proc", entry.Name(), "cmdline"))
+		for _, role := range everyRole {
+			if slices.Contains(strings.Split(string(cmdline), "\x00"), "internal-"+string(role)) {
+				found[role] = pid
+			}
 		}
 	}
 	return found, nil
-}
-
-// roleOf reads the role of a child from its command line: "haldir internal-speaker".
-func roleOf(pid int) (process.Role, bool) {
-	cmdline, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
-	if err != nil {
-		return "", false
-	}
-	for arg := range strings.SplitSeq(string(cmdline), "\x00") {
-		switch role := process.Role(strings.TrimPrefix(arg, "internal-")); role {
-		case process.Speaker, process.Director, process.Checker:
-			return role, strings.HasPrefix(arg, "internal-")
-		}
-	}
-	return "", false
 }

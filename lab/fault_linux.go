@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"syscall"
 
@@ -59,7 +58,7 @@ func (n *Node) KillAll() error {
 	for _, sig := range []syscall.Signal{syscall.SIGSTOP, syscall.SIGKILL} {
 		for _, role := range roles {
 			if pid, ok := processes[role]; ok {
-				if err := syscall.Kill(pid, sig); err != nil && !errors.Is(err, os.ErrProcessDone) && !errors.Is(err, syscall.ESRCH) {
+				if err := syscall.Kill(pid, sig); err != nil && !errors.Is(err, syscall.ESRCH) {
 					errs = append(errs, fmt.Errorf("sending %s to the %s of %s: %w", sig, role, n.Name, err))
 				}
 			}
@@ -109,18 +108,16 @@ func (n *Node) Silence() error {
 // Restore ends Cut, Silence and Partition for the node's port.
 func (n *Node) Restore() error {
 	return n.port(func(links *netlink.Handle, link netlink.Link) error {
-		return errors.Join(enslave(n.cluster.nodes[Switch].ns, n.Name), isolate(links, link, false), links.LinkSetUp(link))
+		return errors.Join(enslave(n.cluster.Node(Switch).ns, n.Name), isolate(links, link, false), links.LinkSetUp(link))
 	})
 }
 
 // port changes the switch's end of the node's cable.
 func (n *Node) port(change func(*netlink.Handle, netlink.Link) error) error {
-	switch n.Kind {
-	case KindDirector, KindReal, KindRouter:
-	default:
+	if n.Kind == KindSwitch || n.Kind == KindClient {
 		return fmt.Errorf("%s has no port at the switch", n.Name)
 	}
-	ns := n.cluster.nodes[Switch].ns
+	ns := n.cluster.Node(Switch).ns
 	return ns.change("changing the switch port of", n.Name, func(link netlink.Link) error { return change(ns.links.Handle, link) })
 }
 

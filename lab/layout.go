@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 )
 
 // networks are the networks of the lab in one IP family.
@@ -122,15 +123,12 @@ type place struct {
 	private bool // it is only in the private network
 }
 
-// network returns the network of the node; invalid for the switch.
+// network returns the network of a node other than the switch.
 func (p place) network(f networks) netip.Prefix {
-	switch p.kind {
-	case KindSwitch:
-		return netip.Prefix{}
-	case KindClient:
+	switch {
+	case p.kind == KindClient:
 		return f.clientSide
-	}
-	if p.private {
+	case p.private:
 		return f.private
 	}
 	return f.segment
@@ -178,10 +176,7 @@ func (s Spec) serves(k Kind) bool { return k == KindReal || k == KindDirector &&
 
 // pool returns the number of real servers of each service.
 func (s Spec) pool() int {
-	if s.Lab.DirectorsServe {
-		return s.Lab.RealServers + s.Lab.Directors
-	}
-	return s.Lab.RealServers
+	return len(slices.DeleteFunc(s.layout(), func(p place) bool { return !s.serves(p.kind) }))
 }
 
 func directorName(i int) string { return fmt.Sprintf("d%d", i+1) }

@@ -1,11 +1,11 @@
 package lab
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -36,10 +36,7 @@ func takeLease() (*lease, error) {
 	for serial := 1; ; serial++ {
 		id := fmt.Sprintf("%d-%d", os.Getpid(), serial)
 		l := &lease{id: id, dir: filepath.Join(leaseRoot, id)}
-		if err := os.MkdirAll(leaseRoot, 0o755); err != nil {
-			return nil, fmt.Errorf("making the folder of the labs: %w", err)
-		}
-		err := os.Mkdir(l.dir, 0o755)
+		err := cmp.Or(os.MkdirAll(leaseRoot, 0o755), os.Mkdir(l.dir, 0o755))
 		if errors.Is(err, os.ErrExist) {
 			continue
 		}
@@ -82,10 +79,7 @@ func (l *lease) release() error {
 // Sweep removes the leftovers of labs whose process was killed, and returns their identifiers.
 func Sweep() ([]string, error) {
 	entries, err := os.ReadDir(leaseRoot)
-	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("listing the labs: %w", err)
 	}
 	var swept []string
@@ -107,16 +101,9 @@ func Sweep() ([]string, error) {
 
 // removeTraces removes the namespaces of a lab and then, if that succeeded, its directory.
 func removeTraces(id string) error {
-	mounts, err := os.ReadDir(netnsRoot)
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("listing network namespaces: %w", err)
-	}
-	var errs []error
-	for _, m := range mounts {
-		if !strings.HasPrefix(m.Name(), namePrefix+id+"-") {
-			continue
-		}
-		path := filepath.Join(netnsRoot, m.Name())
+	mounts, err := filepath.Glob(filepath.Join(netnsRoot, namePrefix+id+"-*"))
+	errs := []error{err}
+	for _, path := range mounts {
 		if err := unix.Unmount(path, unix.MNT_DETACH); err != nil && !errors.Is(err, unix.EINVAL) {
 			errs = append(errs, fmt.Errorf("unmounting %s: %w", path, err))
 		}

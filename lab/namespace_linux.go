@@ -43,16 +43,16 @@ func (l links) NeighList(index, family int) ([]netlink.Neigh, error) {
 
 // newNamespace creates a named namespace with lo up.
 func newNamespace(name string) (*namespace, error) {
-	n := &namespace{name: name, calls: make(chan func()), ended: make(chan struct{})}
-	made := make(chan error)
-	go thread.Do(func() { n.live(made) })
-	if err := <-made; err != nil {
-		<-n.ended
-		return nil, fmt.Errorf("making network namespace %s: %w", name, err)
-	}
-	if err := n.do(n.setUp); err != nil {
+	n := &namespace{name: name, fd: netns.None(), calls: make(chan func()), ended: make(chan struct{})}
+	go thread.Do(func() {
+		defer close(n.ended)
+		for call := range n.calls {
+			call()
+		}
+	})
+	if err := n.do(n.enter); err != nil {
 		n.close()
-		return nil, fmt.Errorf("setting up network namespace %s: %w", name, err)
+		return nil, fmt.Errorf("making network namespace %s: %w", name, err)
 	}
 	return n, nil
 }
@@ -70,24 +70,14 @@ func mountNames() error {
 	return errors.Join(unix.Mount(netnsRoot, netnsRoot, "none", unix.MS_BIND|unix.MS_REC, ""), share())
 }
 
-// live is the namespace's thread.
-func (n *namespace) live(made chan<- error) {
-	defer close(n.ended)
-	err := unix.Unshare(unix.CLONE_NEWUTS)
-	if err == nil {
-		n.fd, err = netns.NewNamed(n.name)
+// enter creates the namespaces, and moves the calling thread into them.
+func (n *namespace) enter() (err error) {
+	if err := unix.Unshare(unix.CLONE_NEWUTS); err != nil {
+		return err
 	}
-	made <- err
-	if err != nil {
-		return
+	if n.fd, err = netns.NewNamed(n.name); err != nil {
+		return err
 	}
-	for call := range n.calls {
-		call()
-	}
-}
-
-func (n *namespace) setUp() error {
-	var err error
 	if n.links.Handle, err = netlink.NewHandle(); err != nil {
 		return fmt.Errorf("opening netlink: %w", err)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"slices"
 	"syscall"
@@ -52,10 +53,7 @@ func (n *Node) Do(fn func() error) error { return n.ns.do(fn) }
 
 // Rename changes the host name of the node. haldir finds its own part of the configuration by that name.
 func (n *Node) Rename(name string) error {
-	if err := n.Do(func() error { return unix.Sethostname([]byte(name)) }); err != nil {
-		return fmt.Errorf("changing the host name of %s: %w", n.Name, err)
-	}
-	return nil
+	return n.Do(func() error { return os.NewSyscallError("sethostname", unix.Sethostname([]byte(name))) })
 }
 
 // Has reports whether the node's kernel has an address, on any interface.

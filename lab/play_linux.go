@@ -107,14 +107,8 @@ func begin(ctx context.Context, c *Cluster, watch func(traffic.Tick)) (*ClientRu
 	if err := c.Start(ctx); err != nil {
 		return nil, err
 	}
-	first := c.Nodes(KindDirector)[0]
-	if _, err := first.AwaitState(ctx, "master"); err != nil {
+	if err := c.Nodes(KindDirector)[0].awaitServing(ctx); err != nil {
 		return nil, err
-	}
-	if c.Spec.Lab.Forward != ForwardNone {
-		if err := first.AwaitPool(ctx, c.Spec.pool()); err != nil {
-			return nil, err
-		}
 	}
 	client, err := c.StartClient(ctx, watch)
 	if err != nil {
@@ -183,13 +177,9 @@ func accountTable(reports []traffic.Report, phases []string) string {
 			if !ok || r.Sent == 0 {
 				continue
 			}
-			gap := "none"
-			if r.Gap.Failed > 0 {
-				gap = fmt.Sprintf("%.0f ms", milliseconds(r.Gap.Duration))
-			}
 			rows = append(rows, []string{
 				phase, stream, fmt.Sprint(r.Sent), fmt.Sprint(r.Answered), fmt.Sprint(r.Lost), fmt.Sprint(r.Refused),
-				fmt.Sprint(r.Reset), gap, served(r),
+				fmt.Sprint(r.Reset), outage(r.Gap.Duration), served(r),
 			})
 		}
 	}

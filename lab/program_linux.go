@@ -2,6 +2,7 @@ package lab
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,11 +29,8 @@ func start(ns *namespace, name, log string, argv []string, in io.Reader, out io.
 		return nil, fmt.Errorf("opening the log of %s: %w", name, err)
 	}
 	defer func() { _ = file.Close() }()
-	if out == nil {
-		out = file
-	}
 	cmd := exec.Command(argv[0], argv[1:]...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = in, out, file
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = in, cmp.Or[io.Writer](out, file), file
 	// Use a separate process group, so that Ctrl-C reaches only the lab, which ends its programs
 	// in order.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
@@ -88,7 +86,7 @@ func run(ctx context.Context, ns *namespace, argv ...string) (string, error) {
 		err = cmd.Wait()
 	}
 	if err != nil {
-		return out.String(), fmt.Errorf("%s: %w: %s", strings.Join(argv, " "), err, bytes.TrimSpace(out.Bytes()))
+		err = fmt.Errorf("%s: %w: %s", strings.Join(argv, " "), err, bytes.TrimSpace(out.Bytes()))
 	}
-	return out.String(), nil
+	return out.String(), err
 }

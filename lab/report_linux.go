@@ -22,14 +22,14 @@ type recorder struct {
 	cluster  *Cluster
 	report   report.Report
 	steps    []Step
-	pictures map[string]*report.Picture // by stream
+	pictures map[string]report.Picture // by stream
 	heard    func() ([]report.Moment, error)
 }
 
 // record starts to listen on the segment of the directors, if a report is requested. It listens on the
 // switch, which receives only broadcasts and multicasts: capturing the requests would slow down the machine.
 func (c *Cluster) record(wanted bool) (*recorder, error) {
-	r := &recorder{cluster: c, pictures: make(map[string]*report.Picture)}
+	r := &recorder{cluster: c, pictures: make(map[string]report.Picture)}
 	if !wanted {
 		return r, nil
 	}
@@ -82,12 +82,11 @@ func (r *recorder) stop() {
 func (c *Cluster) states(ctx context.Context) []report.State {
 	var all []report.State
 	for _, n := range c.Nodes(KindDirector) {
-		s, err := n.Status(ctx)
-		if err != nil {
+		if s, err := n.Status(ctx); err != nil {
 			all = append(all, report.State{Node: n.Name, Verdict: err.Error()})
-			continue
+		} else {
+			all = append(all, report.StateOf(s))
 		}
-		all = append(all, report.State{Node: n.Name, Well: s.Pair.Well(), Verdict: s.Pair.Text, Problems: s.Problems})
 	}
 	return all
 }
@@ -95,19 +94,13 @@ func (c *Cluster) states(ctx context.Context) []report.State {
 // tick records the requests of a tenth of a second.
 func (r *recorder) tick(t traffic.Tick) {
 	p := r.pictures[t.Stream]
-	if p == nil {
-		p = &report.Picture{From: t.At, Step: 100}
-		r.pictures[t.Stream] = p
-	}
-	p.Good, p.Bad = append(p.Good, t.Good()), append(p.Bad, t.Sent-t.Good())
+	r.pictures[t.Stream] = report.Picture{From: cmp.Or(p.From, t.At), Step: 100, Good: append(p.Good, t.Good()), Bad: append(p.Bad, t.Sent-t.Good())}
 }
 
 // step records the next fault and its allowed outage: what the timers require, and slack for a busy machine.
 func (r *recorder) step(s Step, slack time.Duration) {
 	now, name := time.Now(), s.String()
-	if r.report.Fault.At.IsZero() {
-		r.report.Fault.At = now
-	}
+	r.report.Fault.At = cmp.Or(r.report.Fault.At, now)
 	r.steps = append(r.steps, s)
 	r.report.Timeline = append(r.report.Timeline, report.Moment{
 		At: now, Node: cmp.Or(s.Node, "the lab"), Kind: report.Injected, Subject: name, Text: "Step: " + name + ".",
@@ -148,8 +141,8 @@ func (r *recorder) finish(ctx context.Context, accounts []traffic.Report) (repor
 	r.report.After = r.cluster.states(ctx)
 	r.report.Clients = &report.Clients{Node: "the client"}
 	busy := ""
-	for _, name := range spec.streams() {
-		stream := r.stream(name, accounts)
+	for _, cfg := range spec.clientConfig().Streams {
+		stream := r.stream(cfg, accounts)
 		r.report.Clients.Streams = append(r.report.Clients.Streams, stream)
 		if stream.Late > control.Of(spec.Lab.Interval) {
 			busy = fmt.Sprintf("This machine was too busy: the client itself was %s late.", report.Duration(stream.Late))
@@ -212,39 +205,13 @@ func (s Spec) requests(d time.Duration) uint64 {
 }
 
 // stream combines the reports of a stream for all steps.
-func (r *recorder) stream(name string, accounts []traffic.Report) report.Stream {
-	cfg := r.cluster.Spec.clientConfig()
-	var out report.Stream
-	for _, t := range cfg.Streams {
-		if t.Name() == name {
-			out = report.Stream{Address: t.Target.String(), Protocol: t.Protocol, Rate: t.Rate}
-		}
-	}
+func (r *recorder) stream(cfg traffic.StreamConfig, accounts []traffic.Report) report.Stream {
+	out := report.Stream{Address: cfg.Target.String(), Protocol: cfg.Protocol, Rate: cfg.Rate, Picture: r.pictures[cfg.Name()]}
 	for _, a := range accounts {
-		if a.Stream != name || a.Sent == 0 || a.From.Before(r.report.From) { // or it is from before the drill
-			continue
+		if a.Stream == cfg.Name() && a.Sent > 0 && !a.From.Before(r.report.From) { // not from before the drill
+			out.From, out.To = cmp.Or(out.From, a.From), a.To
+			out.Add(a)
 		}
-		if out.From.IsZero() {
-			out.From = a.From
-		}
-		out.To = a.To
-		out.Sent, out.Answered, out.Unmeasured = out.Sent+a.Sent, out.Answered+a.Answered, out.Unmeasured+a.Unsent
-		out.Lost, out.Refused, out.Reset = out.Lost+a.Lost, out.Refused+a.Refused, out.Reset+a.Reset
-		out.Median, out.P99 = max(out.Median, control.Of(a.Latency.Median)), max(out.P99, control.Of(a.Latency.P99))
-		out.Max, out.Late = max(out.Max, control.Of(a.Latency.Max)), max(out.Late, control.Of(a.Lateness.P99))
-		for _, e := range a.Episodes {
-			out.Troubles = append(out.Troubles, report.TroubleOf(e))
-		}
-		for _, s := range a.Servers {
-			i := slices.IndexFunc(out.Servers, func(known report.Server) bool { return known.Name == s.Name })
-			if i < 0 {
-				i, out.Servers = len(out.Servers), append(out.Servers, report.Server{Name: s.Name})
-			}
-			out.Servers[i].Answered += s.Answered
-		}
-	}
-	if p := r.pictures[name]; p != nil {
-		out.Picture = *p
 	}
 	return out
 }

@@ -49,7 +49,7 @@ func ParseSpec(text string) (Spec, error) {
 	}
 	var errs []error
 	for _, key := range meta.Undecoded() {
-		errs = append(errs, fmt.Errorf("%s: unknown key (legal: %s)", key, legalKeys(key[0])))
+		errs = append(errs, fmt.Errorf("%s: unknown key (legal: %s)", key, cmp.Or(legalKeys[key[0]], "[lab], [client], [[service]], [[step]]")))
 	}
 	if len(spec.Services) == 0 {
 		spec.Services = defaults
@@ -61,8 +61,7 @@ func ParseSpec(text string) (Spec, error) {
 }
 
 func specError(err error) error {
-	var parse toml.ParseError
-	if errors.As(err, &parse) {
+	if parse, ok := errors.AsType[toml.ParseError](err); ok {
 		return fmt.Errorf("line %d: %s", parse.Position.Line, parse.Message)
 	}
 	if m := mismatch.FindStringSubmatch(err.Error()); m != nil {
@@ -75,18 +74,12 @@ func specError(err error) error {
 // mismatch matches the library's error about a value of the wrong type.
 var mismatch = regexp.MustCompile(`line (\d+) \(last key "([^"]*)"\): incompatible types: .* destination has type (\w+)`)
 
-func legalKeys(table string) string {
-	switch table {
-	case "lab":
-		return "directors, real_servers, directors_serve, forward, private_real, ipv6, interval, preempt, check_every, check_fall, check_rise, check_vip, vmac, extra"
-	case "client":
-		return "udp, tcp, timeout"
-	case "service":
-		return "name, protocol, port, real_port, scheduler, stream, extra"
-	case "step":
-		return "do, node, process, for"
-	}
-	return "[lab], [client], [[service]], [[step]]"
+// legalKeys lists the keys of each table.
+var legalKeys = map[string]string{
+	"lab":     "directors, real_servers, directors_serve, forward, private_real, ipv6, interval, preempt, check_every, check_fall, check_rise, check_vip, vmac, extra",
+	"client":  "udp, tcp, timeout",
+	"service": "name, protocol, port, real_port, scheduler, stream, extra",
+	"step":    "do, node, process, for",
 }
 
 // Validate returns an error that lists all invalid values of s.

@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -23,12 +24,7 @@ type Step struct {
 }
 
 // span returns For or its default.
-func (s Step) span() time.Duration {
-	if s.For == nil {
-		return stepTime
-	}
-	return *s.For
-}
+func (s Step) span() time.Duration { return *cmp.Or(s.For, new(stepTime)) }
 
 // stepTime is the default of For.
 const stepTime = 3 * time.Second

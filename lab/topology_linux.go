@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -30,17 +31,19 @@ func (s Spec) baseline() [][2]string {
 	return settings
 }
 
-// build creates and connects the namespaces.
+// build writes the configuration, and creates and connects the nodes.
 func (c *Cluster) build() error {
+	if err := os.WriteFile(c.ConfigPath, []byte(c.Spec.Configuration()), 0o644); err != nil {
+		return fmt.Errorf("writing the configuration: %w", err)
+	}
 	for _, p := range c.Spec.layout() {
 		ns, err := newNamespace(c.lease.namespace(p.name))
 		if err != nil {
 			return err
 		}
 		node := &Node{Name: p.name, Kind: p.kind, Address: p.address(ipv4).Addr(), MAC: p.mac, cluster: c, ns: ns}
-		c.nodes[p.name] = node
 		c.order = append(c.order, node)
-		if err := node.Rename(p.name); err != nil {
+		if err := errors.Join(node.Rename(p.name), os.MkdirAll(node.RunDir(), 0o755)); err != nil {
 			return err
 		}
 		if err := c.wire(node, p); err != nil {
@@ -57,18 +60,7 @@ func (c *Cluster) wire(n *Node, p place) error {
 	if err := n.ns.sysctl(c.Spec.baseline()...); err != nil {
 		return err
 	}
-	var err error
-	if p.kind == KindRouter && p.private {
-		if err := connectRouters(n.ns, c.nodes[Router].ns); err != nil {
-			return err
-		}
-	}
-	if p.kind == KindClient {
-		err = connect(n.ns, c.nodes[Router].ns, clientPort, p.mac)
-	} else if err = connect(n.ns, c.nodes[Switch].ns, p.name, p.mac); err == nil {
-		err = enslave(c.nodes[Switch].ns, p.name)
-	}
-	if err != nil {
+	if err := c.plug(n, p); err != nil {
 		return err
 	}
 	for _, f := range c.Spec.families() {
@@ -77,6 +69,19 @@ func (c *Cluster) wire(n *Node, p place) error {
 		}
 	}
 	return nil
+}
+
+// plug connects the client to the router, and every other node to the switch. The second router also gets a link to the first one.
+func (c *Cluster) plug(n *Node, p place) error {
+	switch {
+	case p.kind == KindClient:
+		return connect(n.ns, c.Node(Router).ns, clientPort, p.mac)
+	case p.name == Router2:
+		if err := cable(n.ns, uplinkPort, c.Node(Router).ns, uplinkPort, nil); err != nil {
+			return err
+		}
+	}
+	return errors.Join(connect(n.ns, c.Node(Switch).ns, p.name, p.mac), enslave(c.Node(Switch).ns, p.name))
 }
 
 // address adds the node's addresses and routes of one family.
@@ -115,22 +120,21 @@ func (c *Cluster) addressClient(n *Node, f networks) error {
 			return err
 		}
 	}
-	return addAddress(c.nodes[Router].ns, clientPort, within(f.clientSide, hostRouter))
+	return addAddress(c.Node(Router).ns, clientPort, within(f.clientSide, hostRouter))
 }
 
 // addressUplink routes the second router's packets through the first one.
 func (c *Cluster) addressUplink(n *Node, f networks) error {
 	return errors.Join(
 		addAddress(n.ns, uplinkPort, within(f.uplink, hostRouter2)),
-		addAddress(c.nodes[Router].ns, uplinkPort, within(f.uplink, hostRouter)),
+		addAddress(c.Node(Router).ns, uplinkPort, within(f.uplink, hostRouter)),
 		addDefaultRoute(n.ns, host(f.uplink, hostRouter)),
 	)
 }
 
 func makeBridge(ns *namespace) error {
 	// Without IGMP snooping, multicast goes to every port.
-	snooping := false
-	bridge := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: bridgeName}, MulticastSnooping: &snooping}
+	bridge := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: bridgeName}, MulticastSnooping: new(false)}
 	if err := ns.links.LinkAdd(bridge); err != nil {
 		return fmt.Errorf("adding bridge %s: %w", bridgeName, err)
 	}
@@ -139,23 +143,16 @@ func makeBridge(ns *namespace) error {
 
 // connect creates a pair of interfaces: Interface in a, and port in b.
 func connect(a, b *namespace, port string, address net.HardwareAddr) error {
-	pair := &netlink.Veth{
-		LinkAttrs: netlink.LinkAttrs{Name: port}, PeerName: Interface,
-		PeerHardwareAddr: address, PeerNamespace: netlink.NsFd(int(a.fd)),
-	}
-	if err := b.links.LinkAdd(pair); err != nil {
-		return fmt.Errorf("adding interfaces %s and %s: %w", port, Interface, err)
-	}
-	return errors.Join(setUp(a, Interface), setUp(b, port))
+	return cable(a, Interface, b, port, address)
 }
 
-// connectRouters connects the second router to the first.
-func connectRouters(second, first *namespace) error {
-	pair := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: uplinkPort}, PeerName: uplinkPort, PeerNamespace: netlink.NsFd(int(second.fd))}
-	if err := first.links.LinkAdd(pair); err != nil {
-		return fmt.Errorf("connecting the routers: %w", err)
+// cable creates a pair of interfaces: name in a, with this MAC address unless it is nil, and port in b.
+func cable(a *namespace, name string, b *namespace, port string, address net.HardwareAddr) error {
+	pair := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: port}, PeerName: name, PeerHardwareAddr: address, PeerNamespace: netlink.NsFd(int(a.fd))}
+	if err := b.links.LinkAdd(pair); err != nil {
+		return fmt.Errorf("adding interfaces %s and %s: %w", port, name, err)
 	}
-	return errors.Join(setUp(first, uplinkPort), setUp(second, uplinkPort))
+	return errors.Join(setUp(a, name), setUp(b, port))
 }
 
 func setUp(ns *namespace, name string) error {
@@ -181,12 +178,8 @@ func addAddress(ns *namespace, name string, prefix netip.Prefix) error {
 
 func addDefaultRoute(ns *namespace, via netip.Addr) error {
 	all, _ := via.Prefix(0)
-	return addRoute(ns, all, via)
-}
-
-func addRoute(ns *namespace, to netip.Prefix, via netip.Addr) error {
-	if err := ns.links.RouteAdd(&netlink.Route{Dst: ipNet(to), Gw: via.AsSlice()}); err != nil {
-		return fmt.Errorf("adding route %s via %s: %w", to, via, err)
+	if err := ns.links.RouteAdd(&netlink.Route{Dst: ipNet(all), Gw: via.AsSlice()}); err != nil {
+		return fmt.Errorf("adding the default route via %s: %w", via, err)
 	}
 	return nil
 }

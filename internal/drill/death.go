@@ -66,7 +66,7 @@ var silence = Fault{
 		n.killed = time.Now()
 		return err
 	},
-	undo: func(ctx context.Context, n *Node, r Record) error { return n.revive(ctx, r) },
+	undo: revive,
 }
 
 const (
@@ -87,18 +87,15 @@ func managerDeadline(killed, tried, now time.Time) time.Time {
 }
 
 // revive allows a killed node to start again, and starts it if no service manager does.
-func (n *Node) revive(ctx context.Context, r Record) error {
-	killed := n.killed
-	if n.silence == nil { // the process that killed the node is dead
-		killed = r.Began
-	}
+func revive(ctx context.Context, n *Node, r Record) error {
 	tried, err := process.Wanted(n.RunDir)
 	if err != nil {
 		return err
 	}
+	killed := r.Began // if the process that killed the node is dead
 	if n.silence != nil {
 		_ = n.silence.Close()
-		n.silence = nil
+		killed, n.silence = n.killed, nil
 	}
 	for until := managerDeadline(killed, tried, time.Now()); ; {
 		if runs, err := process.Running(n.RunDir); runs || err != nil {

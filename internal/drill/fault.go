@@ -77,11 +77,3 @@ type Timers struct {
 	// Stays contains the [[vrrp]] blocks in which this node does not become master again.
 	Stays map[string]bool
 }
-
-// Notice returns how long clients may get no answer.
-func (f Fault) Notice(t Timers, master bool) time.Duration {
-	if master && f.Silences {
-		return t.Crash
-	}
-	return 0
-}

@@ -52,43 +52,45 @@ func (n *Node) Guard(released <-chan struct{}, output io.Writer) error {
 	if !known {
 		return fmt.Errorf("unknown fault %q", r.Fault)
 	}
-	report := func(at time.Time, step Step, err error) {
-		m := Moment{At: at, Step: step}
-		if err != nil {
-			m.Problem = err.Error()
-		}
-		_ = json.NewEncoder(output).Encode(m) // haldir drill may be dead
-	}
+	report := func(m Moment) { _ = json.NewEncoder(output).Encode(m) } // haldir drill may be dead
 	over := time.After(time.Until(r.Until))
-	report(time.Now(), Begun, nil)
+	report(momentOf(Begun, nil))
 	bounded, cancel := context.WithTimeout(context.Background(), doBound)
 	err := f.do(bounded, n, r)
 	cancel()
-	report(time.Now(), Done, err)
+	report(momentOf(Done, err))
 	if err == nil {
 		select {
 		case <-over:
 		case <-released:
 		}
 	}
-	err = n.endFault(f, r)
-	at := time.Now()
-	n.noteUndone(f, r, at, err)
-	report(at, Undone, err)
+	undone, err := n.endFault(f, r)
+	report(undone)
 	return err
 }
 
+// momentOf returns the moment of a step that has just ended.
+func momentOf(step Step, err error) Moment {
+	m := Moment{At: time.Now(), Step: step}
+	if err != nil {
+		m.Problem = err.Error()
+	}
+	return m
+}
+
 // endFault ends a fault and removes its record. It retries for undoBound.
-func (n *Node) endFault(f Fault, r Record) error {
+func (n *Node) endFault(f Fault, r Record) (Moment, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), undoBound)
 	defer cancel()
 	for {
 		err := n.undo(ctx, f, r)
 		if err == nil {
-			return statefile.Remove(history.RecordPath(n.RunDir))
+			return n.undone(f, r)
 		}
 		if wake.After(ctx, undoAgain) != nil {
-			return errors.Join(fmt.Errorf("ending the fault %q", f.Name), err)
+			err = errors.Join(fmt.Errorf("ending the fault %q", f.Name), err)
+			return momentOf(Undone, err), err
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -72,24 +73,22 @@ func (d *Drill) account(c *course) {
 		d.quiet(bounded)
 		cancel()
 		if silent := d.Probe.Progress().Silent; silent > calm {
-			d.say("The probe has been silent for %v. Waiting for another %v.", silent.Round(time.Second), probe.Patience)
+			d.Say("The probe has been silent for %v. Waiting for another %v.", silent.Round(time.Second), probe.Patience)
 		} else {
-			d.say("Waiting for the measurements of the probe.")
+			d.Say("Waiting for the measurements of the probe.")
 		}
 		clients, clocks, err := d.Probe.Stop(ctx)
 		if err == nil {
 			c.clients, c.clocks = &clients, clocks
-		} else if c.disturbed == "" {
-			c.disturbed = err.Error()
+		} else {
+			c.disturbed = cmp.Or(c.disturbed, err.Error())
 		}
 	}
 	if c.hear != nil {
 		c.heard, _ = c.hear() // after an error it returns the packets before it
 	}
 	c.events = d.events(ctx, c.began)
-	if c.disturbed == "" {
-		c.disturbed = d.otherFault(c, c.events)
-	}
+	c.disturbed = cmp.Or(c.disturbed, d.otherFault(c, c.events))
 }
 
 // events returns the events of this node, and those of the other directors that answer.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/drill/history"
+	"github.com/haldir-lb/haldir/internal/statefile"
 	"github.com/haldir-lb/haldir/internal/wake"
 )
 
@@ -47,11 +48,14 @@ func (n *Node) note(fault, what, detail string) {
 	}
 }
 
-// noteUndone records the end of a fault in the journal, and in the preliminary report in case the drill dies before it writes
-// the final one.
-func (n *Node) noteUndone(f Fault, r Record, at time.Time, err error) {
+// undone removes the record of a fault that has ended. It notes the end in the journal, and in the preliminary report in case the
+// drill dies before it writes the final one.
+func (n *Node) undone(f Fault, r Record) (Moment, error) {
+	err := statefile.Remove(history.RecordPath(n.RunDir))
+	m := momentOf(Undone, err)
 	if f.undo != nil && err == nil {
-		_ = history.TakenBack(n.StateDir, r.Report, at) // does not matter to the drill
+		_ = history.TakenBack(n.StateDir, r.Report, m.At) // does not matter to the drill
 		n.note(f.Name, takenBack, "")
 	}
+	return m, err
 }

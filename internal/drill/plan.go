@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -48,10 +49,11 @@ func NewPlan(f Fault, target []string, lasts time.Duration, t Timers, s control.
 			p.Peers = append(p.Peers, d.Node)
 		}
 	}
-	if lasts == 0 {
-		lasts = (shortest + 2*t.Crash).Round(time.Second)
+	lasts = cmp.Or(lasts, (shortest + 2*t.Crash).Round(time.Second))
+	p.Lasts = control.Of(lasts)
+	if f.Silences && p.Master {
+		p.Notice = control.Of(t.Crash)
 	}
-	p.Lasts, p.Notice = control.Of(lasts), control.Of(f.Notice(t, p.Master))
 	if p.Breaks = f.Breaks; f.Moves && p.Master && t.Forgets {
 		p.Breaks = "open connections are cut, because the other director does not know them"
 	}
@@ -63,10 +65,7 @@ func NewPlan(f Fault, target []string, lasts time.Duration, t Timers, s control.
 	if f.Moves && p.Master && len(p.Stays) == 0 {
 		p.What += " At the end it becomes master again."
 	}
-	if err := Unfit(s); err != nil {
-		return p, err
-	}
-	if err := preferredIsBackup(t, s); err != nil {
+	if err := cmp.Or(Unfit(s), preferredIsBackup(t, s)); err != nil {
 		return p, err
 	}
 	if f.MasterOnly && !p.Master {

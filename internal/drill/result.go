@@ -1,12 +1,12 @@
 package drill
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/drill/report"
 )
 
@@ -16,13 +16,14 @@ func (d *Drill) report(c course) report.Report {
 		ID: c.began.UTC().Format("20060102T150405Z") + "-" + d.Fault.Name, By: d.By, Why: d.Reason, From: c.began, To: c.ended, Node: d.Plan.Node,
 		Fault:     report.Fault{Name: d.Fault.Name, Target: strings.Join(d.Plan.Target, " "), Text: d.Plan.What},
 		Announced: d.Plan.Announced(), Budget: d.Budget, Interrupted: c.disturbed,
-		Before: []report.State{stateOf(c.before, "")}, Clients: c.clients, Clocks: c.clocks,
+		Before: []report.State{report.StateOf(c.before)}, Clients: c.clients, Clocks: c.clocks,
 		Timeline: timeline(d.Plan.Node, d.Fault, c), Untested: slices.Concat(untested, d.Untested), Earlier: d.Earlier,
 	}
-	if c.after.At.IsZero() && c.left != "" {
-		r.After = []report.State{{Node: d.Plan.Node, Verdict: c.left}}
-	} else if !c.after.At.IsZero() {
-		r.After = []report.State{stateOf(c.after, c.left)}
+	switch {
+	case c.left != "":
+		r.After = []report.State{{Node: d.Plan.Node, Verdict: c.left, Problems: c.after.Problems}}
+	case !c.after.At.IsZero():
+		r.After = []report.State{report.StateOf(c.after)}
 	}
 	for _, m := range c.moments {
 		switch m.Step {
@@ -38,15 +39,6 @@ func (d *Drill) report(c course) report.Report {
 
 // untested lists failures that no drill tests.
 var untested = []string{"A power failure, and a network that drops only some packets."}
-
-// stateOf returns the state of the pair according to this node. left describes the remaining effects of a drill, if any.
-func stateOf(s control.Status, left string) report.State {
-	state := report.State{Node: s.Node, Well: s.Pair.Well() && left == "", Verdict: s.Pair.Text, Problems: s.Problems}
-	if left != "" {
-		state.Verdict = left
-	}
-	return state
-}
 
 // timeline returns the events of all nodes and the packets of the directors, in order.
 func timeline(node string, f Fault, c course) []report.Moment {
@@ -65,21 +57,18 @@ func timeline(node string, f Fault, c course) []report.Moment {
 		}
 	}
 	for _, m := range c.moments {
-		if m.Step == Done && m.Problem == "" && f.Kills {
+		switch {
+		case m.Step == Begun: // clients may notice the fault from now on
+			all = append(all, report.Moment{At: m.At, Node: node, Kind: report.Injected, Text: "The fault begins."})
+		case m.Step == Undone:
+			all = append(all, report.Moment{At: m.At, Node: node, Kind: report.Restored, Text: report.TakenBack})
+		case m.Problem != "":
+			all = append(all, report.Moment{At: m.At, Node: node, Kind: report.Injected, Text: "Causing the fault failed: " + m.Problem})
+		case f.Kills:
 			for _, r := range c.before.Routers {
 				all = append(all, report.Moment{At: m.At, Node: node, Kind: report.Role, Subject: r.Name, To: "dead", Text: fmt.Sprintf("haldir is not running for %s on this node.", r.Name)})
 			}
 		}
-		kind, text := report.Injected, "The fault begins."
-		switch {
-		case m.Step == Done && m.Problem != "":
-			text = "Causing the fault failed: " + m.Problem
-		case m.Step == Done:
-			continue // clients may notice the fault from Begun on
-		case m.Step == Undone:
-			kind, text = report.Restored, report.TakenBack
-		}
-		all = append(all, report.Moment{At: m.At, Node: node, Kind: kind, Text: text})
 	}
 	reported := make(map[string]bool)
 	for _, other := range c.events {
@@ -111,9 +100,6 @@ func (p Plan) Announced() report.Announced {
 	if p.Breaks != "" {
 		parts = append(parts, p.Breaks)
 	}
-	text := strings.Join(parts, "; ")
-	if text == "" {
-		text = "nothing"
-	}
-	return report.Announced{Outage: p.Notice, Breaks: p.Breaks != "", Text: strings.ToUpper(text[:1]) + text[1:] + "."}
+	text := cmp.Or(strings.Join(parts, "; "), "nothing")
+	return report.Announced{Outage: p.Notice, Breaks: p.Breaks != "", Text: report.Capital(text) + "."}
 }

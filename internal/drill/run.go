@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/control"
@@ -43,14 +45,8 @@ type Drill struct {
 	// Keep saves the report: a preliminary one before the fault, and the final one at the end. If the first call fails, the
 	// fault is not caused. If the second one fails, the drill cannot pass.
 	Keep func(report.Report) error
-	// Say prints a line of progress. It may be nil.
+	// Say prints a line of progress.
 	Say func(format string, args ...any)
-}
-
-func (d *Drill) say(format string, args ...any) {
-	if d.Say != nil {
-		d.Say(format, args...)
-	}
 }
 
 // course records how a drill went.
@@ -114,9 +110,8 @@ func (d *Drill) Run(ctx context.Context) (report.Report, error) {
 }
 
 // prepare records the state that the fault will change.
-func (d *Drill) prepare(ctx context.Context, c *course) error {
-	_, err := d.Restore(ctx)
-	if err == nil {
+func (d *Drill) prepare(ctx context.Context, c *course) (err error) {
+	if _, err = d.Restore(ctx); err == nil {
 		c.before, err = d.status(ctx)
 	}
 	c.record = Record{Fault: d.Fault.Name, Target: d.Plan.Target, By: d.By, Reason: d.Reason}
@@ -135,31 +130,24 @@ func (d *Drill) begin(ctx context.Context, c *course, lock *os.File) error {
 		return err
 	}
 	// The drill does not depend on the packets of the directors, so ignore an error.
-	heard, err := wire.ListenAll(wire.Segments(c.before))
-	if err == nil {
-		c.hear = heard
-	}
+	c.hear, _ = wire.ListenAll(wire.Segments(c.before))
 	c.record.Report, c.record.Began = unfinished.ID, time.Now()
 	c.record.Until = c.record.Began.Add(d.Plan.Lasts.Duration())
-	if err := statefile.Save(history.RecordPath(d.RunDir), c.record); err != nil {
-		return errors.Join(err, statefile.Remove(history.RecordPath(d.RunDir)))
+	var g *process.Detached
+	err := statefile.Save(history.RecordPath(d.RunDir), c.record)
+	if err == nil {
+		d.note(d.Fault.Name, began, d.description())
+		g, err = d.Guard(lock)
 	}
-	d.note(d.Fault.Name, began, d.description())
-	g, err := d.Guard(lock)
 	if err != nil {
 		return errors.Join(err, statefile.Remove(history.RecordPath(d.RunDir)))
 	}
-	d.say("The drill has started. Press Ctrl-C to end the fault immediately.")
+	d.Say("The drill has started. Press Ctrl-C to end the fault immediately.")
 	d.followGuard(ctx, g, c)
 	if len(c.moments) == 0 || c.moments[len(c.moments)-1].Step != Undone {
 		c.disturbed = "the process that should end the fault died, so haldir drill ended the fault"
-		err := d.endFault(d.Fault, c.record)
-		if err != nil {
-			c.left = err.Error()
-		}
-		at := time.Now()
-		d.noteUndone(d.Fault, c.record, at, err)
-		c.moments = append(c.moments, Moment{At: at, Step: Undone, Problem: c.left})
+		undone, _ := d.endFault(d.Fault, c.record) // the moment has the error too
+		c.moments, c.left = append(c.moments, undone), undone.Problem
 	}
 	return nil
 }
@@ -191,18 +179,15 @@ func (d *Drill) followGuard(ctx context.Context, g *process.Detached, c *course)
 		}
 	}()
 	defer g.Output.Close()
-	released := false
+	var released sync.Once
 	release := func(why string) {
-		if !released {
-			d.say("%s%s, so the fault ends now.", strings.ToUpper(why[:1]), why[1:])
+		released.Do(func() {
+			d.Say("%s, so the fault ends now.", report.Capital(why))
 			_ = g.Hold.Close()
-		}
-		released = true
+		})
 	}
 	disturb := func(why string) {
-		if c.disturbed == "" {
-			c.disturbed = why
-		}
+		c.disturbed = cmp.Or(c.disturbed, why)
 		release(why)
 	}
 	good, answered := time.Now(), uint64(0)
@@ -219,10 +204,10 @@ func (d *Drill) followGuard(ctx context.Context, g *process.Detached, c *course)
 			c.moments = append(c.moments, m)
 			if m.Step == Done && m.Problem != "" {
 				c.disturbed = "causing the fault failed: " + m.Problem
-				d.say("Causing the fault failed: %s.", m.Problem)
+				d.Say("Causing the fault failed: %s.", m.Problem)
 			}
 			if m.Step == Undone {
-				d.say("%s", report.TakenBack)
+				d.Say("%s", report.TakenBack)
 				return
 			}
 		case <-ticker.C:
@@ -272,7 +257,7 @@ func (d *Drill) awaitRecovery(c *course) {
 		}
 		if c.left != said {
 			said = c.left
-			d.say("Waiting for the pair to recover: %s.", strings.TrimSuffix(said, "."))
+			d.Say("Waiting for the pair to recover: %s.", strings.TrimSuffix(said, "."))
 		}
 	}
 	if c.disturbed == "" && !c.after.At.IsZero() {
@@ -307,8 +292,7 @@ func (n *Node) Restore(ctx context.Context) (Record, error) {
 	if err := n.undo(ctx, f, r); err != nil {
 		return r, fmt.Errorf("ending the fault of an earlier drill: %w", err)
 	}
-	err := statefile.Remove(history.RecordPath(n.RunDir))
-	n.noteUndone(f, r, time.Now(), err)
+	_, err := n.undone(f, r)
 	return r, err
 }
 

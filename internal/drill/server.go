@@ -29,13 +29,12 @@ var server = Fault{
 				spare = append(spare, service.Name+" "+name)
 			}
 		}
-		if len(given) == 2 {
+		switch {
+		case len(given) == 2:
 			return nil, fmt.Errorf("cannot disable %s of %s: it does not exist, is not up, or too few real servers would remain (see haldir status %s)", given[1], given[0], given[0])
-		}
-		if len(given) == 1 {
+		case len(given) == 1:
 			return nil, fmt.Errorf("name the real server as well. You can disable: %s", strings.Join(spare, ", "))
-		}
-		if len(s.Services) == 0 {
+		case len(s.Services) == 0:
 			return nil, errors.New("the configuration has no service")
 		}
 		return nil, errors.New("no real server can be disabled: too few would remain in its service")

@@ -8,8 +8,8 @@ import (
 
 // Window limits when drills may run.
 type Window struct {
-	// From and To are times of day. A window over midnight has a To before From. If both are 0, there is no limit.
-	From, To time.Duration
+	// From and To are times of day such as 09:30. A window over midnight has a To before From. If both are empty, there is no limit.
+	From, To string
 	// Blocked are days without drills.
 	Blocked []Days
 }
@@ -27,7 +27,7 @@ func ParseWindow(between string, notOn []string) (Window, error) {
 		if err != nil || err2 != nil || begin.Equal(end) {
 			return w, fmt.Errorf("%q: expected times of day such as 10:00-16:00, or 22:00-04:00 over midnight", between)
 		}
-		w.From, w.To = sinceMidnight(begin), sinceMidnight(end)
+		w.From, w.To = begin.Format("15:04"), end.Format("15:04")
 	}
 	for _, text := range notOn {
 		first, last, several := strings.Cut(text, "..")
@@ -47,10 +47,6 @@ func ParseWindow(between string, notOn []string) (Window, error) {
 	return w, nil
 }
 
-func sinceMidnight(t time.Time) time.Duration {
-	return time.Duration(t.Hour())*time.Hour + time.Duration(t.Minute())*time.Minute
-}
-
 // Closed returns the reason why no drill may run now, or an empty string.
 func (w Window) Closed(now time.Time) string {
 	day := now.Format(time.DateOnly)
@@ -59,17 +55,13 @@ func (w Window) Closed(now time.Time) string {
 			return fmt.Sprintf("drills are not allowed on %s", day)
 		}
 	}
-	at := sinceMidnight(now)
+	at := now.Format("15:04")
 	open := w.From <= at && at < w.To
 	if w.To < w.From {
 		open = w.From <= at || at < w.To
 	}
 	if w.From != w.To && !open {
-		return fmt.Sprintf("it is %s, and drills are allowed only between %s and %s", now.Format("15:04"), clock(w.From), clock(w.To))
+		return fmt.Sprintf("it is %s, and drills are allowed only between %s and %s", at, w.From, w.To)
 	}
 	return ""
-}
-
-func clock(d time.Duration) string {
-	return fmt.Sprintf("%02d:%02d", int(d.Hours()), int(d.Minutes())%60)
 }

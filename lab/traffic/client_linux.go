@@ -9,6 +9,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/drill/probe"
 	"github.com/haldir-lb/haldir/internal/ledger"
+	"github.com/haldir-lb/haldir/internal/wake"
 )
 
 // request is the payload of each UDP request. Responders answer nothing else, and so never one another's answers.
@@ -116,14 +117,7 @@ func Start(cfg ClientConfig, namespace string, watch func(Tick)) (*Client, error
 
 // report reports ticks until the client ends.
 func (c *Client) report(watch func(Tick)) {
-	ticker := time.NewTicker(ledger.TickLength / 2)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-		case <-c.sending.Done():
-			return
-		}
+	for wake.After(c.sending, ledger.TickLength/2) == nil {
 		for _, s := range c.streams {
 			for _, t := range s.ticked() {
 				if watch != nil {
@@ -167,15 +161,13 @@ func (c *Client) Until(ctx context.Context, stream, what string, condition func(
 func (c *Client) Mark(ctx context.Context, phase string) error {
 	ctx, cancel := context.WithTimeout(ctx, ledger.Calm)
 	defer cancel()
-	ticker := time.NewTicker(ledger.TickLength / 10)
-	defer ticker.Stop()
 	first := make([]uint64, len(c.streams))
 	for i, s := range c.streams {
 		first[i] = s.mark(phase)
 	}
 	for i, s := range c.streams {
 		for s.waiting(first[i]) && ctx.Err() == nil {
-			<-ticker.C
+			time.Sleep(ledger.TickLength / 10)
 		}
 	}
 	return nil

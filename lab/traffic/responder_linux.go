@@ -9,7 +9,6 @@ import (
 	"net"
 	"os"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/vishvananda/netns"
@@ -29,13 +28,15 @@ type Responder struct {
 func Serve(cfg ServerConfig) (*Responder, error) {
 	s := &Responder{}
 	s.ctx, s.end = context.WithCancel(context.Background())
-	var err error
-	for _, port := range cfg.Ports {
-		err = errors.Join(err, s.answerUDP(cfg, port), s.answerTCP(cfg, port, greet))
-	}
-	for _, port := range cfg.Streams {
-		err = errors.Join(err, s.answerTCP(cfg, port, trickle))
-	}
+	err := in(cfg.Namespace, func() (err error) {
+		for _, port := range cfg.Ports {
+			err = errors.Join(err, s.answerUDP(cfg, port), s.answerTCP(cfg, port, greet))
+		}
+		for _, port := range cfg.Streams {
+			err = errors.Join(err, s.answerTCP(cfg, port, trickle))
+		}
+		return err
+	})
 	if err != nil {
 		s.Close()
 		return nil, fmt.Errorf("starting %s: %w", cfg.Name, err)
@@ -53,48 +54,47 @@ func (s *Responder) Close() {
 func (s *Responder) answerUDP(cfg ServerConfig, port uint16) error {
 	file, err := listenUDP(cfg, port)
 	if err != nil {
-		return err
+		return fmt.Errorf("opening UDP port %d: %w", port, err)
 	}
 	s.work.Go(func() {
+		defer file.Close()
 		fd := int(file.Fd())
 		// Shutdown wakes the blocked thread, although it returns ENOTCONN for a datagram socket.
 		stop := context.AfterFunc(s.ctx, func() { _ = unix.Shutdown(fd, unix.SHUT_RDWR) })
 		defer stop()
-		_ = echo(fd, cfg.Name) // the client notices if the port is closed
-		_ = file.Close()
+		echo(fd, cfg.Name)
 	})
 	return nil
 }
 
 // listenUDP opens a blocking socket: the poller of the runtime would need several wake-ups for each request.
 func listenUDP(cfg ServerConfig, port uint16) (*os.File, error) {
-	level, option := unix.SOL_IP, unix.IP_PKTINFO
-	if cfg.IPv6 {
-		level, option = unix.SOL_IPV6, unix.IPV6_RECVPKTINFO
+	family, level, option := unix.AF_INET, unix.SOL_IP, unix.IP_PKTINFO
+	var at unix.Sockaddr = &unix.SockaddrInet4{Port: int(port)}
+	if cfg.IPv6 { // a socket of IPv6 receives IPv4 too
+		family, level, option = unix.AF_INET6, unix.SOL_IPV6, unix.IPV6_RECVPKTINFO
+		at = &unix.SockaddrInet6{Port: int(port)}
 	}
-	options := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
-		var err error
-		failed := raw.Control(func(fd uintptr) {
-			err = errors.Join(unix.SetsockoptInt(int(fd), level, option, 1), unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, stallBuffer))
-		})
-		return errors.Join(failed, err)
-	}}
-	conn, err := listen(cfg, port, "udp", options.ListenPacket)
+	fd, err := unix.Socket(family, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
 	}
-	file, err := conn.(*net.UDPConn).File()
-	if err == nil {
-		err = unix.SetNonblock(int(file.Fd()), false)
+	err = errors.Join(unix.SetsockoptInt(fd, level, option, 1), unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, stallBuffer), unix.Bind(fd, at))
+	if err != nil {
+		return nil, errors.Join(err, unix.Close(fd))
 	}
-	return file, errors.Join(err, conn.Close())
+	return os.NewFile(uintptr(fd), "udp"), nil
 }
 
 // answerTCP calls answer for each connection to a port.
 func (s *Responder) answerTCP(cfg ServerConfig, port uint16, answer func(net.Conn, string)) error {
 	var options net.ListenConfig
 	options.SetMultipathTCP(false)
-	listener, err := listen(cfg, port, "tcp", options.Listen)
+	network := "tcp4"
+	if cfg.IPv6 {
+		network = "tcp"
+	}
+	listener, err := options.Listen(s.ctx, network, fmt.Sprintf(":%d", port))
 	if err != nil {
 		return err
 	}
@@ -116,21 +116,6 @@ func (s *Responder) answerTCP(cfg ServerConfig, port uint16, answer func(net.Con
 	return nil
 }
 
-// listen opens a socket in the server's namespace.
-func listen[T any](cfg ServerConfig, port uint16, network string, open func(ctx context.Context, network, address string) (T, error)) (socket T, err error) {
-	if !cfg.IPv6 { // a socket of IPv6 receives IPv4 too
-		network += "4"
-	}
-	err = in(cfg.Namespace, func() (err error) {
-		socket, err = open(context.Background(), network, fmt.Sprintf(":%d", port))
-		return err
-	})
-	if err != nil {
-		return socket, fmt.Errorf("opening port %d in %s: %w", port, cfg.Namespace, err)
-	}
-	return socket, nil
-}
-
 // in runs fn on a thread in the network namespace with this path.
 func in(namespace string, fn func() error) (err error) {
 	thread.Do(func() {
@@ -146,8 +131,8 @@ func in(namespace string, fn func() error) (err error) {
 }
 
 // echo answers each request with the name, from the address that it was sent to. It returns when the
-// socket is shut down.
-func echo(fd int, name string) error {
+// socket is shut down or fails, which the client notices.
+func echo(fd int, name string) {
 	buffer, control := make([]byte, 2048), make([]byte, 256)
 	for {
 		n, controlLength, _, from, err := unix.Recvmsg(fd, buffer, control, 0)
@@ -155,7 +140,7 @@ func echo(fd int, name string) error {
 			continue
 		}
 		if err != nil || from == nil {
-			return os.NewSyscallError("recvmsg", err)
+			return
 		}
 		local := replySource(control[:controlLength])
 		if string(buffer[:n]) != request || local == nil {
@@ -169,10 +154,7 @@ func echo(fd int, name string) error {
 // replySource returns the control message that sends an answer from the address that the request was sent to, or nil
 // if that address is unknown.
 func replySource(control []byte) []byte {
-	messages, err := unix.ParseSocketControlMessage(control)
-	if err != nil {
-		return nil
-	}
+	messages, _ := unix.ParseSocketControlMessage(control) // there are none after an error
 	for _, m := range messages {
 		switch {
 		// struct in_pktinfo: interface, local address, destination of the header.
@@ -191,11 +173,9 @@ func greet(conn net.Conn, name string) { _, _ = io.WriteString(conn, name+"\n") 
 
 // trickle sends the name, and then data until the connection ends.
 func trickle(conn net.Conn, name string) {
-	ticker := time.NewTicker(100 * time.Millisecond)
-	defer ticker.Stop()
 	chunk := bytes.Repeat([]byte{'.'}, 512)
 	for _, err := io.WriteString(conn, name+"\n"); err == nil; _, err = conn.Write(chunk) {
-		<-ticker.C
+		time.Sleep(100 * time.Millisecond)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 
 func TestDelayedResponderLosesNothing(t *testing.T) {
 	testenv.Root(t)
-	server, err := listenUDP(ServerConfig{Namespace: "/proc/self/ns/net"}, 0)
+	server, err := listenUDP(ServerConfig{}, 0)
 	if err != nil {
 		t.Fatal(err)
 	}

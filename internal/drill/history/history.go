@@ -2,6 +2,7 @@
 package history
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -48,13 +49,13 @@ func Keep(stateDir string, r report.Report) error {
 	}
 	h.Drills = slices.DeleteFunc(h.Drills, func(f report.Figures) bool { return f.ID == r.ID })
 	h.Drills = slices.Insert(h.Drills, 0, r.Figures())
-	for len(h.Drills) > most {
-		last := len(h.Drills) - 1
-		if err := statefile.Remove(reportPath(stateDir, h.Drills[last].ID)); err != nil {
+	kept := min(len(h.Drills), most)
+	for _, old := range h.Drills[kept:] {
+		if err := statefile.Remove(reportPath(stateDir, old.ID)); err != nil {
 			return err
 		}
-		h.Drills = h.Drills[:last]
 	}
+	h.Drills = h.Drills[:kept]
 	return statefile.Save(indexPath(stateDir), h)
 }
 
@@ -68,9 +69,7 @@ func Report(stateDir, id string) (report.Report, error) {
 	if len(h.Drills) == 0 {
 		return r, errors.New("this node has no reports of drills")
 	}
-	if id == "" {
-		id = h.Drills[0].ID
-	}
+	id = cmp.Or(id, h.Drills[0].ID)
 	if !slices.ContainsFunc(h.Drills, func(f report.Figures) bool { return f.ID == id }) {
 		var known []string
 		for _, f := range h.Drills[:min(len(h.Drills), 5)] {
@@ -102,13 +101,8 @@ func Awaited(runDir string, r report.Report) (bool, error) {
 
 // Earlier returns up to n drills of a fault, newest first.
 func (h History) Earlier(fault string, n int) []report.Figures {
-	var all []report.Figures
-	for _, f := range h.Drills {
-		if f.Fault == fault && len(all) < n {
-			all = append(all, f)
-		}
-	}
-	return all
+	all := slices.DeleteFunc(slices.Clone(h.Drills), func(f report.Figures) bool { return f.Fault != fault })
+	return all[:min(len(all), n)]
 }
 
 // Failed returns the newest failed drill that is not acknowledged, or nil.
@@ -156,8 +150,7 @@ func (h History) Status(runDir string) (*control.DrillStatus, error) {
 	}
 	s := &control.DrillStatus{Last: outcomeOf(h.Drills[0])}
 	if failed := h.Failed(); failed != nil {
-		outcome := outcomeOf(*failed)
-		s.Failed = &outcome
+		s.Failed = new(outcomeOf(*failed))
 	}
 	if i := slices.IndexFunc(h.Drills, func(f report.Figures) bool { return f.Result == report.Passed }); i >= 0 {
 		s.Passed = h.Drills[i].At

@@ -2,7 +2,6 @@ package probe
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
@@ -42,11 +41,10 @@ func (b *book) server(name string) uint8 {
 	if name == "" {
 		return 0
 	}
-	i := slices.Index(b.servers, name)
-	if i < 0 && len(b.servers) >= maxServers {
+	if len(b.servers) >= maxServers && !slices.Contains(b.servers, name) {
 		name = "others"
-		i = slices.Index(b.servers, name)
 	}
+	i := slices.Index(b.servers, name)
 	if i < 0 {
 		i, b.servers = len(b.servers), append(b.servers, name)
 	}
@@ -75,8 +73,11 @@ type blind struct {
 	network bool
 }
 
-// covers reports whether a failed request does not count because of this blind time.
-func (b blind) covers(r record) bool { return r.sent >= b.from-edge && r.sent <= b.to }
+// measured reports whether a request counts: it was sent, and did not fail in a blind time.
+func (r record) measured(times []blind) bool {
+	covers := func(b blind) bool { return r.sent >= b.from-edge && r.sent <= b.to }
+	return r.outcome == ledger.Answered || r.outcome != ledger.Unsent && !slices.ContainsFunc(times, covers)
+}
 
 // settled extends each blind time until the network had recovered.
 func (b *book) settled(times []blind) []blind {
@@ -107,7 +108,7 @@ func (b *book) account(t Target, begin time.Time, times []blind) report.Stream {
 	times = b.settled(times)
 	l := ledger.New("", begin, MaxTime)
 	for _, r := range b.records {
-		if r.outcome == ledger.Unsent || r.outcome != ledger.Answered && slices.ContainsFunc(times, func(t blind) bool { return t.covers(r) }) {
+		if !r.measured(times) {
 			s.Unmeasured++
 			continue
 		}
@@ -119,19 +120,9 @@ func (b *book) account(t Target, begin time.Time, times []blind) report.Stream {
 			l.Fail(seq, r.done, r.outcome)
 		}
 	}
-	a := l.Reports()[0]
+	s.Add(l.Reports()[0])
+	s.Sent += s.Unmeasured
 	s.From, s.To = begin.Add(b.records[0].sent), begin.Add(b.records[len(b.records)-1].sent)
-	s.Sent, s.Answered, s.Failures = uint64(len(b.records)), a.Answered, a.Failures
-	s.Median, s.P99, s.Max = control.Of(a.Latency.Median), control.Of(a.Latency.P99), control.Of(a.Latency.Max)
-	s.Late = control.Of(a.Lateness.P99)
-	for _, server := range a.Servers {
-		if server.Name != "" {
-			s.Servers = append(s.Servers, report.Server{Name: server.Name, Answered: server.Answered})
-		}
-	}
-	for _, e := range a.Episodes {
-		s.Troubles = append(s.Troubles, report.TroubleOf(e))
-	}
 	s.Picture = b.picture(begin, times)
 	return s
 }
@@ -187,35 +178,23 @@ func (b *book) picture(begin time.Time, times []blind) report.Picture {
 		switch {
 		case r.outcome == ledger.Answered:
 			p.Good[i]++
-		case r.outcome != ledger.Unsent && !slices.ContainsFunc(times, func(t blind) bool { return t.covers(r) }):
+		case r.measured(times):
 			p.Bad[i]++
 		}
 	}
 	return p
 }
 
-// merge sorts blind times, and joins overlapping ones with the same reason.
-func merge(times []blind) []blind {
-	times = slices.Clone(times)
-	slices.SortStableFunc(times, func(a, b blind) int { return cmp.Compare(a.from, b.from) })
-	var all []blind
-	for _, t := range times {
-		if n := len(all); n > 0 && t.from <= all[n-1].to && t.why == all[n-1].why {
-			all[n-1].to = max(all[n-1].to, t.to)
-			continue
-		}
-		all = append(all, t)
-	}
-	return all
-}
-
+// reported sorts blind times, and joins overlapping ones with the same reason.
 func reported(times []blind, begin time.Time) []report.Blind {
+	times = slices.SortedStableFunc(slices.Values(times), func(a, b blind) int { return cmp.Compare(a.from, b.from) })
 	var all []report.Blind
-	for _, t := range merge(times) {
+	for len(times) > 0 {
+		t := times[0]
+		for times = times[1:]; len(times) > 0 && times[0].from <= t.to && times[0].why == t.why; times = times[1:] {
+			t.to = max(t.to, times[0].to)
+		}
 		all = append(all, report.Blind{From: begin.Add(t.from), For: control.Of(t.to - t.from), Why: t.why})
 	}
 	return all
 }
-
-// silence returns the reason for a lost request.
-func silence(timeout time.Duration) string { return fmt.Sprintf("no answer within %v", timeout) }

@@ -2,6 +2,7 @@ package probe
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"net/http"
 	"strconv"
@@ -22,13 +23,7 @@ func (t Target) request() []byte {
 	if t.Protocol != "http" {
 		return t.Send
 	}
-	host, path := t.Host, t.Path
-	if host == "" {
-		host = t.Address.String()
-	}
-	if path == "" {
-		path = "/"
-	}
+	host, path := cmp.Or(t.Host, t.Address.String()), cmp.Or(t.Path, "/")
 	return fmt.Appendf(nil, "GET %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: haldir-drill\r\nConnection: close\r\n\r\n", path, host)
 }
 
@@ -65,18 +60,12 @@ func (t Target) judge(answer []byte, last bool) judgement {
 
 func (t Target) judgeHTTP(answer []byte, last bool) judgement {
 	head, body, ended := bytes.Cut(answer, []byte("\r\n\r\n"))
-	if !ended {
-		if last {
-			return judgement{whole: true, wrong: "the answer is not HTTP"}
-		}
-		return judgement{}
-	}
 	line, _, lined := bytes.Cut(body, []byte("\n"))
-	if !last && (t.Who == "line" && !lined || !bytes.Contains(answer, t.Expect)) {
+	if !last && (!ended || t.Who == "line" && !lined || !bytes.Contains(answer, t.Expect)) {
 		return judgement{}
 	}
 	status := statusOf(head)
-	if status == 0 {
+	if !ended || status == 0 {
 		return judgement{whole: true, wrong: "the answer is not HTTP"}
 	}
 	j := judgement{whole: true}

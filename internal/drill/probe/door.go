@@ -22,7 +22,7 @@ import (
 // Door accepts one probe from a different machine, and implements Prober with it.
 type Door struct {
 	server *http.Server
-	served chan struct{}
+	served sync.WaitGroup
 
 	mu      sync.Mutex
 	changed chan struct{} // closed and replaced at each change
@@ -50,7 +50,7 @@ func Open(listener net.Listener, key Key) (*Door, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &Door{patience: Patience, changed: make(chan struct{}), served: make(chan struct{})}
+	d := &Door{patience: Patience, changed: make(chan struct{})}
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST "+beatPath, d.beat)
 	mux.HandleFunc("POST "+accountPath, d.account)
@@ -59,18 +59,14 @@ func Open(listener net.Listener, key Key) (*Door, error) {
 		MaxHeaderBytes: 16 << 10, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug),
 	}
 	control.Bound(d.server)
-	go func() {
-		defer close(d.served)
-		_ = d.server.Serve(tls.NewListener(listener, config)) // ends with Close
-	}()
+	d.served.Go(func() { _ = d.server.Serve(tls.NewListener(listener, config)) }) // ends with Close
 	return d, nil
 }
 
 // Close ends the connection and accepts no other probe.
 func (d *Door) Close() error {
-	err := d.server.Close()
-	<-d.served
-	return err
+	defer d.served.Wait()
+	return d.server.Close()
 }
 
 // Arrived waits for a probe and returns the name of its machine.
@@ -109,16 +105,17 @@ func (d *Door) Progress() Progress {
 // Stop implements Prober.
 func (d *Door) Stop(ctx context.Context) (report.Clients, []report.Clock, error) {
 	d.change(func() { d.order.Stop, d.ending = true, time.Now() })
-	err := d.until(ctx, "waiting for the measurements of the probe", func() (bool, error) { return d.result != nil, nil })
+	var result *account
+	err := d.until(ctx, "waiting for the measurements of the probe", func() (bool, error) {
+		if result = d.result; result != nil && result.Problem != "" {
+			return false, fmt.Errorf("the probe on %s: %s", d.latest.Node, result.Problem)
+		}
+		return result != nil, nil
+	})
 	if err != nil {
 		return report.Clients{}, nil, err
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.result.Problem != "" {
-		return report.Clients{}, nil, fmt.Errorf("the probe on %s: %s", d.latest.Node, d.result.Problem)
-	}
-	return d.result.Clients, []report.Clock{d.result.Clock}, nil
+	return result.Clients, []report.Clock{result.Clock}, nil
 }
 
 // change calls fn with the lock held and wakes all calls of until.

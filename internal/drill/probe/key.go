@@ -17,21 +17,21 @@ type Key string
 // keyLength is the length of a key without its hyphens: 80 bits.
 const keyLength = 16
 
-// NewKey returns a random key such as "k3v9-x2aa-m5qe-7tbn".
-func NewKey() Key {
-	var random [keyLength * 5 / 8]byte
-	_, _ = rand.Read(random[:]) // never fails
-	text := strings.ToLower(base32.StdEncoding.EncodeToString(random[:]))
-	return Key(text[:4] + "-" + text[4:8] + "-" + text[8:12] + "-" + text[12:])
+// NewKey returns a random key such as "k3v7-x2aa-m5qe-7tbn".
+func NewKey() Key { return keyOf(rand.Text()[:keyLength]) }
+
+// keyOf formats the letters and digits of a key.
+func keyOf(bare string) Key {
+	return Key(strings.ToLower(bare[:4] + "-" + bare[4:8] + "-" + bare[8:12] + "-" + bare[12:]))
 }
 
 // ParseKey parses a key that was typed or copied. Case and hyphens do not matter.
 func ParseKey(text string) (Key, error) {
-	bare := strings.ToLower(strings.ReplaceAll(strings.TrimSpace(text), "-", ""))
-	if _, err := base32.StdEncoding.DecodeString(strings.ToUpper(bare)); err != nil || len(bare) != keyLength {
+	bare := strings.ToUpper(strings.ReplaceAll(strings.TrimSpace(text), "-", ""))
+	if _, err := base32.StdEncoding.DecodeString(bare); err != nil || len(bare) != keyLength {
 		return "", errors.New("invalid key: expected the one that haldir drill shows, 16 letters and digits such as k3v7-x2aa-m5qe-7tbn")
 	}
-	return Key(bare[:4] + "-" + bare[4:8] + "-" + bare[8:12] + "-" + bare[12:]), nil
+	return keyOf(bare), nil
 }
 
 // tls returns the TLS configuration of both ends.

@@ -42,12 +42,10 @@ func openLasting(ctx context.Context, t Target, timeout time.Duration) (*lasting
 			l.stop()
 			return nil, fmt.Errorf("opening a connection to keep: %w", err)
 		}
+		l.mu.Lock()
 		l.open[conn] = true
 		l.result.Opened++
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for conn := range l.open {
+		l.mu.Unlock()
 		l.all.Go(func() { l.watch(conn) })
 	}
 	return l, nil
@@ -81,7 +79,7 @@ func (l *lasting) broke(why string) {
 func (l *lasting) stop() report.Lasting {
 	l.mu.Lock()
 	for conn := range l.open {
-		if silent := silentFor(conn); silent > mute {
+		if silentFor(conn) > mute {
 			l.broke("the other end is silent")
 		} else {
 			l.result.Kept++

@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/drill/report"
+	"github.com/haldir-lb/haldir/internal/wake"
 )
 
 const (
@@ -30,37 +32,11 @@ type local struct {
 	options Options
 	streams []*stream
 	lasting []*lasting
-	network *network
 	// untested has a sentence for each target without a route.
 	untested []string
-	cancel   context.CancelFunc
-	sending  sync.WaitGroup
-	watch    sync.WaitGroup
-	stop     context.CancelFunc
-	blinded  error // why the network could not be watched
 
-	mu    sync.Mutex
-	touch []exchange // with a drill on a different machine
-}
-
-type exchange struct{ asked, answered time.Time }
-
-// reached records that the drill on a different machine answered.
-func (l *local) reached(asked, answered time.Time) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.touch = append(l.touch, exchange{asked, answered})
-}
-
-// touched returns the exchanges with the drill as offsets from the start of the probe.
-func (l *local) touched() []span {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	var spans []span
-	for _, e := range l.touch {
-		spans = append(spans, span{e.asked.Sub(l.begin), e.answered.Sub(l.begin)})
-	}
-	return spans
+	// stop ends the requests and waits for their outcomes. It returns the times in which the network of this machine had a problem.
+	stop func() []blind
 }
 
 // Start implements Prober.
@@ -92,48 +68,43 @@ func (l *local) Start(ctx context.Context, o Options) (err error) {
 		_, s.standby = l.standby[t.Address.Addr()]
 		l.streams = append(l.streams, s)
 	}
-	l.network = newNetwork(l.begin, l.streams)
-	watching, stop := context.WithCancel(context.WithoutCancel(ctx))
-	l.stop = stop
-	l.watch.Go(func() { l.blinded = l.network.watch(watching) })
-	sending, cancel := context.WithTimeout(context.WithoutCancel(ctx), l.options.Longest)
-	l.cancel = cancel
-	for _, s := range l.streams {
-		l.sending.Go(func() { s.run(sending) })
-	}
-	if err = l.answered(ctx); err == nil {
-		err = l.openLasting(ctx)
-	}
-	if err != nil {
+	l.send(context.WithoutCancel(ctx))
+	if err = l.ready(ctx); err != nil {
 		_, _, _ = l.Stop(ctx)
 	}
 	return err
 }
 
-// answered waits until every target has answered.
-func (l *local) answered(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, max(firstAnswer, 2*l.options.Timeout))
+// send starts the streams, and watches the network until they have ended.
+func (l *local) send(ctx context.Context) {
+	watching, stopWatching := context.WithCancel(ctx)
+	problems := make(chan []blind, 1)
+	go func() { problems <- watchNetwork(watching, l.begin, l.streams) }()
+	sending, stopSending := context.WithTimeout(ctx, l.options.Longest)
+	var running sync.WaitGroup
+	for _, s := range l.streams {
+		running.Go(func() { s.run(sending) })
+	}
+	l.stop = sync.OnceValue(func() []blind {
+		stopSending()
+		running.Wait()
+		stopWatching()
+		return <-problems
+	})
+}
+
+// ready waits until every target has answered, and then opens the connections that stay open until the end.
+func (l *local) ready(ctx context.Context) error {
+	bounded, cancel := context.WithTimeout(ctx, max(firstAnswer, 2*l.options.Timeout))
 	defer cancel()
-	ticker := time.NewTicker(lookEvery)
-	defer ticker.Stop()
 	for _, s := range l.streams {
 		for s.counted.answered.Load() == 0 {
-			select {
-			case <-ticker.C:
-			case <-ctx.Done():
-				why := "no answer"
-				if last := s.counted.why.Load(); last != nil {
-					why = *last
-				}
-				return fmt.Errorf("%s does not answer the probe: %s", s.target.Address, why)
+			if wake.After(bounded, lookEvery) != nil {
+				why := cmp.Or(s.counted.why.Load(), new("no answer"))
+				return fmt.Errorf("%s does not answer the probe: %s", s.target.Address, *why)
 			}
 		}
 	}
-	return nil
-}
-
-// openLasting opens the connections that stay open until the end.
-func (l *local) openLasting(ctx context.Context) error {
 	for _, s := range l.streams {
 		opened, err := openLasting(ctx, s.target, l.options.Timeout)
 		if err != nil {
@@ -146,8 +117,7 @@ func (l *local) openLasting(ctx context.Context) error {
 
 // Progress implements Prober.
 func (l *local) Progress() Progress {
-	var p Progress
-	p.Calm = time.Since(l.begin)
+	p := Progress{Calm: time.Since(l.begin)}
 	for _, s := range l.streams {
 		p.Sent += s.counted.sent.Load()
 		p.Answered += s.counted.answered.Load()
@@ -159,40 +129,39 @@ func (l *local) Progress() Progress {
 
 // Stop implements Prober. There is no difference between clocks.
 func (l *local) Stop(context.Context) (report.Clients, []report.Clock, error) {
+	c, err := l.finish(nil)
+	return c, nil, err
+}
+
+// finish stops the probe and returns the measurements. exchanges are those with a drill on a different machine, if any.
+func (l *local) finish(exchanges []exchange) (report.Clients, error) {
 	name, _ := os.Hostname() // without a name the report says none
 	c := report.Clients{Node: name, Untested: l.untested}
-	if l.cancel == nil {
-		return c, nil, errors.New("the probe was not started")
+	if l.stop == nil {
+		return c, errors.New("the probe was not started")
 	}
-	l.cancel()
-	l.sending.Wait()
-	l.stop()
-	l.watch.Wait()
+	times := l.stop()
 	if err := l.restore(); err != nil {
-		return c, nil, fmt.Errorf("restoring the kernel parameters that the probe changed: %w", err)
+		return c, fmt.Errorf("restoring the kernel parameters that the probe changed: %w", err)
 	}
-	times := l.network.blind()
-	if l.blinded != nil {
-		times = append(times, blind{to: time.Since(l.begin), why: "it is unknown whether its machine had a network: " + l.blinded.Error()})
-	}
+	var books []*book
 	for _, s := range l.streams {
-		times = append(times, s.held...)
+		times, books = append(times, s.held...), append(books, &s.book)
 	}
-	if touch := l.touched(); touch != nil && !l.options.Silent {
-		books := make([]*book, len(l.streams))
-		for i, s := range l.streams {
-			books[i] = &s.book
-		}
+	var touch []span
+	for _, e := range exchanges {
+		touch = append(touch, span{e.asked.Sub(l.begin), e.answered.Sub(l.begin)})
+	}
+	if touch != nil && !l.options.Silent {
 		times = append(times, isolated(books, touch)...)
 	}
 	for i, s := range l.streams {
 		account := s.account(s.target, l.begin, times)
 		if i < len(l.lasting) && s.target.Lasting > 0 {
-			result := l.lasting[i].stop()
-			account.Lasting = &result
+			account.Lasting = new(l.lasting[i].stop())
 		}
 		c.Streams = append(c.Streams, account)
 	}
 	c.Blind = reported(times, l.begin)
-	return c, nil, nil
+	return c, nil
 }

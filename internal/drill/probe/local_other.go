@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/haldir-lb/haldir/internal/drill/report"
 )
@@ -18,7 +17,9 @@ type local struct{}
 
 func newLocal(Standby) *local { return &local{} }
 
-func (*local) reached(_, _ time.Time) {}
+func (*local) finish([]exchange) (report.Clients, error) {
+	return report.Clients{}, errors.ErrUnsupported
+}
 
 func (*local) Start(context.Context, Options) error {
 	return fmt.Errorf("a probe needs Linux: %w", errors.ErrUnsupported)

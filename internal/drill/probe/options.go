@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -59,12 +60,7 @@ func (o Options) Checked() (Options, error) {
 	if len(o.Targets) == 0 {
 		return o, errors.New("there is no service to probe")
 	}
-	if o.Timeout == 0 {
-		o.Timeout = DefaultTimeout
-	}
-	if o.Longest == 0 {
-		o.Longest = MaxTime
-	}
+	o.Timeout, o.Longest = cmp.Or(o.Timeout, DefaultTimeout), cmp.Or(o.Longest, MaxTime)
 	if o.Timeout < time.Millisecond || o.Timeout > time.Minute {
 		return o, fmt.Errorf("timeout %v: legal is 1ms to 1m", o.Timeout)
 	}

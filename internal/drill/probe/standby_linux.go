@@ -3,6 +3,7 @@ package probe
 import (
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/haldir-lb/haldir/internal/netif"
 )
@@ -10,15 +11,13 @@ import (
 // accept makes the kernel accept packets from the virtual addresses even while this machine holds them, because real servers
 // may answer clients directly from there. It returns a function that restores the kernel parameters.
 func (s Standby) accept(targets []Target) (restore func() error, err error) {
-	var undo []netif.Sysctl
-	restore = func() error {
-		var errs []error
-		for _, u := range undo {
-			errs = append(errs, netif.WriteSysctl(u.Path, u.Value))
+	var changed []string
+	restore = sync.OnceValue(func() (err error) {
+		for _, path := range changed {
+			err = errors.Join(err, netif.WriteSysctl(path, "0"))
 		}
-		undo = nil
-		return errors.Join(errs...)
-	}
+		return err
+	})
 	for _, t := range targets {
 		name, ours := s[t.Address.Addr()]
 		if !ours || t.Address.Addr().Is6() {
@@ -28,7 +27,7 @@ func (s Standby) accept(targets []Target) (restore func() error, err error) {
 		value, err := netif.ReadSysctl(path)
 		if err == nil && value == "0" {
 			if err = netif.WriteSysctl(path, "1"); err == nil {
-				undo = append(undo, netif.Sysctl{Path: path, Value: value})
+				changed = append(changed, path)
 			}
 		}
 		if err != nil {

@@ -186,20 +186,29 @@ func (s *stream) send(now, late time.Duration) {
 	}
 	a := &attempt{index: index, fd: fd}
 	s.open[int32(fd)] = a
-	if s.target.Protocol != "udp" {
-		return
+	if s.target.Protocol == "udp" {
+		s.write(a)
 	}
+}
+
+// write sends the data of a request, if there is any. It returns false if that has ended the request.
+func (s *stream) write(a *attempt) bool {
 	a.sent = true
-	if _, err = unix.Write(fd, s.request); err != nil {
+	if len(s.request) == 0 {
+		return true
+	}
+	_, err := unix.Write(a.fd, s.request)
+	if err != nil {
 		s.end(a, outcomeOf(err), err.Error())
 	}
+	return err == nil
 }
 
 // connect opens a new socket for a request, so that a director schedules it like the request of a new client.
 func (s *stream) connect(index int) (fd int, err error) {
-	kind := unix.SOCK_STREAM
-	if s.target.Protocol == "udp" {
-		kind = unix.SOCK_DGRAM
+	kind, events := unix.SOCK_DGRAM, uint32(unix.EPOLLIN|unix.EPOLLRDHUP|unix.EPOLLET)
+	if s.target.Protocol != "udp" {
+		kind, events = unix.SOCK_STREAM, events|unix.EPOLLOUT
 	}
 	fd, err = unix.Socket(family(s.sources[0]), kind|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -209,10 +218,6 @@ func (s *stream) connect(index int) (fd int, err error) {
 		err = unix.Connect(fd, s.to)
 	}
 	if err == nil || errors.Is(err, unix.EINPROGRESS) {
-		events := uint32(unix.EPOLLIN | unix.EPOLLRDHUP | unix.EPOLLET)
-		if kind == unix.SOCK_STREAM {
-			events |= unix.EPOLLOUT
-		}
 		err = os.NewSyscallError("epoll_ctl", unix.EpollCtl(s.poll, unix.EPOLL_CTL_ADD, fd, &unix.EpollEvent{Events: events, Fd: int32(fd)}))
 	}
 	if err != nil {
@@ -280,16 +285,12 @@ func (s *stream) read(a *attempt) (n int, err error) {
 
 func (s *stream) event(a *attempt, events uint32) {
 	if !a.sent && events&unix.EPOLLOUT != 0 && events&(unix.EPOLLERR|unix.EPOLLHUP) == 0 {
-		a.sent = true
 		if s.target.silent() {
 			s.end(a, ledger.Answered, "")
 			return
 		}
-		if len(s.request) > 0 {
-			if _, err := unix.Write(a.fd, s.request); err != nil {
-				s.end(a, outcomeOf(err), err.Error())
-				return
-			}
+		if !s.write(a) {
+			return
 		}
 	}
 	if events&^unix.EPOLLOUT == 0 {
@@ -310,18 +311,20 @@ func (s *stream) event(a *attempt, events uint32) {
 			s.end(a, ledger.Reset, "closed without an answer")
 			return
 		}
-		if j := s.target.judge(a.answer, last); j.whole {
-			s.records[a.index].server = s.server(j.who)
-			if j.wrong != "" {
-				s.end(a, ledger.Wrong, j.wrong)
-			} else {
-				if s.target.Protocol == "http" && s.target.Status == 0 {
-					s.target.Status = statusOf(a.answer) // the next one may not have another
-				}
-				s.end(a, ledger.Answered, "")
-			}
+		j := s.target.judge(a.answer, last)
+		if !j.whole {
+			continue
+		}
+		s.records[a.index].server = s.server(j.who)
+		if j.wrong != "" {
+			s.end(a, ledger.Wrong, j.wrong)
 			return
 		}
+		if s.target.Protocol == "http" && s.target.Status == 0 {
+			s.target.Status = statusOf(a.answer) // later answers must have the same status
+		}
+		s.end(a, ledger.Answered, "")
+		return
 	}
 }
 
@@ -358,7 +361,7 @@ func (s *stream) expire() {
 	known := now
 	for _, a := range s.open {
 		if sent := s.records[a.index].sent; now-sent > s.timeout {
-			s.end(a, ledger.Pending, silence(s.timeout))
+			s.end(a, ledger.Pending, fmt.Sprintf("no answer within %v", s.timeout))
 		} else {
 			known = min(known, sent)
 		}

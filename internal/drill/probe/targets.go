@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
@@ -42,24 +43,17 @@ func Targets(cfg *config.Config, rate, lasting int) (targets []Target, untested 
 	return targets, untested
 }
 
-// entrances returns one address and port for each family.
+// entrances returns the first address and port of each family.
 func entrances(s config.Service) []netip.AddrPort {
-	all := s.Listen
+	all := slices.Clone(s.Listen)
 	if s.FWMark != 0 {
 		all = nil
 		for _, r := range s.Marked {
 			all = append(all, netip.AddrPortFrom(r.From, r.FromPort))
 		}
 	}
-	var four, six []netip.AddrPort
-	for _, a := range all {
-		if a.Addr().Is4() {
-			four = append(four, a)
-		} else {
-			six = append(six, a)
-		}
-	}
-	return slices.Concat(four[:min(1, len(four))], six[:min(1, len(six))])
+	slices.SortStableFunc(all, func(a, b netip.AddrPort) int { return cmp.Compare(a.Addr().BitLen(), b.Addr().BitLen()) })
+	return slices.CompactFunc(all, func(a, b netip.AddrPort) bool { return a.Addr().Is4() == b.Addr().Is4() })
 }
 
 // targetOf returns the requests for a service, or the reason why it cannot be probed.
@@ -69,10 +63,10 @@ func targetOf(s config.Service) (t Target, why string) {
 	if len(checks) == 0 {
 		checks = s.Real[0].Checks
 	}
-	// A check of a different port does not tell how the service answers.
-	checks = slices.DeleteFunc(slices.Clone(checks), func(c config.Check) bool { return c.Port != 0 || c.Address.IsValid() })
 	for _, c := range checks {
 		switch {
+		case c.Port != 0 || c.Address.IsValid():
+			// A check of a different port does not show how the service answers.
 		case s.Protocol == "tcp" && c.Type == "http":
 			var http healthcheck.HTTP
 			if optionsOf(c, &http) && (http.Method == "" || http.Method == "GET") {

@@ -43,9 +43,14 @@ type visit struct {
 	Visit
 	http http.Client
 	said beat
+	// exchanges prove that this machine had a network at these times.
+	exchanges []exchange
 	// ahead is the difference between this clock and the drill's, measured with the quickest answer so far.
 	ahead, quickest time.Duration
 }
+
+// exchange is a message to the drill that got an answer.
+type exchange struct{ asked, answered time.Time }
 
 // Run waits for the drill, sends the requests that it asks for, delivers the measurements and returns them.
 func (v Visit) Run(ctx context.Context) (report.Clients, error) {
@@ -59,10 +64,6 @@ func (v Visit) Run(ctx context.Context) (report.Clients, error) {
 		TLSClientConfig: config, TLSHandshakeTimeout: beatBound, DialContext: (&net.Dialer{Timeout: beatBound}).DialContext,
 	}}
 	defer p.http.CloseIdleConnections()
-	return p.run(ctx)
-}
-
-func (p *visit) run(ctx context.Context) (report.Clients, error) {
 	options, err := p.orders(ctx)
 	if err != nil {
 		return report.Clients{}, err
@@ -82,7 +83,7 @@ func (p *visit) run(ctx context.Context) (report.Clients, error) {
 		_, _, _ = prober.Stop(ctx)
 		return report.Clients{}, err
 	}
-	clients, _, err := prober.Stop(ctx)
+	clients, err := prober.finish(p.exchanges)
 	result := account{ID: p.said.ID, Clients: clients, Clock: report.Clock{Node: p.said.Node, Ahead: control.Of(p.ahead), Error: control.Of(p.quickest / 2)}}
 	if err != nil {
 		result.Problem = err.Error()
@@ -164,7 +165,7 @@ func (p *visit) follow(ctx context.Context, prober *local, started <-chan error,
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		case err == nil:
-			prober.reached(asked, time.Now())
+			p.exchanges = append(p.exchanges, exchange{asked, time.Now()})
 			if missed {
 				p.Say("The drill answers again.")
 			}

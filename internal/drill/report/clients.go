@@ -2,6 +2,7 @@ package report
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/control"
@@ -26,6 +27,8 @@ type Blind struct {
 	For  control.Milliseconds `json:"for_ms"`
 	Why  string               `json:"why"`
 }
+
+func (b Blind) end() time.Time { return b.From.Add(b.For.Duration()) }
 
 // HeldUp is the reason for a blind time of a probe that got no processor time.
 const HeldUp = "its machine was held up"
@@ -81,11 +84,34 @@ type Trouble struct {
 	Open bool `json:"open,omitempty"`
 }
 
-// TroubleOf converts an episode of a ledger.
-func TroubleOf(e ledger.Episode) Trouble {
-	return Trouble{
-		From: e.Start, For: control.Of(e.Duration), Lost: e.Failed(), Open: e.Open,
-		Outage: control.Of(e.Gap.Duration), AtLeast: control.Of(e.Gap.AtLeast),
+func (t Trouble) end() time.Time { return t.From.Add(t.For.Duration()) }
+
+// troubles returns the troubles of all streams.
+func troubles(streams []Stream) (all []Trouble) {
+	for _, s := range streams {
+		all = append(all, s.Troubles...)
+	}
+	return all
+}
+
+// Add adds the results of a ledger. Of the times to answer it keeps the longer ones.
+func (s *Stream) Add(r ledger.Report) {
+	s.Sent, s.Answered, s.Unmeasured = s.Sent+r.Sent, s.Answered+r.Answered, s.Unmeasured+r.Unsent
+	s.Lost, s.Refused, s.Reset, s.Wrong = s.Lost+r.Lost, s.Refused+r.Refused, s.Reset+r.Reset, s.Wrong+r.Wrong
+	s.Median, s.P99 = max(s.Median, control.Of(r.Latency.Median)), max(s.P99, control.Of(r.Latency.P99))
+	s.Max, s.Late = max(s.Max, control.Of(r.Latency.Max)), max(s.Late, control.Of(r.Lateness.P99))
+	for _, e := range r.Episodes {
+		s.Troubles = append(s.Troubles, Trouble{
+			From: e.Start, For: control.Of(e.Duration), Lost: e.Failed(), Open: e.Open,
+			Outage: control.Of(e.Gap.Duration), AtLeast: control.Of(e.Gap.AtLeast),
+		})
+	}
+	for _, server := range r.Servers {
+		if i := slices.IndexFunc(s.Servers, func(known Server) bool { return known.Name == server.Name }); i >= 0 {
+			s.Servers[i].Answered += server.Answered
+		} else if server.Name != "" {
+			s.Servers = append(s.Servers, Server{Name: server.Name, Answered: server.Answered})
+		}
 	}
 }
 
@@ -108,12 +134,9 @@ type Picture struct {
 }
 
 // Outage returns the longest outage of any service.
-func (c Clients) Outage() control.Milliseconds {
-	var longest control.Milliseconds
-	for _, s := range c.Streams {
-		for _, t := range s.Troubles {
-			longest = max(longest, t.Outage)
-		}
+func (c Clients) Outage() (longest control.Milliseconds) {
+	for _, t := range troubles(c.Streams) {
+		longest = max(longest, t.Outage)
 	}
 	return longest
 }
@@ -132,11 +155,13 @@ func (c Clients) Lost() uint64 { return c.sum(Stream.Failed) }
 func (c Clients) Sent() uint64 { return c.sum(func(s Stream) uint64 { return s.Sent }) }
 
 // Broken returns the number of open connections that broke.
-func (c Clients) Broken() int {
-	sum := 0
+func (c Clients) Broken() int { return c.lasting().Broken }
+
+// lasting adds up the numbers of open connections to all services.
+func (c Clients) lasting() (sum Lasting) {
 	for _, s := range c.Streams {
-		if s.Lasting != nil {
-			sum += s.Lasting.Broken
+		if l := s.Lasting; l != nil {
+			sum = Lasting{Opened: sum.Opened + l.Opened, Kept: sum.Kept + l.Kept, Broken: sum.Broken + l.Broken, Ended: sum.Ended + l.Ended}
 		}
 	}
 	return sum
@@ -156,19 +181,20 @@ func (c *Clients) Shift(by time.Duration) {
 	}
 }
 
-// since returns the blind times that ended after the given time.
-func (c Clients) since(at time.Time) []Blind {
-	var all []Blind
-	for _, b := range c.Blind {
-		if b.From.Add(b.For.Duration()).After(at) {
-			all = append(all, b)
-		}
-	}
-	return all
+// Cause sums up the blind times with the same reason.
+type Cause struct {
+	Why          string
+	times        int
+	all, longest control.Milliseconds
 }
 
-// Cause is a reason for blind times, and a description of how many there were and how long they took.
-type Cause struct{ Why, Text string }
+// Text describes how many blind times there were, and how long they took.
+func (c Cause) Text() string {
+	if c.times == 1 {
+		return "for " + Duration(c.all)
+	}
+	return fmt.Sprintf("during %d periods of up to %s, %s in total", c.times, Duration(c.longest), Duration(c.all))
+}
 
 // remedy returns advice for the next drill.
 func (c Cause) remedy() string {
@@ -179,27 +205,14 @@ func (c Cause) remedy() string {
 }
 
 // Blindness groups blind times by their cause.
-func Blindness(times []Blind) []Cause {
-	type sum struct {
-		n            uint64
-		all, longest control.Milliseconds
-	}
-	sums := make(map[string]*sum)
-	var causes []Cause
+func Blindness(times []Blind) (causes []Cause) {
 	for _, b := range times {
-		if sums[b.Why] == nil {
-			sums[b.Why] = &sum{}
-			causes = append(causes, Cause{Why: b.Why})
+		i := slices.IndexFunc(causes, func(c Cause) bool { return c.Why == b.Why })
+		if i < 0 {
+			i, causes = len(causes), append(causes, Cause{Why: b.Why})
 		}
-		s := sums[b.Why]
-		s.n, s.all, s.longest = s.n+1, s.all+b.For, max(s.longest, b.For)
-	}
-	for i, c := range causes {
-		s := sums[c.Why]
-		causes[i].Text = "for " + Duration(s.all)
-		if s.n > 1 {
-			causes[i].Text = fmt.Sprintf("during %d periods of up to %s, %s in total", s.n, Duration(s.longest), Duration(s.all))
-		}
+		c := &causes[i]
+		c.times, c.all, c.longest = c.times+1, c.all+b.For, max(c.longest, b.For)
 	}
 	return causes
 }
@@ -212,7 +225,7 @@ func (c Clients) Moments() []Moment {
 			all = append(all, Moment{At: t.From, Node: c.Node, Kind: Request, Subject: s.Address, Text: fmt.Sprintf("Requests to %s start to fail.", s.Address)})
 			if !t.Open {
 				all = append(all, Moment{
-					At: t.From.Add(t.For.Duration()), Node: c.Node, Kind: Request, Subject: s.Address,
+					At: t.end(), Node: c.Node, Kind: Request, Subject: s.Address,
 					Text: fmt.Sprintf("Requests to %s are answered again, after %s and %s.", s.Address, Duration(t.Outage), count(t.Lost, "failure")),
 				})
 			}

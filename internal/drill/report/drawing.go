@@ -65,11 +65,10 @@ func (w *window) text(class string, x, y float64, text string) {
 	w.out.Shapes = append(w.out.Shapes, shape{Class: class, X: x, Y: y, Text: text, IsText: true})
 }
 
-// draw shows the time between from and to, with a lane for the requests, which has the height requests, and one for each
+// draw fills d with the time between from and to. It has a lane for the requests, whose height is given, and one for each
 // director.
-func (r Report) draw(from, to time.Time, width int, requests float64, about string) drawing {
-	d := drawing{Width: width, About: about}
-	w := &window{from: from, to: to, origin: r.origin(), width: float64(width), out: &d, y: lineHeight + 4}
+func (r Report) draw(d drawing, from, to time.Time, requests float64) drawing {
+	w := &window{from: from, to: to, origin: r.origin(), width: float64(d.Width), out: &d, y: lineHeight + 4}
 	top := w.y
 	r.drawMoments(w)
 	if r.Clients != nil {
@@ -78,7 +77,7 @@ func (r Report) draw(from, to time.Time, width int, requests float64, about stri
 		w.requests(*r.Clients, requests)
 	}
 	for _, node := range r.machines() {
-		w.machine(node, r.Timeline)
+		w.machine(node, slices.DeleteFunc(slices.Clone(r.Timeline), func(m Moment) bool { return m.Node != node }))
 	}
 	w.axis(top)
 	d.Height = int(w.y) + 4
@@ -129,7 +128,7 @@ func (w *window) requests(c Clients, height float64) {
 	}
 	w.box("lane", 0, w.y, w.width, height, "")
 	for _, b := range c.Blind {
-		if end := b.From.Add(b.For.Duration()); w.shows(b.From, end) {
+		if end := b.end(); w.shows(b.From, end) {
 			w.box("blind", w.x(b.From), w.y, w.x(end)-w.x(b.From), height, "Not measured for "+Duration(b.For)+": "+b.Why)
 		}
 	}
@@ -189,29 +188,23 @@ func usual(good, bad []int) float64 {
 
 // outages draws the outages below the requests. It joins simultaneous outages of several services and shows the longest duration.
 func (w *window) outages(c Clients) {
-	var all []Trouble
-	for _, s := range c.Streams {
-		all = append(all, s.Troubles...)
-	}
+	all := troubles(c.Streams)
 	slices.SortFunc(all, func(a, b Trouble) int { return a.From.Compare(b.From) })
 	var shown []Trouble
 	for _, t := range all {
-		end := t.From.Add(t.For.Duration())
-		if !w.shows(t.From, end) {
-			continue
+		switch last := len(shown) - 1; {
+		case !w.shows(t.From, t.end()):
+		case last >= 0 && t.From.Before(shown[last].end()):
+			shown[last].For = max(shown[last].For, control.Of(t.end().Sub(shown[last].From)))
+			shown[last].Outage = max(shown[last].Outage, t.Outage)
+		default:
+			shown = append(shown, t)
 		}
-		if n := len(shown); n > 0 && t.From.Before(shown[n-1].From.Add(shown[n-1].For.Duration())) {
-			before := &shown[n-1]
-			before.For = max(before.For, control.Of(end.Sub(before.From)))
-			before.Outage = max(before.Outage, t.Outage)
-			continue
-		}
-		shown = append(shown, t)
 	}
 	free := 0.0 // where the next text may begin
 	for _, t := range shown {
 		x, text := w.x(t.From), Duration(t.Outage)
-		width := max(w.x(t.From.Add(t.For.Duration()))-x, 2)
+		width := max(w.x(t.end())-x, 2)
 		w.box("outage", x, w.y+3, width, 3, "No answer for "+text)
 		if at := max(x+width/2-letter*float64(len(text))/2, 0); at >= free {
 			w.text("outage-name", at, w.y+lineHeight+4, text)
@@ -236,11 +229,11 @@ func (r Report) machines() []string {
 	return slices.Compact(all)
 }
 
-// machine draws the roles and events of a director.
+// machine draws the roles and events of a director from its part of the timeline.
 func (w *window) machine(node string, timeline []Moment) {
 	var routers []string
 	for _, m := range timeline {
-		if m.Node == node && m.Kind == Role && !slices.Contains(routers, m.Subject) {
+		if m.Kind == Role && !slices.Contains(routers, m.Subject) {
 			routers = append(routers, m.Subject)
 		}
 	}
@@ -252,46 +245,43 @@ func (w *window) machine(node string, timeline []Moment) {
 	w.text("label", 0, w.y+12, name)
 	w.y += lineHeight + 4
 	for _, router := range routers {
-		w.roles(node, router, timeline)
+		w.roles(router, timeline)
 		w.y += roleHeight + 2
 	}
-	w.marks(node, timeline)
+	w.marks(timeline)
 	w.y += laneGap
 }
 
 // marks draws the other events of a director. A mark that would cover the previous one is drawn below it.
-func (w *window) marks(node string, timeline []Moment) {
+func (w *window) marks(timeline []Moment) {
 	var free [3]float64 // where the next mark of each row may begin
 	used := 0
 	for _, m := range timeline {
-		if m.Node != node || m.At.Before(w.from) || m.At.After(w.to) {
+		if m.At.Before(w.from) || m.At.After(w.to) {
 			continue
 		}
 		tip := offset(m.At.Sub(w.origin)) + " ms: " + m.Text
-		x, row, round := w.x(m.At), 0, 0.0
-		switch m.Kind {
+		switch x := w.x(m.At); m.Kind {
 		case Advert:
 			w.box("advert", x, w.y+2, 1, 6, tip)
 			used = max(used, 1)
-			continue
-		case Announcement, Notification:
-			round = dotSize / 2
-		case IPVS:
-		default:
-			continue
+		case Announcement, Notification, IPVS:
+			row := 0
+			for row < len(free)-1 && free[row] > x {
+				row++
+			}
+			w.box(string(m.Kind), x-dotSize/2, w.y+2+float64(row)*markHeight, dotSize, dotSize, tip)
+			if m.Kind != IPVS {
+				w.out.Shapes[len(w.out.Shapes)-1].Round = dotSize / 2
+			}
+			free[row], used = x+dotSize+1, max(used, row+1)
 		}
-		for row < len(free)-1 && free[row] > x {
-			row++
-		}
-		w.box(string(m.Kind), x-dotSize/2, w.y+2+float64(row)*markHeight, dotSize, dotSize, tip)
-		w.out.Shapes[len(w.out.Shapes)-1].Round = round
-		free[row], used = x+dotSize+1, max(used, row+1)
 	}
 	w.y += float64(used) * markHeight
 }
 
 // roles draws the states of a virtual router on a director.
-func (w *window) roles(node, router string, timeline []Moment) {
+func (w *window) roles(router string, timeline []Moment) {
 	role, since := "", w.from
 	flush := func(until time.Time) {
 		if role == "" || !w.shows(since, until) {
@@ -309,7 +299,7 @@ func (w *window) roles(node, router string, timeline []Moment) {
 		}
 	}
 	for _, m := range timeline {
-		if m.Node != node || m.Kind != Role || m.Subject != router {
+		if m.Kind != Role || m.Subject != router {
 			continue
 		}
 		if m.At.After(w.from) {
@@ -363,13 +353,11 @@ func tickText(d, step time.Duration) string {
 // span returns the start and end of the drill, including the measurements.
 func (r Report) span() (from, to time.Time) {
 	from, to = r.From, r.To
-	if r.Clients != nil {
-		for _, s := range r.Clients.Streams {
-			if s.From.Before(from) {
-				from = s.From
-			}
-			to = latest(to, s.To)
+	for _, s := range r.streams() {
+		if s.From.Before(from) {
+			from = s.From
 		}
+		to = latest(to, s.To)
 	}
 	return from, latest(to, from.Add(time.Second))
 }
@@ -389,12 +377,8 @@ func (r Report) closeUp(fault, until time.Time) (from, to time.Time, trouble boo
 		end = latest(end, at)
 		return true
 	}
-	if r.Clients != nil {
-		for _, s := range r.Clients.Streams {
-			for _, t := range s.Troubles {
-				trouble = within(t.From.Add(t.For.Duration())) || trouble
-			}
-		}
+	for _, t := range troubles(r.streams()) {
+		trouble = within(t.end()) || trouble
 	}
 	for _, m := range r.Timeline {
 		if m.Kind != Advert {
@@ -403,12 +387,4 @@ func (r Report) closeUp(fault, until time.Time) (from, to time.Time, trouble boo
 	}
 	length := max(end.Sub(fault), least)
 	return fault.Add(-length / 3), fault.Add(length + length/3), trouble
-}
-
-// ratio returns part as a percentage of whole.
-func ratio(part, whole control.Milliseconds) int {
-	if whole <= 0 {
-		return 0
-	}
-	return int(100 * part / whole)
 }

@@ -33,12 +33,11 @@ var pageTemplate = sync.OnceValue(func() *template.Template {
 // joined replaces the space between a number and its unit with a non-breaking one.
 func joined(text string) string { return strings.Join(words(text), " ") }
 
-// Widths of the pictures in pixels: for large screens, for small screens and paper, and for phones.
-const (
-	wide   = 1040
-	medium = 690
-	narrow = 350
-)
+// sizes are the widths of the pictures in pixels: for large screens, for small screens and paper, and for phones.
+var sizes = []struct {
+	class string
+	width int
+}{{"wide", 1040}, {"medium", 690}, {"narrow", 350}}
 
 // mostRows is the maximum number of rows in the timeline.
 const mostRows = 300
@@ -98,15 +97,9 @@ func (r Report) view() view {
 func (r Report) pictures() []picture {
 	var all []picture
 	add := func(heading, note string, from, to time.Time, high float64) {
-		about := heading + ": " + r.Reason
 		p := picture{Heading: heading, Note: note}
-		for _, d := range []struct {
-			class string
-			width int
-		}{{"wide", wide}, {"medium", medium}, {"narrow", narrow}} {
-			drawn := r.draw(from, to, d.width, high, about)
-			drawn.Class = d.class
-			p.Drawings = append(p.Drawings, drawn)
+		for _, size := range sizes {
+			p.Drawings = append(p.Drawings, r.draw(drawing{Class: size.class, Width: size.width, About: heading + ": " + r.Reason}, from, to, high))
 		}
 		all = append(all, p)
 	}
@@ -119,7 +112,7 @@ func (r Report) pictures() []picture {
 		from, to, trouble := r.closeUp(f.At, until)
 		heading := "Around the fault"
 		if len(faults) > 1 {
-			heading = strings.ToUpper(f.Subject[:min(1, len(f.Subject))]) + f.Subject[min(1, len(f.Subject)):]
+			heading = Capital(f.Subject)
 		}
 		if len(faults) == 1 || trouble {
 			add(heading, fmt.Sprintf("%s, in steps of %s", Duration(control.Of(to.Sub(from))), r.step()), from, to, 96)
@@ -132,12 +125,7 @@ func (r Report) pictures() []picture {
 
 // faultMoments returns when faults began. A drill has one fault, a lab may have many.
 func (r Report) faultMoments() []Moment {
-	var all []Moment
-	for _, m := range r.Timeline {
-		if m.Kind == Injected {
-			all = append(all, m)
-		}
-	}
+	all := slices.DeleteFunc(slices.Clone(r.Timeline), func(m Moment) bool { return m.Kind != Injected })
 	if len(all) == 0 && !r.Fault.At.IsZero() {
 		all = append(all, Moment{At: r.Fault.At, Kind: Injected})
 	}
@@ -147,10 +135,8 @@ func (r Report) faultMoments() []Moment {
 // step returns the time step in which requests are counted.
 func (r Report) step() string {
 	step := control.Milliseconds(10)
-	if r.Clients != nil {
-		for _, s := range r.Clients.Streams {
-			step = max(step, s.Picture.Step)
-		}
+	for _, s := range r.streams() {
+		step = max(step, s.Picture.Step)
 	}
 	return Duration(step)
 }
@@ -161,15 +147,14 @@ func (r Report) compared() []compared {
 		return nil
 	}
 	all := []compared{{Figures: r.Figures(), This: true}}
+	longest := max(r.Budget.MaxOutage, all[0].Outage)
 	for _, e := range r.Earlier {
-		all = append(all, compared{Figures: e})
-	}
-	longest := r.Budget.MaxOutage
-	for _, c := range all {
-		longest = max(longest, c.Outage)
+		all, longest = append(all, compared{Figures: e}), max(longest, e.Outage)
 	}
 	for i, c := range all {
-		all[i].Share = ratio(c.Outage, longest)
+		if longest > 0 {
+			all[i].Share = int(100 * c.Outage / longest)
+		}
 	}
 	return all
 }

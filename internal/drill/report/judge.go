@@ -19,13 +19,12 @@ const (
 
 // Judge returns the result and the reason for it. A certain failure counts even if other measurements are missing.
 func (r Report) Judge() (Result, string) {
-	if r.Interrupted != "" {
+	switch {
+	case r.Interrupted != "":
 		return NotMeasured, strings.TrimSuffix(r.Interrupted, ".") + "."
-	}
-	if r.Fault.At.IsZero() {
+	case r.Fault.At.IsZero():
 		return NotMeasured, "The fault was not caused."
-	}
-	if r.Clients == nil {
+	case r.Clients == nil:
 		return NotMeasured, "No probe took part."
 	}
 	if faults := r.faults(); len(faults) > 0 {
@@ -69,7 +68,7 @@ func (r Report) gaps() []string {
 	var gaps []string
 	add := func(format string, args ...any) { gaps = append(gaps, fmt.Sprintf(format, args...)) }
 	for _, b := range Blindness(r.spoilt()) {
-		add("the probe could not measure %s: %s. Repeat the drill; %s", b.Text, b.Why, b.remedy())
+		add("the probe could not measure %s: %s. Repeat the drill; %s", b.Text(), b.Why, b.remedy())
 	}
 	if len(r.Clients.Streams) == 0 {
 		add("the probe sent no requests")
@@ -102,20 +101,18 @@ const (
 // spoilt returns the blind times that may hide an outage over the budget. A delayed probe only sends its requests later and
 // loses none, so a delay matters only while the pair changes.
 func (r Report) spoilt() []Blind {
-	harmless := true
-	for _, s := range r.Clients.Streams {
-		harmless = harmless && s.Unmeasured == 0
-	}
-	return slices.DeleteFunc(r.Clients.since(r.Fault.At), func(b Blind) bool {
-		return harmless && b.Why == HeldUp && (b.For+r.Clients.Outage() <= r.Budget.MaxOutage || !r.changes(b))
+	allMeasured := !slices.ContainsFunc(r.Clients.Streams, func(s Stream) bool { return s.Unmeasured > 0 })
+	return slices.DeleteFunc(slices.Clone(r.Clients.Blind), func(b Blind) bool {
+		harmless := allMeasured && b.Why == HeldUp && (b.For+r.Clients.Outage() <= r.Budget.MaxOutage || !r.changes(b))
+		return harmless || !b.end().After(r.Fault.At)
 	})
 }
 
 // changes reports whether the pair changed during a blind time.
 func (r Report) changes(b Blind) bool {
 	kinds := []Kind{Role, IPVS, Injected, Restored}
-	return slices.ContainsFunc(append(r.faultMoments(), append(r.Timeline, Moment{At: r.Fault.Restored, Kind: Restored})...), func(m Moment) bool {
-		return slices.Contains(kinds, m.Kind) && b.From.Before(m.At.Add(aftermath)) && b.From.Add(b.For.Duration()).After(m.At.Add(-inexact))
+	return slices.ContainsFunc(slices.Concat(r.faultMoments(), r.Timeline, []Moment{{At: r.Fault.Restored, Kind: Restored}}), func(m Moment) bool {
+		return slices.Contains(kinds, m.Kind) && b.From.Before(m.At.Add(aftermath)) && b.end().After(m.At.Add(-inexact))
 	})
 }
 
@@ -129,9 +126,15 @@ func latest(a, b time.Time) time.Time {
 // sentences makes a sentence of each reason.
 func sentences(reasons []string) string {
 	for i, r := range reasons {
-		reasons[i] = strings.ToUpper(r[:1]) + r[1:] + "."
+		reasons[i] = Capital(r) + "."
 	}
 	return strings.Join(reasons, " ")
+}
+
+// Capital returns a text with its first letter in upper case.
+func Capital(text string) string {
+	first := min(1, len(text))
+	return strings.ToUpper(text[:first]) + text[first:]
 }
 
 func count(n uint64, thing string) string {

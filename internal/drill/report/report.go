@@ -87,6 +87,11 @@ type State struct {
 	Problems []string `json:"problems,omitempty"`
 }
 
+// StateOf returns the state of the pair according to the director with this status.
+func StateOf(s control.Status) State {
+	return State{Node: s.Node, Well: s.Pair.Well(), Verdict: s.Pair.Text, Problems: s.Problems}
+}
+
 // Kind is the kind of a moment.
 type Kind string
 
@@ -144,6 +149,14 @@ func (r Report) Figures() Figures {
 		f.Outage, f.Lost = r.Clients.Outage(), r.Clients.Lost()
 	}
 	return f
+}
+
+// streams returns the streams of the probe, if there was one.
+func (r Report) streams() []Stream {
+	if r.Clients == nil {
+		return nil
+	}
+	return r.Clients.Streams
 }
 
 // MomentOf converts an event of a node's journal. news is false for events that add nothing to the timeline: actions of

@@ -18,28 +18,19 @@ type page struct{ strings.Builder }
 
 // add appends a paragraph. A label may take part of the indentation of its first line.
 func (p *page) add(label string, indent int, text string) {
-	column := utf8.RuneCountInString(label)
-	p.WriteString(label)
+	line, gap := label, ""
 	if indent > 0 {
-		gap := max(1, indent-column)
-		p.WriteString(strings.Repeat(" ", gap))
-		column += gap
+		line = fmt.Sprintf("%-*s ", indent-1, label)
 	}
-	begun := false
 	for _, word := range words(text) {
-		n := utf8.RuneCountInString(word)
-		if begun && column+1+n > width {
-			p.WriteString("\n" + strings.Repeat(" ", indent))
-			column, begun = indent, false
+		if gap != "" && utf8.RuneCountInString(line+gap+word) > width {
+			p.WriteString(line + "\n")
+			line, gap = strings.Repeat(" ", indent), ""
 		}
-		if begun {
-			p.WriteByte(' ')
-			column++
-		}
-		p.WriteString(strings.ReplaceAll(word, "\u00a0", " "))
-		column, begun = column+n, true
+		line += gap + strings.ReplaceAll(word, "\u00a0", " ")
+		gap = " "
 	}
-	p.WriteByte('\n')
+	p.WriteString(line + "\n")
 }
 
 // words splits a text at each possible line break, which is not between a number and its unit.
@@ -97,8 +88,7 @@ func (r Report) Summary() string {
 }
 
 func (p *page) summary(r Report) {
-	result := string(r.Result)
-	p.add("", 0, strings.ToUpper(result[:min(1, len(result))])+result[min(1, len(result)):]+": "+r.Reason)
+	p.add("", 0, Capital(string(r.Result))+": "+r.Reason)
 	if r.Interrupted != "" {
 		p.add("", 0, "Repeat the drill when haldir status shows a healthy pair.")
 	}
@@ -162,7 +152,7 @@ func (p *page) clients(c Clients, origin time.Time) {
 		}
 	}
 	for _, b := range Blindness(c.Blind) {
-		p.add("  Blind", 20, b.Text+": "+b.Why)
+		p.add("  Blind", 20, b.Text()+": "+b.Why)
 	}
 	for _, u := range c.Untested {
 		p.add("  Not probed", 20, u)
@@ -186,15 +176,9 @@ func (r Report) Headline() []Fact {
 		{Name: "Outage", Value: Duration(c.Outage()), Note: "of " + Duration(r.Budget.MaxOutage) + " allowed", Bad: c.Outage() > r.Budget.MaxOutage},
 		{Name: "Lost", Value: fmt.Sprint(c.Lost()), Note: fmt.Sprintf("of %s, %d allowed", count(c.Sent(), "request"), r.Budget.MaxLost), Bad: c.Lost() > r.Budget.MaxLost},
 	}
-	opened, kept := 0, 0
-	for _, s := range c.Streams {
-		if s.Lasting != nil {
-			// Connections that the server closed normally do not count.
-			opened, kept = opened+s.Lasting.Opened-s.Lasting.Ended, kept+s.Lasting.Kept
-		}
-	}
-	if opened > 0 {
-		facts = append(facts, Fact{Name: "Connections", Value: fmt.Sprintf("%d kept", kept), Note: fmt.Sprintf("of %d opened before", opened), Bad: c.Broken() > 0 && !r.Announced.Breaks})
+	l := c.lasting()
+	if opened := l.Opened - l.Ended; opened > 0 { // connections that the server closed normally do not count
+		facts = append(facts, Fact{Name: "Connections", Value: fmt.Sprintf("%d kept", l.Kept), Note: fmt.Sprintf("of %d opened before", opened), Bad: l.Broken > 0 && !r.Announced.Breaks})
 	}
 	return facts
 }
@@ -220,7 +204,7 @@ func (s Stream) Facts(origin time.Time) []Fact {
 		}
 	}
 	for _, t := range s.Troubles {
-		note := fmt.Sprintf("%s, %s lost", during(t.From, t.From.Add(t.For.Duration())), count(t.Lost, "request"))
+		note := fmt.Sprintf("%s, %s lost", during(t.From, t.end()), count(t.Lost, "request"))
 		if t.Open {
 			note += ", until the end of the probe"
 		}
@@ -267,34 +251,27 @@ func moment(t time.Time) string { return t.Local().Format("2 Jan 2006, 15:04:05 
 type Row struct {
 	Offset string // from the fault, in milliseconds
 	Moment
+	times int
 }
 
 // rows returns the timeline with offsets from the fault. Repeated adverts and announcements between two other events are merged
 // into one row.
 func (r Report) rows() []Row {
 	var rows []Row
-	var last []time.Time // of the last event of each row
-	var times []int
-	origin := r.origin()
 	repeats := make(map[Moment]int) // index of rows
 	for _, m := range r.Timeline {
-		same := m
+		at, same := offset(m.At.Sub(r.origin())), m
 		same.At = time.Time{}
 		if i, again := repeats[same]; again {
-			last[i] = m.At
-			times[i]++
+			rows[i].times++
+			rows[i].Text = fmt.Sprintf("%s, %d times until %s", strings.TrimSuffix(m.Text, "."), rows[i].times, at)
 			continue
 		}
 		if m.Kind != Advert && m.Kind != Announcement {
 			clear(repeats)
 		}
 		repeats[same] = len(rows)
-		rows, last, times = append(rows, Row{Offset: offset(m.At.Sub(origin)), Moment: m}), append(last, m.At), append(times, 1)
-	}
-	for i, n := range times {
-		if n > 1 {
-			rows[i].Text = fmt.Sprintf("%s, %d times until %s", strings.TrimSuffix(rows[i].Text, "."), n, offset(last[i].Sub(origin)))
-		}
+		rows = append(rows, Row{Offset: at, Moment: m, times: 1})
 	}
 	return rows
 }

@@ -77,10 +77,7 @@ func (e *ear) sender(mac [6]byte, ours bool) string {
 	if ours {
 		return e.Node
 	}
-	if name := e.macs[mac]; name != "" {
-		return name
-	}
-	return fmt.Sprintf("%x:%x:%x:%x:%x:%x", mac[0], mac[1], mac[2], mac[3], mac[4], mac[5])
+	return cmp.Or(e.macs[mac], fmt.Sprintf("%x:%x:%x:%x:%x:%x", mac[0], mac[1], mac[2], mac[3], mac[4], mac[5]))
 }
 
 func (e *ear) announced(at time.Time, node string, address netip.Addr, how string) {

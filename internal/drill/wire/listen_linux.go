@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -9,7 +10,6 @@ import (
 	"os"
 	"sync"
 	"time"
-	"unsafe"
 
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
@@ -35,11 +35,7 @@ const wait = 50 * time.Millisecond
 
 // Listen starts to capture packets.
 func Listen(s Segment) (*Listener, error) {
-	ifi, err := net.InterfaceByName(s.Interface)
-	if err != nil {
-		return nil, fmt.Errorf("listening on %s: %w", s.Interface, err)
-	}
-	fd, err := open(ifi.Index)
+	fd, err := open(s.Interface)
 	if err != nil {
 		return nil, fmt.Errorf("listening on %s: %w", s.Interface, err)
 	}
@@ -59,14 +55,12 @@ func (l *Listener) Stop() ([]report.Moment, error) {
 // ListenAll captures packets on several segments. The returned function stops that and returns the results.
 func ListenAll(segments []Segment) (stop func() ([]report.Moment, error), err error) {
 	var all []*Listener
-	stop = func() ([]report.Moment, error) {
-		var moments []report.Moment
-		var errs []error
+	stop = func() (moments []report.Moment, errs error) {
 		for _, l := range all {
 			heard, err := l.Stop()
-			moments, errs = append(moments, heard...), append(errs, err)
+			moments, errs = append(moments, heard...), errors.Join(errs, err)
 		}
-		return moments, errors.Join(errs...)
+		return moments, errs
 	}
 	for _, s := range segments {
 		l, err := Listen(s)
@@ -81,46 +75,42 @@ func ListenAll(segments []Segment) (stop func() ([]report.Moment, error), err er
 
 // open returns a packet socket for adverts and announcements. It uses ETH_P_ALL, because other sockets do not receive the packets
 // that this machine sends.
-func open(index int) (fd int, err error) {
-	fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+func open(name string) (int, error) {
+	ifi, err := net.InterfaceByName(name)
+	if err != nil {
+		return -1, err
+	}
+	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return -1, os.NewSyscallError("socket", err)
 	}
-	defer func() {
-		if err != nil {
-			_ = unix.Close(fd)
-		}
-	}()
-	patience := unix.NsecToTimeval(int64(wait))
-	for _, err := range []error{
-		rawip.Filter(fd, filter()),
-		unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_TIMESTAMPNS, 1),
-		unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &patience),
-	} {
-		if err != nil {
-			return -1, os.NewSyscallError("setsockopt", err)
-		}
-	}
 	all := binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, unix.ETH_P_ALL))
-	return fd, os.NewSyscallError("bind", unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: all, Ifindex: index}))
+	if err := cmp.Or(
+		rawip.Filter(fd, filter),
+		os.NewSyscallError("setsockopt", unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_TIMESTAMPNS, 1)),
+		os.NewSyscallError("setsockopt", unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, new(unix.NsecToTimeval(int64(wait))))),
+		os.NewSyscallError("bind", unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: all, Ifindex: ifi.Index})),
+	); err != nil {
+		_ = unix.Close(fd)
+		return -1, err
+	}
+	return fd, nil
 }
 
 // filter accepts ARP, VRRP and ICMPv6.
-func filter() []bpf.Instruction {
-	return []bpf.Instruction{
-		bpf.LoadExtension{Num: bpf.ExtProto},
-		bpf.JumpIf{Cond: bpf.JumpEqual, Val: rawip.EtherARP, SkipTrue: 9},
-		bpf.JumpIf{Cond: bpf.JumpEqual, Val: rawip.EtherIPv4, SkipFalse: 2},
-		bpf.LoadAbsolute{Off: 9, Size: 1},
-		bpf.JumpIf{Cond: bpf.JumpEqual, Val: vrrp.Protocol, SkipTrue: 6, SkipFalse: 5},
-		bpf.JumpIf{Cond: bpf.JumpEqual, Val: rawip.EtherIPv6, SkipFalse: 4},
-		bpf.LoadAbsolute{Off: 6, Size: 1},
-		bpf.JumpIf{Cond: bpf.JumpEqual, Val: vrrp.Protocol, SkipTrue: 3},
-		bpf.JumpIf{Cond: bpf.JumpEqual, Val: rawip.ICMPv6, SkipFalse: 1},
-		bpf.Jump{Skip: 1},
-		bpf.RetConstant{Val: 0},
-		bpf.RetConstant{Val: 256},
-	}
+var filter = []bpf.Instruction{
+	bpf.LoadExtension{Num: bpf.ExtProto},
+	bpf.JumpIf{Cond: bpf.JumpEqual, Val: rawip.EtherARP, SkipTrue: 9},
+	bpf.JumpIf{Cond: bpf.JumpEqual, Val: rawip.EtherIPv4, SkipFalse: 2},
+	bpf.LoadAbsolute{Off: 9, Size: 1},
+	bpf.JumpIf{Cond: bpf.JumpEqual, Val: vrrp.Protocol, SkipTrue: 6, SkipFalse: 5},
+	bpf.JumpIf{Cond: bpf.JumpEqual, Val: rawip.EtherIPv6, SkipFalse: 4},
+	bpf.LoadAbsolute{Off: 6, Size: 1},
+	bpf.JumpIf{Cond: bpf.JumpEqual, Val: vrrp.Protocol, SkipTrue: 3},
+	bpf.JumpIf{Cond: bpf.JumpEqual, Val: rawip.ICMPv6, SkipFalse: 1},
+	bpf.Jump{Skip: 1},
+	bpf.RetConstant{Val: 0},
+	bpf.RetConstant{Val: 256},
 }
 
 func (l *Listener) listen(ctx context.Context) error {
@@ -139,10 +129,7 @@ func (l *Listener) listen(ctx context.Context) error {
 		case err != nil:
 			return fmt.Errorf("listening on %s: %w", l.ear.Interface, os.NewSyscallError("recvmsg", err))
 		}
-		sender, ok := from.(*unix.SockaddrLinklayer)
-		if !ok {
-			continue
-		}
+		sender := from.(*unix.SockaddrLinklayer)
 		protocol := binary.BigEndian.Uint16(binary.NativeEndian.AppendUint16(nil, sender.Protocol))
 		l.mu.Lock()
 		l.ear.hear(arrival(control[:controlLength]), protocol, [6]byte(sender.Addr[:6]), sender.Pkttype == unix.PACKET_OUTGOING, packet[:n])
@@ -152,14 +139,11 @@ func (l *Listener) listen(ctx context.Context) error {
 
 // arrival returns when the kernel received a packet.
 func arrival(control []byte) time.Time {
-	messages, err := unix.ParseSocketControlMessage(control)
-	if err != nil {
-		return time.Now()
-	}
+	messages, _ := unix.ParseSocketControlMessage(control) // there are none after an error
 	for _, m := range messages {
 		var ts unix.Timespec
-		if m.Header.Level == unix.SOL_SOCKET && m.Header.Type == unix.SCM_TIMESTAMPNS && len(m.Data) >= int(unsafe.Sizeof(ts)) {
-			ts = *(*unix.Timespec)(unsafe.Pointer(&m.Data[0]))
+		_, err := binary.Decode(m.Data, binary.NativeEndian, &ts)
+		if err == nil && m.Header.Level == unix.SOL_SOCKET && m.Header.Type == unix.SCM_TIMESTAMPNS {
 			return time.Unix(ts.Unix())
 		}
 	}
