@@ -1,36 +1,37 @@
 package guest
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
+	"regexp"
 	"strings"
 )
 
 // errNoPackage means that the package lists do not contain a package.
 var errNoPackage = errors.New("no such package in the lists of apt")
 
-// withLists runs do, which uses apt. If do fails, withLists updates the package lists and tries
-// once more: a fresh machine has no lists, and old ones contain packages that the mirror has
-// replaced.
-func withLists(ctx context.Context, progress Progress, do func() error) error {
-	first := do()
+// install installs a package. If that fails, it updates the package lists and tries once more: a fresh machine has no lists,
+// and old ones contain packages that the mirror has replaced.
+func install(ctx context.Context, progress Progress, pkg string) error {
+	try := func() error {
+		progress.begin("installing " + pkg)
+		_, err := apt(ctx, "", "apt-get", "install", "-y", "-q", "--no-install-recommends", pkg)
+		return err
+	}
+	first := try()
 	if first == nil || ctx.Err() != nil {
 		return first
-	}
-	if os.Geteuid() != 0 {
-		return fmt.Errorf("%w (as root, apt-get update may help)", first)
 	}
 	progress.begin("refreshing the package lists")
 	if _, err := apt(ctx, "", "apt-get", "update", "-q"); err != nil {
 		return errors.Join(first, err)
 	}
-	return do()
+	return try()
 }
 
 // oldReleases maps series of kernels to the older releases of Debian that have them.
@@ -90,7 +91,7 @@ func kernelPackage(ctx context.Context, dir, series string) (string, error) {
 		if err != nil {
 			continue // not every release has both
 		}
-		images := slices.DeleteFunc(dependencies(record), func(name string) bool { return !strings.HasPrefix(name, "linux-image-") })
+		images := imagePackage.FindAllString(dependsField.FindString(record), -1)
 		if len(images) == 0 {
 			return meta, nil // one release, such as 6.1.0-48
 		}
@@ -107,22 +108,11 @@ func kernelPackage(ctx context.Context, dir, series string) (string, error) {
 	return "", fmt.Errorf("kernel %s: %w: neither linux-image-%s-cloud-amd64 nor linux-image-cloud-amd64 of Debian", series, errNoPackage, series)
 }
 
-// dependencies returns the names in the Depends field of a package's record.
-func dependencies(record string) []string {
-	var names []string
-	for line := range strings.Lines(record) {
-		list, ok := strings.CutPrefix(line, "Depends:")
-		if !ok {
-			continue
-		}
-		for item := range strings.SplitSeq(list, ",") {
-			if fields := strings.Fields(item); len(fields) > 0 {
-				names = append(names, fields[0])
-			}
-		}
-	}
-	return names
-}
+// dependsField matches the dependencies in the record of a package, and imagePackage the kernels among them.
+var (
+	dependsField = regexp.MustCompile(`(?m)^Depends:.*`)
+	imagePackage = regexp.MustCompile(`linux-image-[^\s,]+`)
+)
 
 // apt runs a program of apt in dir and returns its output. It uses the package lists and sources in dir, and where it has
 // none, or is empty, those of the machine.
@@ -139,19 +129,16 @@ func apt(ctx context.Context, dir string, argv ...string) (string, error) {
 	return run(ctx, dir, argv...)
 }
 
-// run runs a program in dir and returns its output. An error quotes its last lines.
+// run runs a program in dir and returns its output. An error quotes the last lines of its messages. The environment makes apt
+// ask no questions, and go build static binaries.
 func run(ctx context.Context, dir string, argv ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
-	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "LC_ALL=C", "DEBIAN_FRONTEND=noninteractive", "NEEDRESTART_MODE=l")
-	var stdout bytes.Buffer
-	said := newTail(4 << 10)
-	cmd.Stdout, cmd.Stderr = &stdout, said
-	if err := cmd.Run(); err != nil {
-		if ctx.Err() != nil {
-			err = ctx.Err()
-		}
-		return "", fmt.Errorf("running %s: %w%s", strings.Join(argv, " "), err, said.quote(8))
+	var messages strings.Builder
+	cmd.Dir, cmd.Stderr = dir, &messages
+	cmd.Env = append(os.Environ(), "LC_ALL=C", "DEBIAN_FRONTEND=noninteractive", "NEEDRESTART_MODE=l", "CGO_ENABLED=0")
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("running %s: %w%s", strings.Join(argv, " "), cmp.Or(ctx.Err(), err), quote(messages.String(), 50))
 	}
-	return stdout.String(), nil
+	return string(out), nil
 }

@@ -20,11 +20,7 @@ type Files map[string]string
 // includes the interpreter in its first line. AddProgram does not find data files, and
 // libraries that a program loads at run time, such as plug-ins.
 func (f Files) AddProgram(name string) error {
-	path, err := lookProgram(name)
-	if err == nil {
-		err = f.addProgram(path)
-	}
-	if err != nil {
+	if err := f.addProgram(name); err != nil {
 		return fmt.Errorf("adding program %s to the guest: %w", name, err)
 	}
 	return nil
@@ -34,20 +30,18 @@ func lookProgram(name string) (string, error) {
 	if strings.Contains(name, "/") {
 		return filepath.Abs(name)
 	}
-	if path, err := exec.LookPath(name); err == nil {
-		return filepath.Abs(path)
-	}
-	for _, dir := range []string{"/usr/local/sbin", "/usr/sbin", "/sbin"} {
-		if path, err := exec.LookPath(filepath.Join(dir, name)); err == nil {
-			return path, nil
+	for _, dir := range []string{"", "/usr/local/sbin/", "/usr/sbin/", "/sbin/"} {
+		if path, err := exec.LookPath(dir + name); err == nil {
+			return filepath.Abs(path)
 		}
 	}
 	return "", exec.ErrNotFound
 }
 
-func (f Files) addProgram(path string) error {
-	if _, there := f[path]; there {
-		return nil
+func (f Files) addProgram(name string) error {
+	path, err := lookProgram(name)
+	if _, there := f[path]; there || err != nil {
+		return err
 	}
 	interpreter, err := scriptInterpreter(path)
 	if err != nil {
@@ -58,9 +52,6 @@ func (f Files) addProgram(path string) error {
 		return f.addLibraries(path)
 	}
 	for _, program := range interpreter {
-		if program, err = lookProgram(program); err != nil {
-			return err
-		}
 		if err := f.addProgram(program); err != nil {
 			return err
 		}

@@ -169,8 +169,7 @@ func inUsr(at string) string {
 // compress the archive, because decompression on the emulated processor takes longer than
 // writing more data on the host.
 func (img image) write(w io.Writer) (int64, error) {
-	count := &counter{w: w}
-	archive := cpio.NewWriter(count)
+	archive := cpio.NewWriter(w)
 	for _, at := range slices.Sorted(maps.Keys(img)) {
 		if at == "/" {
 			continue
@@ -179,7 +178,8 @@ func (img image) write(w io.Writer) (int64, error) {
 			return 0, err
 		}
 	}
-	return count.n, archive.Close()
+	err := archive.Close()
+	return archive.Size(), err
 }
 
 func (e entry) write(archive *cpio.Writer, at string) error {
@@ -201,15 +201,4 @@ func (e entry) write(archive *cpio.Writer, at string) error {
 		return err
 	}
 	return archive.File(at, e.mode, info.Size(), f)
-}
-
-type counter struct {
-	w io.Writer
-	n int64
-}
-
-func (c *counter) Write(p []byte) (int, error) {
-	n, err := c.w.Write(p)
-	c.n += int64(n)
-	return n, err
 }

@@ -11,20 +11,13 @@ import (
 // Needed tries to load ip_vs, and reports whether this machine's kernel lacks it. It returns
 // false in the guest.
 func Needed(ctx context.Context) bool {
-	if present() {
-		return false
-	}
-	if modprobe, err := exec.LookPath("modprobe"); err == nil {
-		// present checks the result.
-		_ = exec.CommandContext(ctx, modprobe, "-q", "ip_vs").Run()
+	if !present() {
+		_ = exec.CommandContext(ctx, "modprobe", "-q", "ip_vs").Run() // present checks the result
 	}
 	return !present()
 }
 
-func present() bool {
-	_, err := os.Stat("/proc/net/ip_vs")
-	return err == nil
-}
+func present() bool { return isFile("/proc/net/ip_vs") }
 
 // Inside returns the release of the guest's kernel, and whether this process
 // runs in a guest.

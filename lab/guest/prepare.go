@@ -1,6 +1,7 @@
 package guest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -46,18 +48,17 @@ type Kernel struct {
 // Prepare installs the packages qemu-system-x86 and kmod if they are missing. It never installs a
 // kernel. RunAll calls Prepare.
 func Prepare(ctx context.Context, series string, progress Progress) (Kernel, error) {
-	if series == "" {
-		series = DefaultKernel
-	}
+	series = cmp.Or(series, DefaultKernel)
 	if runtime.GOOS != "linux" || runtime.GOARCH != "amd64" {
 		return Kernel{}, fmt.Errorf("%w: this is %s/%s, but the guest runs x86-64 Linux programs of the host; "+
 			"use an x86-64 machine, or any Linux machine whose kernel has ip_vs", ErrUnprepared, runtime.GOOS, runtime.GOARCH)
 	}
 	defer lock(ctx, progress)()
-	for _, p := range [][3]string{{qemuProgram, "qemu-system-x86", "QEMU for x86-64"}, {"depmod", "kmod", "kmod"}} {
-		if err := prepareProgram(ctx, progress, p[0], p[1], p[2]); err != nil {
-			return Kernel{}, err
-		}
+	if err := prepareProgram(ctx, progress, qemuProgram, "qemu-system-x86", "QEMU for x86-64"); err != nil {
+		return Kernel{}, err
+	}
+	if err := prepareProgram(ctx, progress, "depmod", "kmod", "kmod"); err != nil {
+		return Kernel{}, err
 	}
 	cache, err := cacheDir()
 	if err != nil {
@@ -77,29 +78,22 @@ func Prepare(ctx context.Context, series string, progress Progress) (Kernel, err
 // lock waits until no other process prepares a guest, because apt fails while another apt runs. If it cannot create the
 // lock file, it does not wait: a read-only cache may already have the kernel, and if not, fetchKernel reports the reason.
 func lock(ctx context.Context, progress Progress) (unlock func()) {
-	unlock = func() {}
 	cache, err := cacheDir()
 	if err != nil || os.MkdirAll(cache, 0o755) != nil {
-		return unlock
+		return func() {}
 	}
 	file, err := os.OpenFile(filepath.Join(cache, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return unlock
+		return func() {}
 	}
-	unlock = func() { file.Close() }
-	locked := func() bool {
-		return !errors.Is(syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK)
-	}
-	if locked() {
-		return unlock
-	}
-	progress.begin("waiting for another process that prepares a guest")
-	for !locked() {
+	announce := sync.OnceFunc(func() { progress.begin("waiting for another process that prepares a guest") })
+	for errors.Is(syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
+		announce()
 		if wake.After(ctx, 100*time.Millisecond) != nil {
 			break // the caller's next step reports it
 		}
 	}
-	return unlock
+	return func() { file.Close() }
 }
 
 func cacheDir() (string, error) {
@@ -127,14 +121,11 @@ func openKernel(dir string) (Kernel, error) {
 	if _, err := os.Stat(image); err != nil {
 		return Kernel{}, err
 	}
-	modules, err := filepath.Glob(filepath.Join(dir, modulesDir, "*"))
+	modules, err := onlyFile(filepath.Join(dir, modulesDir, "*"))
 	if err != nil {
-		return Kernel{}, err
+		return Kernel{}, fmt.Errorf("opening the guest's kernel: %w; remove %s", err, dir)
 	}
-	if len(modules) != 1 {
-		return Kernel{}, fmt.Errorf("opening the guest's kernel: %d releases in %s, not 1; remove that directory", len(modules), dir)
-	}
-	return Kernel{Release: filepath.Base(modules[0]), Image: image, Modules: modules[0]}, nil
+	return Kernel{Release: filepath.Base(modules), Image: image, Modules: modules}, nil
 }
 
 // prepareProgram installs the Debian package pkg if the program is missing. On other systems it returns an error
@@ -150,12 +141,7 @@ func prepareProgram(ctx context.Context, progress Progress, program, pkg, what s
 	if os.Geteuid() != 0 {
 		return fmt.Errorf("%w: %s is not installed, and only root can install it: %s", ErrUnprepared, program, byHand)
 	}
-	err := withLists(ctx, progress, func() error {
-		progress.begin("installing " + pkg)
-		_, err := apt(ctx, "", "apt-get", "install", "-y", "-q", "--no-install-recommends", pkg)
-		return err
-	})
-	if err != nil {
+	if err := install(ctx, progress, pkg); err != nil {
 		return fmt.Errorf("%w: %s is missing; %s: %w", ErrUnprepared, program, byHand, err)
 	}
 	return nil
@@ -188,15 +174,12 @@ func fetchKernel(ctx context.Context, cache, series string, progress Progress) e
 	if err := unpackKernel(ctx, file, tree); err != nil {
 		return fmt.Errorf("%w: unpacking %s: %w", ErrUnprepared, name, err)
 	}
-	// Another process may have added the same tree already.
-	if err := os.Rename(tree, filepath.Join(cache, name)); err != nil && !errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("storing the guest's kernel: %w", err)
-	}
 	link := filepath.Join(work, "link")
-	if err := os.Symlink(name, link); err != nil {
-		return fmt.Errorf("storing the guest's kernel: %w", err)
+	// Another process may have added the same tree already.
+	if err = os.Rename(tree, filepath.Join(cache, name)); err == nil || errors.Is(err, fs.ErrExist) {
+		err = cmp.Or(os.Symlink(name, link), os.Rename(link, filepath.Join(cache, series)))
 	}
-	if err := os.Rename(link, filepath.Join(cache, series)); err != nil {
+	if err != nil {
 		return fmt.Errorf("storing the guest's kernel: %w", err)
 	}
 	return nil
@@ -221,7 +204,7 @@ func download(ctx context.Context, dir, series string, progress Progress) (name,
 	if err != nil {
 		return "", "", err
 	}
-	file, err = onlyFile(dir, ".deb")
+	file, err = onlyFile(filepath.Join(dir, "*.deb"))
 	return name, file, err
 }
 
@@ -240,13 +223,11 @@ func removeLeftovers(cache string) {
 	}
 }
 
-func onlyFile(dir, suffix string) (string, error) {
-	files, err := filepath.Glob(filepath.Join(dir, "*"+suffix))
-	if err != nil {
-		return "", err
-	}
+// onlyFile returns the file that matches a pattern, if there is exactly one.
+func onlyFile(pattern string) (string, error) {
+	files, err := filepath.Glob(pattern)
 	if len(files) != 1 {
-		return "", fmt.Errorf("%d %s files in %s, not 1", len(files), suffix, dir)
+		return "", cmp.Or(err, fmt.Errorf("%d files match %s, not 1", len(files), pattern))
 	}
 	return files[0], nil
 }

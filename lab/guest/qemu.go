@@ -1,7 +1,9 @@
 package guest
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -9,6 +11,7 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/haldir-lb/haldir/lab/guest/internal/tsc"
 	"github.com/haldir-lb/haldir/lab/guest/internal/wire"
@@ -61,8 +64,8 @@ func clock() string {
 type machine struct {
 	argv      []string
 	initrd    *os.File
-	log, said *tail     // the ends of the kernel log and of QEMU's messages
-	kernelLog io.Writer // also gets the whole log; may be nil
+	log, said strings.Builder // the kernel log and QEMU's messages; valid after run
+	kernelLog io.Writer       // also gets the whole log; may be nil
 	process   *os.Process
 	stdin     io.Writer // the guest's port
 }
@@ -85,54 +88,25 @@ func (m *machine) run(ctx context.Context, converse func(frames io.Reader) error
 	}
 	defer console.Close()
 	cmd := exec.CommandContext(ctx, m.argv[0], m.argv[1:]...)
-	cmd.Stderr = m.said
+	cmd.Stderr = &m.said
 	cmd.ExtraFiles = []*os.File{theirConsole, m.initrd}
 	isolate(cmd)
 	// QEMU ends with the thread that starts it.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	stdin, frames, err := startWithPipes(cmd)
+	stdin, inErr := cmd.StdinPipe()
+	frames, outErr := cmd.StdoutPipe()
+	err = errors.Join(inErr, outErr, cmd.Start())
 	theirConsole.Close()
 	if err != nil {
 		return fmt.Errorf("starting QEMU: %w", err)
 	}
 	m.process, m.stdin = cmd.Process, stdin
-	logged := make(chan struct{})
-	go func() {
-		defer close(logged)
-		var log io.Writer = m.log
-		if m.kernelLog != nil {
-			log = io.MultiWriter(m.log, m.kernelLog)
-		}
-		_, _ = io.Copy(log, console)
-	}()
+	var logging sync.WaitGroup
+	logging.Go(func() { _, _ = io.Copy(io.MultiWriter(&m.log, cmp.Or(m.kernelLog, io.Discard)), console) })
 	err = converse(frames)
 	_ = cmd.Process.Kill()
 	_ = cmd.Wait() // converse returns the reason if QEMU ended by itself
-	<-logged
+	logging.Wait()
 	return err
-}
-
-// startWithPipes starts cmd, and returns pipes to its stdin and from its stdout.
-func startWithPipes(cmd *exec.Cmd) (io.Writer, io.Reader, error) {
-	in, err := cmd.StdinPipe()
-	if err != nil {
-		return nil, nil, err
-	}
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		return nil, nil, err
-	}
-	return in, out, cmd.Start()
-}
-
-// panicMessage returns the message of a kernel panic, or "" if there was none.
-func (m *machine) panicMessage() string {
-	const mark = "Kernel panic - not syncing: "
-	for _, line := range m.log.lines(1 << 20) {
-		if _, message, ok := strings.Cut(line, mark); ok {
-			return message
-		}
-	}
-	return ""
 }

@@ -78,11 +78,8 @@ func runAll(ctx context.Context, o Options, steps []Step) ([]Result, error) {
 		return nil, fmt.Errorf("creating the guest's image: %w", err)
 	}
 	defer initrd.Close()
-	if err := os.Remove(initrd.Name()); err != nil {
-		return nil, fmt.Errorf("creating the guest's image: %w", err)
-	}
 	plan := o.plan(steps)
-	if err := o.pack(initrd, kernel, plan); err != nil {
+	if err := cmp.Or(os.Remove(initrd.Name()), o.pack(initrd, kernel, plan)); err != nil {
 		return nil, fmt.Errorf("creating the guest's image: %w", err)
 	}
 	return untilBooted(func() (bool, []Result, error) {
@@ -107,17 +104,8 @@ func untilBooted(boot func() (ready bool, results []Result, err error)) ([]Resul
 }
 
 func (o Options) withDefaults() (Options, error) {
-	if o.Memory == 0 {
-		o.Memory = 2048
-	}
-	if o.BootTimeout == 0 {
-		o.BootTimeout = 5 * time.Minute
-	}
-	for _, w := range []*io.Writer{&o.Stdout, &o.Stderr} {
-		if *w == nil {
-			*w = io.Discard
-		}
-	}
+	o.Memory, o.BootTimeout = cmp.Or(o.Memory, 2048), cmp.Or(o.BootTimeout, 5*time.Minute)
+	o.Stdout, o.Stderr = cmp.Or(o.Stdout, io.Discard), cmp.Or(o.Stderr, io.Discard)
 	if o.OnStart == nil {
 		o.OnStart = func(Step) {}
 	}

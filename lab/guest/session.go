@@ -1,12 +1,14 @@
 package guest
 
 import (
+	"cmp"
 	"context"
 	"encoding/gob"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/haldir-lb/haldir/lab/guest/internal/wire"
@@ -39,13 +41,7 @@ func (s *session) run(parent context.Context, initrd *os.File) ([]Result, error)
 	ctx, end := context.WithCancelCause(parent)
 	s.end = end
 	defer end(nil)
-	m := machine{
-		argv:      s.options.qemu(s.kernel),
-		initrd:    initrd,
-		log:       newTail(64 << 10),
-		said:      newTail(4 << 10),
-		kernelLog: s.options.KernelLog,
-	}
+	m := &machine{argv: s.options.qemu(s.kernel), initrd: initrd, kernelLog: s.options.KernelLog}
 	s.ended, s.begin = ctx.Done(), m.begin
 	s.options.Progress.begin("booting Linux " + s.kernel.Release + " under QEMU")
 	s.within(s.options.BootTimeout, fmt.Errorf("%w within %v", ErrBoot, s.options.BootTimeout))
@@ -55,10 +51,8 @@ func (s *session) run(parent context.Context, initrd *os.File) ([]Result, error)
 		return s.results, nil
 	case parent.Err() != nil:
 		err = fmt.Errorf("running the guest: %w", context.Cause(parent))
-	case ctx.Err() != nil:
-		err = m.explain(context.Cause(ctx), s.ready)
 	default:
-		err = m.explain(err, s.ready)
+		err = m.explain(cmp.Or(context.Cause(ctx), err), s.ready)
 	}
 	return s.results, err
 }
@@ -153,17 +147,18 @@ func checkClock(host, guest time.Duration) error {
 
 // explain adds the reason for the guest's failure and the end of its log.
 func (m *machine) explain(err error, ready bool) error {
-	panicked := m.panicMessage()
+	_, message, panicked := strings.Cut(m.log.String(), "Kernel panic - not syncing: ")
+	message, _, _ = strings.Cut(message, "\n")
 	switch {
-	case panicked != "":
-		err = fmt.Errorf("%w: %s", ErrPanic, panicked)
+	case panicked:
+		err = fmt.Errorf("%w: %s", ErrPanic, strings.TrimSpace(message))
 	case errors.Is(err, io.EOF) && !ready:
 		err = fmt.Errorf("%w: QEMU ended", ErrBoot)
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		err = ErrStopped
 	}
-	text := m.said.quote(logLines)
-	if log := m.log.quote(logLines); log != "" {
+	text := quote(m.said.String(), logLines)
+	if log := quote(m.log.String(), logLines); log != "" {
 		text += "\nthe end of its kernel log:" + log
 	}
 	return fmt.Errorf("%w%s", err, text)

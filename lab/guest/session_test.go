@@ -114,7 +114,7 @@ func TestExplainNamesTheReasonAndQuotesTheLog(t *testing.T) {
 		"other failures": {"", ErrHung, true, ErrHung, ErrHung.Error()},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m := &machine{log: newTail(1000), said: newTail(1000)}
+			m := &machine{}
 			_, _ = m.log.Write([]byte(test.log))
 			_, _ = m.said.Write([]byte("qemu: a word\n"))
 			err := m.explain(test.err, test.ready)

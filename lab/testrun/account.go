@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 
@@ -57,32 +56,37 @@ type outcomes map[name]outcome
 
 // read returns the results in the output of go test.
 func read(e *testjson.Execution) outcomes {
-	found := make(outcomes)
-	note := func(list []testjson.TestCase, how func(testjson.TestCase) outcome) {
-		for _, t := range list {
-			root, _ := t.Test.Split()
-			n := name{t.Package, root}
-			found[n] = max(found[n], how(t))
+	found := skips(e)
+	for _, pkg := range e.Packages() {
+		for _, t := range e.Package(pkg).Passed {
+			found[nameOf(t)] = passed
 		}
-	}
-	always := func(o outcome) func(testjson.TestCase) outcome {
-		return func(testjson.TestCase) outcome { return o }
-	}
-	for _, pkg := range e.Packages() {
-		note(e.Package(pkg).Passed, always(passed))
-	}
-	note(e.Failed(), always(failed))
-	for _, pkg := range e.Packages() {
 		if endedEarly(e.Package(pkg)) {
 			found[name{pkg, ""}] = failed
 		}
 	}
-	note(e.Skipped(), func(t testjson.TestCase) outcome {
+	for _, t := range e.Failed() {
+		found[nameOf(t)] = failed
+	}
+	return found
+}
+
+// nameOf returns the name of a test, or of the top-level test of a subtest.
+func nameOf(t testjson.TestCase) name {
+	root, _ := t.Test.Split()
+	return name{t.Package, root}
+}
+
+// skips returns the results of the tests that skipped, or some of whose subtests skipped.
+func skips(e *testjson.Execution) outcomes {
+	found := make(outcomes)
+	for _, t := range e.Skipped() {
+		how := skipped
 		if t.Attributes[testenv.LongAttribute] != "" {
-			return left
+			how = left
 		}
-		return skipped
-	})
+		found[nameOf(t)] = max(found[nameOf(t)], how)
+	}
 	return found
 }
 
@@ -102,15 +106,7 @@ func packageLog(p *testjson.Package) []string { return p.OutputLines(testjson.Te
 
 // skippedTests returns the tests that skipped, or some of whose subtests skipped, because something
 // is missing. The guest may have it.
-func skippedTests(e *testjson.Execution) []name {
-	found := make(map[name]bool)
-	for _, t := range e.Skipped() {
-		if root, _ := t.Test.Split(); t.Attributes[testenv.LongAttribute] == "" {
-			found[name{t.Package, root}] = true
-		}
-	}
-	return slices.SortedFunc(maps.Keys(found), compare)
-}
+func skippedTests(e *testjson.Execution) []name { return skips(e).of(skipped) }
 
 // of returns the tests with this result.
 func (o outcomes) of(want outcome) []name {

@@ -28,11 +28,7 @@ type runner struct {
 	found    outcomes
 }
 
-func (r *runner) printf(format string, args ...any) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	fmt.Fprintf(r.out, format, args...)
-}
+func (r *runner) printf(format string, args ...any) { fmt.Fprintf(r, format, args...) }
 
 // Write prints the output of a program.
 func (r *runner) Write(p []byte) (int, error) {

@@ -3,7 +3,7 @@
 package cpio
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
 	"io"
 	"io/fs"
@@ -18,92 +18,63 @@ const (
 	typeSymlink = 0o120000
 )
 
-const trailer = "TRAILER!!!"
-
-// zeros pads an archive to multiples of four bytes.
-var zeros [3]byte
-
 // Writer writes an archive. All files belong to root. All times are zero, so that archives are
 // reproducible.
 type Writer struct {
-	w   io.Writer
-	ino uint32
-	err error
+	w    io.Writer
+	ino  uint32 // of the next entry
+	size int64
 }
 
 // NewWriter returns a Writer on w.
-func NewWriter(w io.Writer) *Writer { return &Writer{w: w} }
+func NewWriter(w io.Writer) *Writer { return &Writer{w: w, ino: 1} }
+
+// Size returns the number of bytes written so far.
+func (a *Writer) Size() int64 { return a.size }
 
 // Dir adds a directory. Its parent must have been added before.
 func (a *Writer) Dir(name string, perm fs.FileMode) error {
-	a.header(name, typeDir|uint32(perm.Perm()), 2, 0)
-	return a.err
+	return a.add(name, typeDir|uint32(perm.Perm()), 2, 0, nil)
 }
 
 // Symlink adds a symbolic link.
 func (a *Writer) Symlink(name, target string) error {
-	a.header(name, typeSymlink|0o777, 1, int64(len(target)))
-	a.body(strings.NewReader(target), int64(len(target)))
-	return a.err
+	return a.add(name, typeSymlink|0o777, 1, int64(len(target)), strings.NewReader(target))
 }
 
 // File adds a regular file with size bytes from r. It returns an error if r has fewer bytes, or if
 // size is 4 GiB or more, which the format does not support.
 func (a *Writer) File(name string, perm fs.FileMode, size int64, r io.Reader) error {
-	a.header(name, typeRegular|uint32(perm.Perm()), 1, size)
-	a.body(r, size)
-	return a.err
+	return a.add(name, typeRegular|uint32(perm.Perm()), 1, size, r)
 }
 
 // Close writes the end of the archive; it does not close the underlying writer.
 func (a *Writer) Close() error {
 	a.ino = 0
-	a.header(trailer, 0, 1, 0)
-	if a.err != nil {
-		return a.err
+	return a.add("TRAILER!!!", 0, 1, 0, nil)
+}
+
+// add writes the 110 bytes of hexadecimal fields, the name and the contents.
+func (a *Writer) add(name string, mode, nlink uint32, size int64, contents io.Reader) error {
+	if size < 0 || size > math.MaxUint32 {
+		return fmt.Errorf("adding %s to an archive: size of %d bytes, at most %d", name, size, uint32(math.MaxUint32))
 	}
-	a.err = errors.New("archive is closed")
+	name = strings.TrimPrefix(name, "/")
+	header := fmt.Sprintf("070701%08x%08x%08x%08x%08x%08x%08x%08x%08x%08x%08x%08x%08x%s\x00",
+		a.ino, mode, 0, 0, nlink, 0, size, 0, 0, 0, 0, len(name)+1, 0, name)
+	a.ino++
+	if err := cmp.Or(a.copy(strings.NewReader(header), int64(len(header))), a.copy(contents, size)); err != nil {
+		return fmt.Errorf("adding %s to an archive: %w", name, err)
+	}
 	return nil
 }
 
-// header writes the 110 bytes of hexadecimal fields and the name.
-func (a *Writer) header(name string, mode, nlink uint32, size int64) {
-	if a.err != nil {
-		return
+// copy writes n bytes from r, and pads them to a multiple of four.
+func (a *Writer) copy(r io.Reader, n int64) error {
+	if _, err := io.CopyN(a.w, r, n); err != nil {
+		return err
 	}
-	if size < 0 || size > math.MaxUint32 {
-		a.err = fmt.Errorf("adding %s to an archive: size of %d bytes, at most %d", name, size, uint32(math.MaxUint32))
-		return
-	}
-	name = strings.TrimPrefix(name, "/")
-	if name != trailer {
-		a.ino++
-	}
-	n, err := fmt.Fprintf(a.w, "070701%08x%08x%08x%08x%08x%08x%08x%08x%08x%08x%08x%08x%08x%s\x00",
-		a.ino, mode, 0, 0, nlink, 0, size, 0, 0, 0, 0, len(name)+1, 0, name)
-	a.fail(name, err)
-	a.pad(int64(n))
-}
-
-func (a *Writer) body(r io.Reader, size int64) {
-	if a.err != nil {
-		return
-	}
-	_, err := io.CopyN(a.w, r, size)
-	a.fail("contents", err)
-	a.pad(size)
-}
-
-func (a *Writer) pad(n int64) {
-	if a.err != nil {
-		return
-	}
-	_, err := a.w.Write(zeros[:(4-n%4)%4])
-	a.fail("padding", err)
-}
-
-func (a *Writer) fail(what string, err error) {
-	if err != nil && a.err == nil {
-		a.err = fmt.Errorf("adding %s to an archive: %w", what, err)
-	}
+	padded, err := a.w.Write(make([]byte, (4-n%4)%4))
+	a.size += n + int64(padded)
+	return err
 }

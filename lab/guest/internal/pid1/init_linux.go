@@ -15,7 +15,7 @@ import (
 	"github.com/haldir-lb/haldir/lab/guest/internal/wire"
 )
 
-// endWait is how long a finished guest waits for the host to end it.
+// endWait is how long a finished guest waits for the host to read the remaining frames and end it.
 const endWait = 10 * time.Second
 
 // Run is the init process. It powers the machine off at the end. Errors go to the console, whose
@@ -33,7 +33,7 @@ func run() error {
 	if err := mountAll(); err != nil {
 		return err
 	}
-	if err := setEnvironment(); err != nil {
+	if err := configure(); err != nil {
 		return err
 	}
 	plan, err := readPlan()
@@ -48,9 +48,6 @@ func run() error {
 		return err
 	}
 	if err := load(plan.Modules...); err != nil {
-		return err
-	}
-	if err := configure(); err != nil {
 		return err
 	}
 	host := gob.NewEncoder(file)
@@ -68,7 +65,7 @@ func run() error {
 	if err := host.Encode(wire.Frame{Done: true}); err != nil {
 		return err
 	}
-	waitForHost(file)
+	time.Sleep(endWait)
 	return nil
 }
 
@@ -79,19 +76,6 @@ func load(modules ...string) error {
 		return fmt.Errorf("loading kernel modules: %w: %s", err, out)
 	}
 	return nil
-}
-
-// waitForHost gives the host time to read the remaining frames.
-func waitForHost(file *os.File) {
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		_, _ = file.Read(make([]byte, 1))
-	}()
-	select {
-	case <-ended:
-	case <-time.After(endWait):
-	}
 }
 
 func readPlan() (wire.Plan, error) {
@@ -106,37 +90,19 @@ func readPlan() (wire.Plan, error) {
 	return plan, nil
 }
 
-// setEnvironment sets the variables of all programs, instead of those that the kernel made of its parameters.
-func setEnvironment() error {
-	var name unix.Utsname
-	if err := unix.Uname(&name); err != nil {
-		return fmt.Errorf("reading the kernel's release: %w", err)
-	}
-	os.Clearenv()
-	return errors.Join(
-		os.Setenv("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"),
-		os.Setenv("HOME", "/root"),
-		os.Setenv(wire.MarkVariable, unix.ByteSliceToString(name.Release[:])),
-	)
-}
-
 // clock returns the time since the kernel started.
 func clock() time.Duration {
 	var now unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_MONOTONIC, &now); err != nil {
-		return 0
-	}
+	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &now) // every kernel has this clock
 	return time.Duration(now.Nano())
 }
 
-// configure sets the host name, the limit of open files and the loopback interface.
+// configure sets the host name, the limit of open files and the loopback interface. It also sets the variables of all programs,
+// instead of those that the kernel made of its parameters.
 func configure() error {
-	if err := unix.Sethostname([]byte("guest")); err != nil {
-		return fmt.Errorf("setting the host name: %w", err)
-	}
-	limit := unix.Rlimit{Cur: 1 << 16, Max: 1 << 16}
-	if err := unix.Setrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
-		return fmt.Errorf("setting the limit of open files: %w", err)
+	var name unix.Utsname
+	if err := unix.Uname(&name); err != nil {
+		return fmt.Errorf("reading the kernel's release: %w", err)
 	}
 	lo, err := netlink.LinkByName("lo")
 	if err == nil {
@@ -145,5 +111,12 @@ func configure() error {
 	if err != nil {
 		return fmt.Errorf("setting up lo: %w", err)
 	}
-	return nil
+	os.Clearenv()
+	return errors.Join(
+		os.NewSyscallError("sethostname", unix.Sethostname([]byte("guest"))),
+		os.NewSyscallError("setrlimit", unix.Setrlimit(unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: 1 << 16, Max: 1 << 16})),
+		os.Setenv("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"),
+		os.Setenv("HOME", "/root"),
+		os.Setenv(wire.MarkVariable, unix.ByteSliceToString(name.Release[:])),
+	)
 }

@@ -16,25 +16,18 @@ const portPatience = 20 * time.Second
 
 // openPort finds the virtio-serial port by its name.
 func openPort() (*os.File, error) {
-	for deadline := time.Now().Add(portPatience); ; {
+	err := os.ErrNotExist
+	for deadline := time.Now().Add(portPatience); time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
 		names, _ := filepath.Glob("/sys/class/virtio-ports/*/name")
 		for _, name := range names {
-			text, err := os.ReadFile(name)
-			if err != nil || strings.TrimSpace(string(text)) != wire.PortName {
+			if text, _ := os.ReadFile(name); strings.TrimSpace(string(text)) != wire.PortName {
 				continue
 			}
-			device := filepath.Join("/dev", filepath.Base(filepath.Dir(name)))
-			file, err := os.OpenFile(device, os.O_RDWR, 0)
-			if err == nil {
+			var file *os.File
+			if file, err = os.OpenFile("/dev/"+filepath.Base(filepath.Dir(name)), os.O_RDWR, 0); err == nil {
 				return file, nil
 			}
-			if time.Now().After(deadline) {
-				return nil, fmt.Errorf("opening the port to the host: %w", err)
-			}
 		}
-		if time.Now().After(deadline) {
-			return nil, fmt.Errorf("waiting for the port %s to the host: none after %v", wire.PortName, portPatience)
-		}
-		time.Sleep(2 * time.Millisecond)
 	}
+	return nil, fmt.Errorf("waiting %v for the port %s to the host: %w", portPatience, wire.PortName, err)
 }

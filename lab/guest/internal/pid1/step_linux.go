@@ -3,7 +3,6 @@ package pid1
 import (
 	"encoding/gob"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"os/exec"
@@ -19,12 +18,11 @@ const quitGrace = 3 * time.Second
 
 // runSteps runs the steps in order, and continues after a failed one.
 func runSteps(host *gob.Encoder, steps []wire.Step) error {
-	r := newReaper()
 	for _, step := range steps {
 		if err := host.Encode(wire.Frame{Start: true}); err != nil {
 			return err
 		}
-		result := runStep(host, r, step)
+		result := runStep(host, step)
 		result.Name = step.Name
 		if err := host.Encode(wire.Frame{Exit: &result, Clock: clock()}); err != nil {
 			return err
@@ -34,44 +32,30 @@ func runSteps(host *gob.Encoder, steps []wire.Step) error {
 }
 
 // runStep runs a program, and kills its remaining processes.
-func runStep(host *gob.Encoder, r *reaper, step wire.Step) wire.Result {
-	cmd := exec.Command(step.Args[0], step.Args[1:]...) // only finds the program; the reaper starts it and waits for it
-	if cmd.Err != nil {
-		return wire.Result{Problem: cmd.Err.Error()}
-	}
-	cmd.Env = append(os.Environ(), step.Env...)
-	stdin, err0 := os.Open(os.DevNull)
-	fromOut, stdout, err1 := os.Pipe()
-	fromErr, stderr, err2 := os.Pipe()
-	if err := errors.Join(err0, err1, err2); err != nil {
+func runStep(host *gob.Encoder, step wire.Step) wire.Result {
+	cmd := exec.Command(step.Args[0], step.Args[1:]...)
+	cmd.Dir, cmd.Env = step.Dir, append(os.Environ(), step.Env...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // so that its process group can be signalled
+	stdout, outErr := cmd.StdoutPipe()
+	stderr, errErr := cmd.StderrPipe()
+	started := time.Now()
+	if err := errors.Join(outErr, errErr, cmd.Start()); err != nil {
 		return wire.Result{Problem: err.Error()}
 	}
-	started := time.Now()
-	pid, status, err := r.start(cmd.Path, cmd.Args, &syscall.ProcAttr{
-		Dir:   step.Dir,
-		Env:   cmd.Environ(),
-		Files: []uintptr{stdin.Fd(), stdout.Fd(), stderr.Fd()},
-		Sys:   &syscall.SysProcAttr{Setsid: true}, // so that its process group can be signalled
-	})
-	for _, file := range []*os.File{stdin, stdout, stderr} {
-		_ = file.Close() // the program has its own
-	}
 	var copied sync.WaitGroup
-	copied.Go(func() { send(fromOut, func(data []byte) error { return host.Encode(wire.Frame{Stdout: data}) }) })
-	copied.Go(func() { send(fromErr, func(data []byte) error { return host.Encode(wire.Frame{Stderr: data}) }) })
-	if err != nil {
-		copied.Wait()
-		return wire.Result{Problem: fmt.Sprintf("starting %s in %s: %v", cmd.Path, step.Dir, err)}
-	}
-	result := wait(pid, status, step.Timeout)
+	copied.Go(func() { send(stdout, func(data []byte) error { return host.Encode(wire.Frame{Stdout: data}) }) })
+	copied.Go(func() { send(stderr, func(data []byte) error { return host.Encode(wire.Frame{Stderr: data}) }) })
+	result := wait(cmd.Process.Pid, step.Timeout)
 	result.Took = time.Since(started)
-	r.killAll()
+	_ = cmd.Process.Release()
+	_ = syscall.Kill(-1, syscall.SIGKILL)
+	reap(0)
 	copied.Wait()
 	return result
 }
 
 // send passes on everything from a pipe immediately, until all writers have closed it.
-func send(from *os.File, to func([]byte) error) {
+func send(from io.ReadCloser, to func([]byte) error) {
 	_, _ = io.Copy(writer(to), from)
 	_ = from.Close()
 }
@@ -82,28 +66,31 @@ type writer func([]byte) error
 func (w writer) Write(data []byte) (int, error) { return len(data), w(data) }
 
 // wait waits for the leader of a process group, and ends the group after the timeout.
-func wait(pid int, ended <-chan syscall.WaitStatus, timeout time.Duration) (result wire.Result) {
-	var late <-chan time.Time
+func wait(pid int, timeout time.Duration) (result wire.Result) {
 	if timeout > 0 {
-		late = time.After(timeout)
+		quit := time.AfterFunc(timeout, func() { _ = syscall.Kill(-pid, syscall.SIGQUIT) })
+		kill := time.AfterFunc(timeout+quitGrace, func() { _ = syscall.Kill(-pid, syscall.SIGKILL) })
+		defer func() {
+			result.TimedOut = !quit.Stop()
+			kill.Stop()
+		}()
 	}
-	var status syscall.WaitStatus
-	select {
-	case status = <-ended:
-	case <-late:
-		result.TimedOut = true
-		_ = syscall.Kill(-pid, syscall.SIGQUIT)
-		select {
-		case status = <-ended:
-		case <-time.After(quitGrace):
-			_ = syscall.Kill(-pid, syscall.SIGKILL)
-			status = <-ended
-		}
-	}
+	status := reap(pid)
 	if status.Signaled() {
 		result.Signal = status.Signal()
 	} else {
 		result.Status = status.ExitStatus()
 	}
 	return result
+}
+
+// reap collects children until the one with this PID has ended, and returns its status. For zero it collects all of them. Package
+// os would wait only for its own children, but process 1 also inherits orphans.
+func reap(pid int) (status syscall.WaitStatus) {
+	for {
+		ended, err := syscall.Wait4(-1, &status, 0, nil)
+		if ended == pid || err != nil && err != syscall.EINTR {
+			return status
+		}
+	}
 }

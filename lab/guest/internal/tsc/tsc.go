@@ -15,9 +15,6 @@ const (
 
 // KHz returns the frequency in kHz, or false if there is no such counter.
 func KHz() (int64, bool) {
-	if !supported {
-		return 0, false
-	}
 	origin := time.Now()
 	c0, t0 := reading(origin)
 	time.Sleep(span)

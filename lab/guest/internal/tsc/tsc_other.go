@@ -2,6 +2,4 @@
 
 package tsc
 
-const supported = false
-
 func read() uint64 { return 0 }

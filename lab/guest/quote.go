@@ -1,0 +1,14 @@
+package guest
+
+import "strings"
+
+// quote formats the last n lines of a program's output that are not empty, for the end of an error message.
+func quote(output string, n int) string {
+	var lines []string
+	for line := range strings.Lines(output) {
+		if line = strings.TrimRight(line, "\r\n \t"); line != "" {
+			lines = append(lines, "\n\t"+line)
+		}
+	}
+	return strings.Join(lines[max(0, len(lines)-n):], "")
+}
