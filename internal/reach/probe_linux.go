@@ -35,11 +35,11 @@ func probeServer(ctx context.Context, way Way, virtual, real netip.AddrPort, now
 	if virtual.Addr().Is6() != real.Addr().Is6() {
 		return replies{}, errNotApplicable
 	}
-	p, err := newProbe(way, virtual, real)
-	if err != nil {
+	p := &probe{virtual: virtual, real: real, number: rand.Uint32()}
+	defer func() { go p.close() }() // closing a packet socket is slow
+	if err := p.open(way); err != nil {
 		return replies{}, err
 	}
-	defer func() { go p.close() }() // closing a packet socket is slow
 	stop := context.AfterFunc(ctx, func() { _ = p.tap.Close() })
 	defer stop()
 	for i := range attempts {
@@ -68,35 +68,31 @@ type probe struct {
 	replies       replies
 }
 
-func newProbe(way Way, virtual, real netip.AddrPort) (p *probe, err error) {
-	routes, err := netlink.RouteGet(real.Addr().AsSlice())
+// open finds the route to the server and opens the sockets. The caller must call close, also after an error.
+func (p *probe) open(way Way) error {
+	real := p.real.Addr()
+	routes, err := netlink.RouteGet(real.AsSlice())
 	if err != nil || len(routes) == 0 {
-		return nil, fmt.Errorf("%w: no route to %s", errNotApplicable, real.Addr())
+		return fmt.Errorf("%w: no route to %s", errNotApplicable, real)
 	}
 	route := routes[0]
 	source, ok := netip.AddrFromSlice(route.Src)
 	ifi, err := net.InterfaceByIndex(route.LinkIndex)
-	if !ok || err != nil || source.Unmap() == virtual.Addr() || ifi.Flags&net.FlagLoopback != 0 || way.Tunnel == "" && (route.Gw != nil || len(ifi.HardwareAddr) != 6) {
-		return nil, errNotApplicable
+	if !ok || err != nil || source.Unmap() == p.virtual.Addr() || ifi.Flags&net.FlagLoopback != 0 || way.Tunnel == "" && (route.Gw != nil || len(ifi.HardwareAddr) != 6) {
+		return errNotApplicable
 	}
-	p = &probe{virtual: virtual, real: real, number: rand.Uint32()}
 	p.replies.routed = route.Gw != nil
 	p.from = netip.AddrPortFrom(source.Unmap(), lowestPort+uint16(rand.N(1<<16-lowestPort)))
-	defer func() {
-		if err != nil {
-			p.close()
-		}
-	}()
 	etherType, network, inner := rawip.EtherIPv4, "ip4:", byte(rawip.IPIP)
-	if real.Addr().Is6() {
+	if real.Is6() {
 		etherType, network, inner = rawip.EtherIPv6, "ip6:", rawip.IPv6
 	}
 	if p.tap, err = rawip.Listen(ifi, packet.Datagram, etherType, repliesTo(p.from)); err != nil {
-		return nil, fmt.Errorf("listening on %s: %w", ifi.Name, err)
+		return fmt.Errorf("listening on %s: %w", ifi.Name, err)
 	}
-	to := real.Addr().String()
+	to := real.String()
 	if p.direct, err = net.Dial(network+"tcp", to); err != nil {
-		return nil, fmt.Errorf("opening a socket to %s: %w", to, err)
+		return fmt.Errorf("opening a socket to %s: %w", to, err)
 	}
 	switch way.Tunnel {
 	case "ipip":
@@ -106,12 +102,12 @@ func newProbe(way Way, virtual, real netip.AddrPort) (p *probe, err error) {
 		p.tunnel, err = net.Dial(fmt.Sprint(network, rawip.GRE), to)
 	case "gue":
 		p.header = []byte{0, inner, 0, 0}
-		p.tunnel, err = net.Dial("udp", netip.AddrPortFrom(real.Addr(), way.Port).String())
+		p.tunnel, err = net.Dial("udp", netip.AddrPortFrom(real, way.Port).String())
 	}
 	if err != nil {
-		return nil, fmt.Errorf("opening a tunnel to %s: %w", to, err)
+		return fmt.Errorf("opening a tunnel to %s: %w", to, err)
 	}
-	return p, nil
+	return nil
 }
 
 func (p *probe) close() {

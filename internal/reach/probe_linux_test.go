@@ -5,6 +5,7 @@ import (
 	"math"
 	"net"
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/netif"
 	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/thread"
 )
 
 // server returns a namespace behind eth0 of this one. A program listens there on port 80 of all
@@ -87,6 +89,23 @@ func TestServerWithoutVirtualAddressFails(t *testing.T) {
 	}
 	// A server that is down is no evidence of a missing address.
 	check(t, "192.0.2.100:80", "192.0.2.12:80", healthcheck.Moot)
+}
+
+func TestCheckWithoutRawSocketsIsInconclusive(t *testing.T) {
+	server(t)
+	made, err := checker(Way{}.Options())
+	must(t, err)
+	target := healthcheck.Target{Address: netip.MustParseAddrPort("192.0.2.100:80"), Real: netip.MustParseAddrPort("192.0.2.11:80")}
+	var got healthcheck.Result
+	thread.Do(func() {
+		var none [2]unix.CapUserData
+		err = unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &none[0])
+		got = made(t.Context(), time.Now(), target)
+	})
+	must(t, err)
+	if got.Outcome != healthcheck.Inconclusive || !strings.Contains(got.Detail, "listening on eth0") {
+		t.Errorf("got %+v, want an inconclusive result about the socket", got)
+	}
 }
 
 var must = testenv.Must
