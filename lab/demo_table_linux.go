@@ -32,23 +32,18 @@ func (d *demo) result(reports []traffic.Report, remarks []string) string {
 		skipped += r.Skipped
 		rows = append(rows, []string{a.title, outage(r.Gap.Duration), outage(a.floor), fmt.Sprint(r.Failed()), fmt.Sprint(r.Sent), served(r)})
 		if a.floor > 0 {
-			notes = append(notes, outage(a.floor)+": "+a.why)
+			notes = append(notes, outage(a.floor)+": "+a.why+".")
 		}
 	}
-	var b strings.Builder
-	b.WriteString(table(rows))
-	fmt.Fprintf(&b, "\n  Outage: from the last answered UDP request to the next one.\n  %s\n", pace(d.spec.Client.UDP, sent, skipped))
-	for _, note := range notes {
-		b.WriteString("  " + note + ".\n")
-	}
+	lines := append([]string{"Outage: from the last answered UDP request to the next one.", pace(d.spec.Client.UDP, sent, skipped)}, notes...)
 	if connections > 0 {
-		fmt.Fprintf(&b, "  TCP: %d connections, %d without an answer.\n", connections, failed)
+		lines = append(lines, fmt.Sprintf("TCP: %d connections, %d without an answer.", connections, failed))
 	}
 	for _, remark := range remarks {
-		b.WriteString("  " + remark + ".\n")
+		lines = append(lines, remark+".")
 	}
-	fmt.Fprintf(&b, "  The client sent 99 %% of its requests at most %v late.\n", late.Round(100*time.Microsecond))
-	return b.String()
+	lines = append(lines, fmt.Sprintf("The client sent 99 %% of its requests at most %v late.", late.Round(100*time.Microsecond)))
+	return table(rows) + "\n  " + strings.Join(lines, "\n  ") + "\n"
 }
 
 // pace describes the actual rate of requests.

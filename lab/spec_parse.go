@@ -110,14 +110,12 @@ func (s Spec) Validate() error {
 		bad("lab.private_real", true, "false, except with forward = dr and without directors_serve")
 	}
 	switch {
-	case s.Lab.Forward == ForwardNone:
-		if s.Lab.RealServers != 0 {
-			bad("lab.real_servers", s.Lab.RealServers, "0 with forward = none")
-		}
-	case s.Lab.DirectorsServe:
+	case s.balances() && s.Lab.DirectorsServe:
 		between("lab.real_servers", s.Lab.RealServers, 0, 32)
-	default:
+	case s.balances():
 		between("lab.real_servers", s.Lab.RealServers, 1, 32)
+	case s.Lab.RealServers != 0:
+		bad("lab.real_servers", s.Lab.RealServers, "0 with forward = none")
 	}
 	span("lab.interval", s.Lab.Interval, 10*time.Millisecond, 40950*time.Millisecond)
 	if s.Lab.Interval%(10*time.Millisecond) != 0 {

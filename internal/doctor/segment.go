@@ -93,10 +93,9 @@ func (p *examination) segment() {
 
 // owners examines the stations that answered for a virtual address.
 func (p *examination) owners(ifname string, vip netip.Addr, directory *Directory) {
-	stations := slices.Clone(p.Segment.Owners[facts.Question{Interface: ifname, Address: vip}])
-	own := func(a arp.Answer) bool { return a.Own }
-	here := slices.ContainsFunc(stations, own) || slices.ContainsFunc(p.Host.Has(vip), func(a facts.Address) bool { return p.answersOn(ifname, a) })
-	stations = slices.DeleteFunc(stations, own)
+	all := p.Segment.Owners[facts.Question{Interface: ifname, Address: vip}]
+	stations := matching(all, func(a arp.Answer) bool { return !a.Own })
+	here := len(stations) < len(all) || slices.ContainsFunc(p.Host.Has(vip), func(a facts.Address) bool { return p.answersOn(ifname, a) })
 	var who []string
 	if here {
 		who = append(who, "this host")

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -90,10 +91,7 @@ func (p *examination) tunnelMTU(d duty, at netip.AddrPort, overhead int) {
 	}
 	// Clients send segments of the size that this host announces, which depends on the
 	// route of its replies.
-	largest := out.MTU
-	if used[0].MTU > 0 {
-		largest = min(largest, used[0].MTU)
-	}
+	largest := min(out.MTU, cmp.Or(used[0].MTU, out.MTU))
 	if used[0].MSS > 0 {
 		largest = min(largest, used[0].MSS+headers)
 	}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
+	"syscall"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/process"
@@ -21,20 +21,13 @@ func death(role process.Role, what string) Fault {
 			if err != nil {
 				return err
 			}
-			return kill(s.Process(role).PID)
+			pid := s.Process(role).PID
+			if pid <= 0 {
+				return errors.New("the process is not running")
+			}
+			return syscall.Kill(pid, syscall.SIGKILL)
 		},
 	}
-}
-
-func kill(pid int) error {
-	if pid <= 0 {
-		return errors.New("the process is not running")
-	}
-	p, err := os.FindProcess(pid)
-	if err == nil {
-		err = p.Kill()
-	}
-	return err
 }
 
 var silence = Fault{

@@ -37,10 +37,7 @@ func waitingSockets(protocol string) ([]socket, error) {
 	var all []socket
 	for _, family := range []string{"", "6"} {
 		data, err := os.ReadFile("/proc/thread-self/net/" + protocol + family)
-		if errors.Is(err, fs.ErrNotExist) { // a kernel without IPv6
-			continue
-		}
-		if err != nil {
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // a kernel without IPv6 lacks the file
 			return nil, err
 		}
 		found, err := parseSockets(protocol, string(data))

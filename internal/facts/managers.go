@@ -77,10 +77,7 @@ func systemdSetting(files fs.FS, file, key string) (value string, err error) {
 // A missing file has none.
 func readSettings(files fs.FS, name string) (map[string]string, error) {
 	data, err := fs.ReadFile(files, name)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	settings, section := map[string]string{}, ""

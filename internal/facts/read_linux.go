@@ -23,10 +23,7 @@ import (
 // returns a Host, which lists unreadable values in Unknown.
 func Read(ctx context.Context, want Wants) *Host {
 	h := &Host{}
-	files := want.Files
-	if files == nil {
-		files = os.DirFS("/")
-	}
+	files := cmp.Or(want.Files, os.DirFS("/"))
 	h.try("interfaces", func() (err error) { h.Links, err = netif.Links(ctx); return err })
 	h.try("addresses", func() (err error) { h.Addresses, err = netif.NewAddresses().ReadDetails(ctx); return err })
 	h.try("default routes", func() (err error) { h.Routes, err = netif.DefaultRoutes(ctx); return err })
