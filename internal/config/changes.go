@@ -31,7 +31,7 @@ func Changes(old, next *Config) []string {
 	c.keys("api", apiKeys, &old.API, &next.API)
 	for placeholder, value := range next.Secrets {
 		if was, known := old.Secrets[placeholder]; known && was != value {
-			c.addf("secret in %s: changed", secret.Where(placeholder))
+			c.addf("content of %s: changed", secret.Where(placeholder))
 		}
 	}
 	return c

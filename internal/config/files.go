@@ -133,7 +133,11 @@ func parseSource(src *source, found *reading) *table {
 		found.add(slip.finding(src), slip.what)
 		return nil
 	}
-	return &table{place: place{src: src, node: root}, found: found}
+	top := value{place{src: src, node: root}, found}
+	if !top.include() {
+		return nil
+	}
+	return top.table()
 }
 
 // Stamp returns a text that changes when any file of Load(path) is added, removed, replaced or

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -116,37 +117,47 @@ func (n *node) takesReference() bool {
 // reference reads the secret that { file = "..." } or { credential = "..." } names, unless it is known, and returns its
 // placeholder. It returns an empty string if the reference is wrong.
 func (v value) reference() string {
-	const legal = `a string, { file = "/etc/haldir/secret" }, or { credential = "name" }`
-	at := v.node.first
-	if v.node.size != 1 || at.form != formText || at.key != "file" && at.key != "credential" {
-		v.found.add(v.as(theBlock), problem{message: "this names no file with a secret", legal: legal})
+	placeholder := v.placeholder()
+	if placeholder == "" {
 		return ""
 	}
-	placeholder := secret.Placeholder(at.key + " " + at.text)
-	if at.key == "file" && !filepath.IsAbs(at.text) || at.key == "credential" && (at.text == "" || strings.Contains(at.text, "/")) {
-		v.found.add(v.as(theBlock), problem{message: "not the absolute path of a file, or the name of a credential", legal: legal})
-		return ""
-	}
-	if _, known := v.found.secrets[placeholder]; known {
-		return placeholder
-	}
-	text, err := v.found.known.Reveal(placeholder), error(nil)
-	if text == "" {
-		text, err = secret.Resolve(placeholder)
-	}
-	if err != nil {
+	if _, err := v.found.resolve(placeholder, secret.Resolve); err != nil {
 		report := v.found.unread.add
 		if errors.Is(err, secret.ErrNoCredential) {
 			report = v.found.unread.warn
 		}
 		report(v.as(theBlock), problem{message: fmt.Sprintf("cannot read this secret: %v", err)})
-		return placeholder
 	}
-	if v.found.secrets == nil {
-		v.found.secrets = make(secret.Values)
-	}
-	v.found.secrets[placeholder] = Secret(text)
 	return placeholder
+}
+
+// placeholder returns the placeholder for the file or credential that v names. It is empty if v is wrong.
+func (v value) placeholder() string {
+	const legal = `a string, { file = "/etc/haldir/secret" }, or { credential = "name" }`
+	at := v.node.first
+	switch {
+	case v.node.size != 1 || at.form != formText || at.key != "file" && at.key != "credential":
+		v.found.add(v.as(theBlock), problem{message: "this names no file with a secret", legal: legal})
+	case at.key == "file" && !filepath.IsAbs(at.text), at.key == "credential" && (at.text == "" || strings.Contains(at.text, "/")):
+		v.found.add(v.as(theBlock), problem{message: "not the absolute path of a file, or the name of a credential", legal: legal})
+	default:
+		return secret.Placeholder(at.key + " " + at.text)
+	}
+	return ""
+}
+
+// resolve returns and records the text that a placeholder stands for. It calls read only if the text is not known.
+func (r *reading) resolve(placeholder string, read func(string) (string, error)) (text string, err error) {
+	if text = cmp.Or(r.secrets.Reveal(placeholder), r.known.Reveal(placeholder)); text == "" {
+		if text, err = read(placeholder); err != nil {
+			return "", err
+		}
+	}
+	if r.secrets == nil {
+		r.secrets = make(secret.Values)
+	}
+	r.secrets[placeholder] = Secret(text)
+	return text, nil
 }
 
 // reveal returns the text that a value stands for. It is unknown if that is a secret that could not be read.

@@ -152,7 +152,7 @@ real = [{ address = "192.0.2.11" }]
 	}
 	put("password", "S3CR3T2")
 	next := read()
-	if c.Digest() != next.Digest() || !slices.Equal(Changes(c, next), []string{"secret in file " + folder + "/password: changed"}) {
+	if c.Digest() != next.Digest() || !slices.Equal(Changes(c, next), []string{"content of file " + folder + "/password: changed"}) {
 		t.Errorf("after a change of the secret: %v, digests %s and %s", Changes(c, next), c.Digest(), next.Digest())
 	}
 

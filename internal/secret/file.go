@@ -26,7 +26,9 @@ func credentialsFolder() string {
 
 // ReadFile returns the text of a file that no other user can read, however an editor has encoded it. If others can, the
 // error names the command that corrects that. systemd protects its credentials itself.
-func ReadFile(path string) (Text, error) {
+func ReadFile(path string) (Text, error) { return readFile(path, true) }
+
+func readFile(path string, private bool) (Text, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // a pipe must not block
 	if err != nil {
 		return "", err
@@ -39,7 +41,7 @@ func ReadFile(path string) (Text, error) {
 	if !info.Mode().IsRegular() {
 		return "", fmt.Errorf("%s is not a regular file", path)
 	}
-	if filepath.Dir(path) != credentialsFolder() {
+	if private && filepath.Dir(path) != credentialsFolder() {
 		if owner := info.Sys().(*syscall.Stat_t).Uid; owner != 0 && int(owner) != os.Geteuid() {
 			return "", fmt.Errorf("%s belongs to another user, so it is not used (remedy: chown root %s)", path, path)
 		}

@@ -44,13 +44,18 @@ func Where(placeholder string) string {
 }
 
 // Resolve returns text, or reads the secret if text is a placeholder. A newline at its end does not belong to it.
-func Resolve(text string) (string, error) {
+func Resolve(text string) (string, error) { return resolve(text, true) }
+
+// ResolveValue is Resolve for a value that is no secret, so other users may read its file.
+func ResolveValue(text string) (string, error) { return resolve(text, false) }
+
+func resolve(text string, private bool) (string, error) {
 	if !Hidden(text) {
 		return text, nil
 	}
 	where := Where(text)
 	path := Path(where)
-	found, err := ReadFile(path)
+	found, err := readFile(path, private)
 	line := strings.TrimSuffix(strings.TrimSuffix(string(found), "\n"), "\r")
 	name, credential := strings.CutPrefix(where, "credential ")
 	switch {

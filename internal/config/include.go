@@ -1,0 +1,59 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/secret"
+)
+
+// include replaces each { file = "..." } and { credential = "..." } below v by the value in that file. It leaves
+// secrets to value.reference, because a configuration must not contain them. It reports whether all files could be read.
+func (v value) include() (ok bool) {
+	ok = true
+	for n := v.node.first; n != nil; n = n.next {
+		inner := value{place{src: v.src, node: n}, v.found}
+		switch {
+		case !n.namesFile():
+			ok = inner.include() && ok
+		case !n.takesReference():
+			ok = inner.readValue() && ok
+		}
+	}
+	return ok
+}
+
+// namesFile reports whether n is { file = "..." } or { credential = "..." }, and not the tracker of a file.
+func (n *node) namesFile() bool {
+	tracker := n.key == "track" || n.parent.form == formList && n.parent.key == "track"
+	return n.form == formTable && n.made == madeWhole && n.size == 1 && !tracker &&
+		n.first.form == formText && (n.first.key == "file" || n.first.key == "credential")
+}
+
+// readValue replaces v by the number, truth value or string in its file. Quotes around a string are optional.
+func (v value) readValue() (ok bool) {
+	placeholder := v.placeholder()
+	if placeholder == "" {
+		return false
+	}
+	text, err := v.found.resolve(placeholder, secret.ResolveValue)
+	if text = strings.TrimSpace(text); err == nil && strings.Contains(text, "\n") {
+		err = errors.New("its file has more than one line")
+	}
+	if err != nil {
+		v.found.add(v.place, problem{message: fmt.Sprintf("cannot read this value: %v", err)})
+		return false
+	}
+	n := v.node
+	n.form, n.text, n.first, n.last, n.size = formText, text, nil, nil, 0
+	if unquoted, err := strconv.Unquote(text); err == nil {
+		n.text = unquoted
+	} else if number, err := strconv.ParseInt(text, 10, 64); err == nil {
+		n.form, n.text = formWhole, strconv.FormatInt(number, 10)
+	} else if text == "true" || text == "false" {
+		n.form = formTruth
+	}
+	return true
+}
