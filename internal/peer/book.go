@@ -151,15 +151,14 @@ func (e *entry) add(now time.Time, d Datagram, p page) bool {
 	if e.missing--; e.missing > 0 {
 		return false
 	}
-	from, ifname := d.From, d.Interface
-	if ifname != e.peer.Interface && now.Sub(e.onLink) <= Silence {
+	if d.Interface != e.peer.Interface && now.Sub(e.onLink) <= Silence {
 		// If two directors share several links, the first copy of a message can arrive on any of them.
 		// Keep the previous link.
-		from, ifname = e.peer.From, e.peer.Interface
+		d.From, d.Interface = e.peer.From, e.peer.Interface
 	} else {
 		e.onLink = now
 	}
-	e.peer = Peer{Message: joined(e.pages), From: from, Interface: ifname, At: now, Since: e.since, Last: now}
+	e.peer = Peer{Message: joined(e.pages), From: d.From, Interface: d.Interface, At: now, Since: e.since, Last: now}
 	e.pages = nil
 	return true
 }

@@ -47,6 +47,7 @@ type page struct {
 func Encode(m Message) ([][]byte, error) {
 	p := &packer{head: m}
 	p.head.Routers, p.head.Heard, p.head.NotUp, p.head.Orders, p.head.Events, p.head.Addresses = nil, nil, nil, nil, nil, nil
+	p.room = pageSize - slack - size(page{Version: Version, Message: p.head})
 	p.begin()
 	put(p, groupAlike(m.Routers), func(page *Message) *[]Alike { return &page.Alike })
 	put(p, m.Routers, func(page *Message) *[]Router { return &page.Routers })
@@ -55,9 +56,6 @@ func Encode(m Message) ([][]byte, error) {
 	put(p, m.NotUp, func(page *Message) *[]NotUp { return &page.NotUp })
 	put(p, m.Events, func(page *Message) *[]Event { return &page.Events })
 	put(p, m.Addresses, func(page *Message) *[]netip.Addr { return &page.Addresses })
-	if p.err != nil {
-		return nil, fmt.Errorf("encoding a message to other directors: %w", p.err)
-	}
 	datagrams := make([][]byte, len(p.pages))
 	for i, m := range p.pages {
 		m.Partial = m.Partial || p.full
@@ -74,40 +72,32 @@ func Encode(m Message) ([][]byte, error) {
 type packer struct {
 	head  Message
 	pages []Message
-	empty int  // bytes of a page without entries
+	room  int  // bytes for entries on an empty page
 	left  int  // bytes that are left on the last page
 	full  bool // entries were omitted
-	err   error
 }
 
-// slack is room for the names of the lists and the digits of the page numbers, which begin does not measure.
+// slack is room for the names of the lists and the digits of the page numbers, which Encode does not measure.
 const slack = 64
 
 // begin adds a page.
-func (p *packer) begin() {
-	if p.empty == 0 {
-		data, err := json.Marshal(page{Version: Version, Message: p.head})
-		p.err = errors.Join(p.err, err)
-		p.empty = len(data) + slack
-	}
-	p.pages = append(p.pages, p.head)
-	p.left = pageSize - p.empty
+func (p *packer) begin() { p.pages, p.left = append(p.pages, p.head), p.room }
+
+// size returns the length of a value in JSON.
+func size(v any) int {
+	data, _ := json.Marshal(v) // Encode gets the same error from the page
+	return len(data)
 }
 
 // put adds entries to the last page, and to new pages if it is full.
 func put[T any](p *packer, entries []T, list func(*Message) *[]T) {
 	for _, entry := range entries {
-		data, err := json.Marshal(entry)
-		p.err = errors.Join(p.err, err)
-		need := len(data) + 1
-		if need > p.left && !p.full {
-			p.full = len(p.pages) == maxPages || need > pageSize-p.empty
-			if !p.full {
-				p.begin()
-			}
-		}
-		if p.full {
+		need := size(entry) + 1
+		if p.full = p.full || need > p.left && (len(p.pages) == maxPages || need > p.room); p.full {
 			return
+		}
+		if need > p.left {
+			p.begin()
 		}
 		p.left -= need
 		to := list(&p.pages[len(p.pages)-1])

@@ -61,14 +61,13 @@ func open(ctx context.Context, ifi net.Interface, isIPv6 bool) (*socket, error) 
 
 // send sends datagrams on a path with the socket's interface and family.
 func (s *socket) send(p Path, datagrams [][]byte) error {
-	if len(p.Peers) > 0 {
+	switch {
+	case len(p.Peers) > 0:
 		return s.sendToPeers(p, datagrams)
+	case p.IPv6:
+		return s.writeAll(datagrams, netip.Addr{}, s.ifi.Index, group6)
 	}
-	group := group4
-	if p.IPv6 {
-		group = group6
-	}
-	return s.writeAll(datagrams, netip.Addr{}, s.ifi.Index, group)
+	return s.writeAll(datagrams, netip.Addr{}, s.ifi.Index, group4)
 }
 
 // sendToPeers sends datagrams to all peers but this host, from the address that is in their list.
@@ -95,10 +94,8 @@ func listed(ifi *net.Interface, peers []netip.Addr) (netip.Addr, error) {
 		return netip.Addr{}, fmt.Errorf("reading the addresses of %s: %w", ifi.Name, err)
 	}
 	for _, a := range all {
-		if one, ok := a.(*net.IPNet); ok {
-			if addr, ok := netip.AddrFromSlice(one.IP); ok && slices.Contains(peers, addr.Unmap()) {
-				return addr.Unmap(), nil
-			}
+		if own, err := netip.ParsePrefix(a.String()); err == nil && slices.Contains(peers, own.Addr()) {
+			return own.Addr(), nil
 		}
 	}
 	return netip.Addr{}, nil
@@ -181,12 +178,4 @@ func (r *sockets) closeStale(paths []Path, interfaces []net.Interface) {
 			delete(r.open, l)
 		}
 	}
-}
-
-// end closes all sockets and waits for the receivers.
-func (r *sockets) end() {
-	for _, s := range r.open {
-		_ = s.conn.Close()
-	}
-	r.receivers.Wait()
 }

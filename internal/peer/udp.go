@@ -7,20 +7,16 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"sync"
+	"sync/atomic"
 
 	"github.com/haldir-lb/haldir/internal/wake"
 )
 
 // UDP is a Link with a UDP socket for each interface and address family.
 type UDP struct {
-	log *slog.Logger
-
+	log  *slog.Logger
 	wake chan struct{}
-	mu   sync.Mutex
-	next *outgoing // the last Send, if it is not sent yet; guarded by mu
-	// paths are those of the last Send, for the receivers; guarded by mu.
-	paths []Path
+	last atomic.Pointer[outgoing] // of the last Send
 }
 
 type outgoing struct {
@@ -35,28 +31,25 @@ func NewUDP(log *slog.Logger) *UDP {
 
 // Send implements Link.
 func (u *UDP) Send(paths []Path, datagrams [][]byte) {
-	u.mu.Lock()
-	u.next, u.paths = &outgoing{paths, datagrams}, paths
-	u.mu.Unlock()
+	u.last.Store(&outgoing{paths, datagrams})
 	wake.Up(u.wake)
 }
 
 // Run implements Link. If a socket cannot be opened, Run tries again with the next message.
 func (u *UDP) Run(ctx context.Context, sink func(Datagram)) error {
 	r := sockets{open: map[link]*socket{}, receive: func(s *socket) { u.receive(s, sink) }}
-	defer r.end()
+	defer r.receivers.Wait()
+	defer r.closeStale(nil, nil)
 	var last wake.LastError
+	var out *outgoing
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-u.wake:
 		}
-		u.mu.Lock()
-		out := u.next
-		u.next = nil
-		u.mu.Unlock()
-		if out == nil {
+		previous := out
+		if out = u.last.Load(); out == previous {
 			continue
 		}
 		interfaces, err := net.Interfaces() // once for all paths, because it reads a table
@@ -85,18 +78,10 @@ func (u *UDP) receive(s *socket, sink func(Datagram)) {
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		if err != nil || n == len(buffer) || !u.expects(s.ifi.Name, from, ttl) {
-			continue
+		if err == nil && n < len(buffer) && accepts(u.last.Load().paths, s.ifi.Name, from, ttl) {
+			sink(Datagram{From: from, Interface: s.ifi.Name, Payload: slices.Clone(buffer[:n])})
 		}
-		sink(Datagram{From: from, Interface: s.ifi.Name, Payload: append([]byte(nil), buffer[:n]...)})
 	}
-}
-
-// expects reports whether one of the paths accepts a datagram.
-func (u *UDP) expects(ifname string, from netip.Addr, ttl int) bool {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	return accepts(u.paths, ifname, from, ttl)
 }
 
 // addrOf returns the address of a UDP sender.
