@@ -19,8 +19,7 @@ func (v *View) syncStatus() *control.SyncStatus {
 	out := &control.SyncStatus{Interface: v.Config.Sync.Interface, ID: v.Config.Sync.ID, Connections: v.SyncCounts.Value, Others: v.peerConnections()}
 	if v.SyncDaemons.Err == nil {
 		runs := func(want ipvsctl.SyncDaemon) *bool {
-			found := slices.ContainsFunc(v.SyncDaemons.Value, func(d ipvsctl.SyncDaemon) bool { return d.Same(want) })
-			return &found
+			return new(slices.ContainsFunc(v.SyncDaemons.Value, func(d ipvsctl.SyncDaemon) bool { return d.Same(want) }))
 		}
 		out.Sends, out.Listens = runs(desired[0]), runs(desired[1])
 	}

@@ -33,8 +33,7 @@ func Check(t healthcheck.Target, verdict healthcheck.Verdict, now time.Time) con
 		Warning: verdict.Warning, Rising: verdict.Rising, Falling: verdict.Falling,
 	}
 	if !verdict.Checked.IsZero() {
-		age := control.Since(verdict.Checked, now)
-		out.Checked = &age
+		out.Checked = new(control.Since(verdict.Checked, now))
 	}
 	if rise := verdict.Flaps.Rise(now, t.Rise); t.Damping && rise > t.Rise {
 		out.Flapping = rise

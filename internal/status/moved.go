@@ -3,10 +3,12 @@ package status
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/peer"
 )
 
@@ -57,13 +59,8 @@ func (v *View) moved(r config.VRRP) *control.MovedStatus {
 	if m.Here {
 		out.Since = m.Since
 	}
-	for _, block := range v.Config.VRRP {
-		if block.Name == config.Block(r.Name) {
-			for _, a := range block.Moved() {
-				out.Addresses = append(out.Addresses, a.String())
-			}
-		}
-	}
+	block, _ := lists.Find(v.Config.VRRP, func(b config.VRRP) bool { return b.Name == config.Block(r.Name) })
+	out.Addresses = lists.Map(block.Moved(), netip.Addr.String)
 	return out
 }
 

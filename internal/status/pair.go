@@ -13,6 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/desired"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/netif"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/track"
@@ -101,10 +102,13 @@ func (v *Pair) Facts() verdict.Facts {
 		}
 		f.Nodes = append(f.Nodes, n)
 	}
-	for _, block := range v.Config.VRRP {
-		f.Routers = append(f.Routers, v.routerFacts(block))
-	}
+	f.Routers = lists.Map(v.Config.VRRP, v.routerFacts)
 	return f
+}
+
+// alive returns the newest message of a node, or nil if the node is silent.
+func (v *Pair) alive(name string) *peer.Peer {
+	return v.newest(func(p *peer.Peer) bool { return p.Node == name && !p.Silent(v.Now) })
 }
 
 // peer returns the newest message of a node, or nil.
@@ -202,23 +206,17 @@ func (v *Pair) isForeign(second OtherMaster) bool {
 	if len(named) == 0 {
 		return slices.ContainsFunc(v.Peers, func(p peer.Peer) bool { return !p.Silent(v.Now) })
 	}
-	return !slices.ContainsFunc(named, func(name string) bool {
-		p := v.peer(name)
-		return name != v.Config.Node && (p == nil || p.Silent(v.Now))
-	})
+	return !slices.ContainsFunc(named, func(name string) bool { return name != v.Config.Node && v.alive(name) == nil })
 }
 
 // directorAt returns the name of the director with an address, or the address if the name is unknown. If
 // a router has only one other node, and that node has sent no message, the address is assumed to belong
 // to it.
 func (v *Pair) directorAt(block config.VRRP, address string) string {
-	for _, p := range v.Peers {
-		if p.From.String() == address {
-			return p.Node
-		}
+	if p, found := lists.Find(v.Peers, func(p peer.Peer) bool { return p.From.String() == address }); found {
+		return p.Node
 	}
-	others := v.others(block)
-	if len(others) == 1 && v.peer(others[0]) == nil {
+	if others := v.others(block); len(others) == 1 && v.peer(others[0]) == nil {
 		return others[0]
 	}
 	return address
@@ -226,7 +224,7 @@ func (v *Pair) directorAt(block config.VRRP, address string) string {
 
 // others returns the other nodes that take part in the election of a block.
 func (v *Pair) others(block config.VRRP) []string {
-	return slices.DeleteFunc(slices.Clone(v.nodes), func(n string) bool { return n == v.Config.Node || block.Priorities.For(n) == 0 })
+	return lists.Filter(v.nodes, func(n string) bool { return n != v.Config.Node && block.Priorities.For(n) != 0 })
 }
 
 // masterHeard returns the name of the master that this backup hears, and an empty string if there is
@@ -265,10 +263,8 @@ func (v *Pair) masterHeard(block config.VRRP, role desired.Role, from netip.Addr
 
 // reportsMaster reports whether another director claims to be master of a block's router.
 func (v *Pair) reportsMaster(p *peer.Peer, block string) bool {
-	routers := v.peerRouters(p)
-	return slices.ContainsFunc([]bool{false, true}, func(six bool) bool {
-		return routers[config.RouterName(block, six)].State == vrrp.Master.String()
-	})
+	routers, master := v.peerRouters(p), vrrp.Master.String()
+	return routers[config.RouterName(block, false)].State == master || routers[config.RouterName(block, true)].State == master
 }
 
 // localState returns the state of a router on this node.
@@ -301,8 +297,7 @@ func (v *Pair) localState(block config.VRRP, name string, role desired.Role) ver
 // Hindrance returns why another node cannot take a router over, according to its messages. It is empty if
 // the node can, or if that is unknown.
 func (v *Pair) Hindrance(node string, router config.VRRP) string {
-	p := v.peer(node)
-	if p == nil || p.Silent(v.Now) {
+	if v.alive(node) == nil {
 		return ""
 	}
 	on, here := v.remoteState(node, router.Name, v.Roles[router.Name], ""), v.Priorities[router.Name]
@@ -328,8 +323,8 @@ func (v *Pair) Hindrance(node string, router config.VRRP) string {
 // remoteState returns the state of a router on another node, from its messages and its adverts.
 func (v *Pair) remoteState(node, name string, role desired.Role, master string) verdict.On {
 	on := verdict.On{Node: node, Master: node == master}
-	p := v.peer(node)
-	if p == nil || p.Silent(v.Now) {
+	p := v.alive(node)
+	if p == nil {
 		return on
 	}
 	r, known := v.peerRouters(p)[name]
@@ -419,8 +414,8 @@ func (v *Pair) compareAddresses(block config.VRRP, nodes []verdict.On) {
 // while an address moves between routers with different masters. The result is the zero address if there is none, if that
 // is uncertain, or if this node is the master.
 func (v *Pair) movedAway(block config.VRRP, master string) netip.Addr {
-	p := v.peer(master)
-	if p == nil || p.Silent(v.Now) || p.Partial {
+	p := v.alive(master)
+	if p == nil || p.Partial {
 		return netip.Addr{}
 	}
 	for _, a := range block.VIPs() {
@@ -442,15 +437,15 @@ func (v *Pair) movedAway(block config.VRRP, master string) netip.Addr {
 
 // configuredIn returns the addresses that a node has configured in the networks of a block.
 func (v *Pair) configuredIn(block config.VRRP, node string) []netip.Addr {
-	return slices.DeleteFunc(slices.Clone(v.configured(node)), func(a netip.Addr) bool {
-		return !slices.ContainsFunc(block.Addresses, func(p netip.Prefix) bool { return p.Contains(a) })
+	return lists.Filter(v.configured(node), func(a netip.Addr) bool {
+		return slices.ContainsFunc(block.Addresses, func(p netip.Prefix) bool { return p.Contains(a) })
 	})
 }
 
 // configured returns the virtual addresses in the configuration of another node, if it differs from
 // this node's. It returns none if the configuration is the same, or unknown.
 func (v *Pair) configured(node string) []netip.Addr {
-	if p := v.peer(node); p != nil && !p.Silent(v.Now) && !p.Partial && p.Config != v.Config.Digest() {
+	if p := v.alive(node); p != nil && !p.Partial && p.Config != v.Config.Digest() {
 		return p.Addresses
 	}
 	return nil
@@ -459,10 +454,8 @@ func (v *Pair) configured(node string) []netip.Addr {
 // firstMissing returns the first wanted address that is not among the known ones. If none are known, it
 // returns the zero address.
 func firstMissing(wanted, known []netip.Addr) netip.Addr {
-	if i := slices.IndexFunc(wanted, func(a netip.Addr) bool { return !slices.Contains(known, a) }); i >= 0 && len(known) > 0 {
-		return wanted[i]
-	}
-	return netip.Addr{}
+	missing, _ := lists.Find(wanted, func(a netip.Addr) bool { return len(known) > 0 && !slices.Contains(known, a) })
+	return missing
 }
 
 // peerRouters returns the routers that another director reports, by name.
@@ -475,13 +468,10 @@ func (v *Pair) peerRouters(p *peer.Peer) map[string]peer.Router {
 	}
 	var names []string
 	if p.Config == v.Config.Digest() {
-		for _, r := range v.Config.Routers() {
-			names = append(names, r.Name)
-		}
+		names = lists.Map(v.Config.Routers(), func(r config.VRRP) string { return r.Name })
 	}
-	all := p.States(names)
-	v.reported[p.Node] = all
-	return all
+	v.reported[p.Node] = p.States(names)
+	return v.reported[p.Node]
 }
 
 // pairStatus computes the verdict from what the kernel and the speaker report now.
@@ -511,14 +501,10 @@ func (v *View) pairStatus() control.PairStatus {
 	facts.Keyed, facts.Unconfirmed = len(v.Partners) > 0, v.OtherWaits || !v.UndoneAt.IsZero()
 	facts.CopyKey = v.CopyKey
 	judged := verdict.Judge(facts)
-	out := control.PairStatus{
+	return control.PairStatus{
 		State: string(judged.State), Text: judged.Text, Lines: judged.Lines, Remedy: cmp.Or(v.openFirewall(judged.State), judged.Remedy),
-		Served: judged.Served, By: append([]string{}, judged.By...),
+		Served: judged.Served, By: append([]string{}, judged.By...), Nodes: lists.Map(facts.Nodes, func(n verdict.Node) string { return n.Name }),
 	}
-	for _, n := range facts.Nodes {
-		out.Nodes = append(out.Nodes, n.Name)
-	}
-	return out
 }
 
 // FirewallMatters reports whether the status should tell how to open the firewall of this node: it drops

@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/desired"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -124,7 +125,7 @@ func (v *View) peerProblems(addf func(string, ...any), directors []control.Direc
 		} else if other := namesake(directors[:i], d); other != "" {
 			addf("the directors at %s and %s are both called %s: node names must be unique", other, d.Address, d.Node)
 		}
-		holders := slices.DeleteFunc(slices.Clone(trusted), func(p peer.Peer) bool { return p.Node != d.Node })
+		holders := lists.Filter(trusted, func(p peer.Peer) bool { return p.Node == d.Node })
 		at := func(p peer.Peer) bool { return AddressText(p.From) == d.Address }
 		if d.Node == v.Config.Node || len(holders) > 0 && !slices.ContainsFunc(holders, at) {
 			continue
@@ -177,13 +178,10 @@ func (v *View) waitingOrders(addf func(string, ...any)) {
 // namesake returns the address of a different director with the same name as d. It is empty if there is none, or if the
 // other one may be an earlier process of d.
 func namesake(directors []control.DirectorStatus, d control.DirectorStatus) string {
-	i := slices.IndexFunc(directors, func(o control.DirectorStatus) bool {
+	other, _ := lists.Find(directors, func(o control.DirectorStatus) bool {
 		return o.Node == d.Node && !o.Silent && o.Address != d.Address && min(o.Known.Duration(), d.Known.Duration()) > peer.Silence
 	})
-	if i < 0 {
-		return ""
-	}
-	return directors[i].Address
+	return other.Address
 }
 
 // unheard lists the addresses whose last announcement by this node, by ARP or neighbour discovery,
@@ -258,14 +256,14 @@ func Trusted(c *config.Config, masters []netip.Addr, all []peer.Peer) []peer.Pee
 		}
 		return p.Node
 	}
-	var out []peer.Peer
+	var out, rest []peer.Peer
 	for _, p := range all {
 		if Proven(c, masters, p.From) {
-			out = append(out, p)
-			holders[nameOf(p)] = p.From
+			out, holders[nameOf(p)] = append(out, p), p.From
+		} else {
+			rest = append(rest, p)
 		}
 	}
-	rest := slices.DeleteFunc(slices.Clone(all), func(p peer.Peer) bool { return Proven(c, masters, p.From) })
 	slices.SortStableFunc(rest, func(a, b peer.Peer) int { return a.Since.Compare(b.Since) })
 	for _, p := range rest {
 		name := nameOf(p)

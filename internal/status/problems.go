@@ -32,9 +32,11 @@ func (v *View) problems(s *control.Status) []string {
 			addf("the %s is not running (last exit: %s)", p.Role, p.LastExit)
 		}
 	}
-	addIf := func(format, what string) {
-		if what != "" {
-			addf(format, what)
+	addIf := func(format string, texts ...string) {
+		for _, text := range texts {
+			if text != "" {
+				addf(format, text)
+			}
 		}
 	}
 	addIf("%s; this node does not take over from a running master until haldir reload accepts all files", v.Config.LeftOut)
@@ -46,13 +48,9 @@ func (v *View) problems(s *control.Status) []string {
 	addIf("events are kept only in memory: %s", v.JournalProblem)
 	addIf("metrics are not available: %s", v.WebProblem)
 	addIf("%s", v.KeyProblem)
-	for _, ignored := range v.Ignored {
-		addIf("%s", ignored)
-	}
+	addIf("%s", v.Ignored...)
 	addIf("cannot save the cleanup plan: after a crash of this node the backup takes over only when its timer expires: %s", v.CleanupProblem)
-	for _, lost := range v.Lost {
-		addIf("%s", lost)
-	}
+	addIf("%s", v.Lost...)
 	addIf("cannot tell whether this node is in maintenance: %s", v.MaintenanceProblem)
 	for _, r := range s.Routers {
 		v.routerProblems(addf, r)
@@ -105,21 +103,17 @@ func (v *View) problems(s *control.Status) []string {
 	if v.Reload != nil && !v.Reload.Applied {
 		addf("the last reload was refused, and the next start will read the files as they are now: %s", v.Reload.Errors[0])
 	}
-	for _, failed := range []struct {
-		what string
-		err  error
-	}{
-		{"firewall marks", v.Applied.MarkErr},
-		{"IPVS table", v.Applied.TableErr},
-		{"timeouts of connections", v.Applied.TimeoutErr},
-		{"routes and rules", errors.Join(v.Applied.RoutingErr, v.Applied.Routing.Err())},
-		{"addresses", v.Applied.AddressErr},
-		{"kernel parameters", v.Applied.SysctlErr},
-	} {
-		if failed.err != nil {
-			addf("%s: %v", failed.what, failed.err)
+	addError := func(what string, err error) {
+		if err != nil {
+			addf("%s: %v", what, err)
 		}
 	}
+	addError("firewall marks", v.Applied.MarkErr)
+	addError("IPVS table", v.Applied.TableErr)
+	addError("timeouts of connections", v.Applied.TimeoutErr)
+	addError("routes and rules", errors.Join(v.Applied.RoutingErr, v.Applied.Routing.Err()))
+	addError("addresses", v.Applied.AddressErr)
+	addError("kernel parameters", v.Applied.SysctlErr)
 	for _, what := range slices.Sorted(maps.Keys(v.Applied.RoutingPutBack)) {
 		if times := v.Applied.RoutingPutBack[what]; times >= manyRemovals {
 			addf("another program keeps removing the %s (put back %d times within a minute)", what, times)

@@ -15,6 +15,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/desired"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/netif"
 	"github.com/haldir-lb/haldir/internal/notify"
 	"github.com/haldir-lb/haldir/internal/peer"
@@ -89,7 +90,7 @@ type View struct {
 
 // Status builds the report.
 func (v *View) Status() control.Status {
-	v.Peers = slices.DeleteFunc(slices.Clone(v.Peers), func(p peer.Peer) bool { return !Concerns(v.Config, v.Masters, p) })
+	v.Peers = lists.Filter(v.Peers, func(p peer.Peer) bool { return Concerns(v.Config, v.Masters, p) })
 	s := control.Status{
 		API: control.Version, Node: v.Config.Node, At: v.Now, Release: v.Release,
 		Config:      control.ConfigStatus{Path: v.Path, Digest: v.Config.Digest(), Loaded: v.Loaded, LastReload: v.Reload, Until: OptionalTime(v.UndoneAt), RolledBack: OptionalTime(v.RolledBack)},
@@ -108,19 +109,15 @@ func (v *View) Status() control.Status {
 			LastExit: c.LastExit, Down: control.Of(c.Down), Scheduling: c.Scheduling,
 		})
 	}
-	for _, r := range v.Config.Routers() {
-		s.Routers = append(s.Routers, v.router(r))
-	}
+	s.Routers = lists.Map(v.Config.Routers(), v.router)
 	for listen, service := range config.Listeners(v.Config.Services) {
 		s.Services = append(s.Services, v.service(service.At(listen), listen))
 	}
-	s.Interfaces = v.interfaces()
-	s.Groups = v.groups()
+	s.Interfaces = lists.Map(v.Speaker.Value.Links, v.link)
+	s.Groups = lists.Map(v.Config.SyncGroups, v.group)
 	s.Removed = v.removed()
 	if v.Ours != nil {
-		for _, key := range ipvsctl.Foreign(nil, v.Table.Value, v.Ours) {
-			s.Foreign = append(s.Foreign, key.String())
-		}
+		s.Foreign = lists.Map(ipvsctl.Foreign(nil, v.Table.Value, v.Ours), ipvsctl.ServiceKey.String)
 	}
 	for what, err := range map[string]error{
 		"virtual routers": v.Speaker.Err, "announcements": v.Announced.Err, "addresses": v.Addresses.Err, "interfaces": v.Links.Err, "IPVS table": v.Table.Err,
@@ -135,9 +132,7 @@ func (v *View) Status() control.Status {
 	if v.Speaker.Err == nil {
 		s.Lateness = lateness(v.Speaker.Value.Lateness)
 	}
-	for _, p := range v.Peers {
-		s.Directors = append(s.Directors, v.director(p))
-	}
+	s.Directors = lists.Map(v.Peers, v.director)
 	s.Sync = v.syncStatus()
 	s.Drift = driftStatus(v.Applied.Drift, v.Now)
 	s.Pair = v.pairStatus()
@@ -153,10 +148,7 @@ func (v *View) router(r config.VRRP) control.RouterStatus {
 		Name: r.Name, Interface: r.Interface, VRID: r.RouterID, Priority: r.Priority,
 		Interval: control.Of(r.Interval), State: "unknown",
 	}
-	for _, live := range v.Speaker.Value.Routers {
-		if live.Name != r.Name {
-			continue
-		}
+	if live, found := lists.Find(v.Speaker.Value.Routers, func(s vrrp.RouterStatus) bool { return s.Name == r.Name }); found {
 		out.State, out.Since, out.Reason = live.State.String(), live.Since, string(live.Reason)
 		out.Priority, out.Interval = live.Priority, control.Of(live.Interval)
 		out.Source, out.Master = AddressText(live.Source), AddressText(live.Master)
@@ -164,9 +156,8 @@ func (v *View) router(r config.VRRP) control.RouterStatus {
 		out.Lateness, out.MaxLate = control.Of(live.LatestLateness), control.Of(live.MaxLateness)
 		out.Problem = live.Problem
 		out.Transitions = live.Entered
-		if second, known := v.OtherMasters[r.Name]; known {
-			out.SplitBrain, out.SplitBrains = second.status(v.Now), second.Episodes
-		}
+		second := v.OtherMasters[r.Name]
+		out.SplitBrain, out.SplitBrains = second.status(v.Now), second.Episodes
 		out.Ineligible, out.Ceded = string(live.Ineligible), live.Ceded
 		if h := live.Heard; h != nil {
 			out.Peer = &control.PeerStatus{
@@ -185,13 +176,15 @@ func (v *View) router(r config.VRRP) control.RouterStatus {
 	}
 	out.VirtualMAC = v.virtualMAC(r)
 	out.Moved = v.moved(r)
-	for _, unit := range r.Units {
-		if r.Priority == 0 {
-			break // the router belongs to other nodes
-		}
-		out.Units = append(out.Units, control.UnitStatus{Name: unit, State: v.Units.Value[unit]})
+	if out.BasePriority = r.Priority; r.Priority == 0 {
+		return out // the router belongs to other nodes
 	}
-	v.addTracking(&out, r)
+	out.Units = lists.Map(r.Units, func(unit string) control.UnitStatus {
+		return control.UnitStatus{Name: unit, State: v.Units.Value[unit]}
+	})
+	out.PriorityReason = v.Priorities[r.Name].Why
+	out.Trackers = lists.Map(v.Config.Trackers(r), func(t config.Tracker) control.TrackerStatus { return v.tracker(t, r) })
+	out.Notified = v.notified(notify.Subject{Name: config.Block(r.Name)})
 	return out
 }
 
@@ -199,13 +192,8 @@ func (v *View) address(ifname string, prefix netip.Prefix) control.AddressStatus
 	address := netif.Address{Interface: ifname, Prefix: prefix}
 	out := control.AddressStatus{Address: prefix.String(), Interface: ifname}
 	if v.Addresses.Err == nil {
-		present := false
-		for _, p := range v.Addresses.Value {
-			if p.Address == address {
-				present, out.Ours = true, p.Ours
-			}
-		}
-		out.Present = &present
+		p, present := lists.Find(v.Addresses.Value, func(p netif.PresentAddress) bool { return p.Address == address })
+		out.Present, out.Ours = &present, p.Ours
 	}
 	for _, f := range v.Applied.Addresses.Failed {
 		if f.Address == address {
@@ -217,8 +205,7 @@ func (v *View) address(ifname string, prefix netip.Prefix) control.AddressStatus
 	out.Announced, out.Announcements = announced.Last, announced.Frames
 	out.Error = cmp.Or(out.Error, announced.Problem)
 	if c, ok := v.Claims[prefix.Addr()]; ok {
-		age := control.Since(c.At, v.Now)
-		out.ClaimedBy, out.Claimed = c.MAC, &age
+		out.ClaimedBy, out.Claimed = c.MAC, new(control.Since(c.At, v.Now))
 	}
 	return out
 }
@@ -259,8 +246,7 @@ func (v *View) service(s config.Service, listen netip.AddrPort) control.ServiceS
 		out.Real = append(out.Real, r)
 	}
 	if sorry := s.Pool.Sorry; sorry != nil {
-		r := v.real(s, *sorry, nil, listen, live)
-		out.Sorry = &r
+		out.Sorry = new(v.real(s, *sorry, nil, listen, live))
 	}
 	out.Leaving = v.leavingServers(desired.ServiceKey(s, listen))
 	out.Notified = v.notified(notify.Subject{Service: true, Name: s.Name})
@@ -361,19 +347,15 @@ type Claim struct {
 	At  time.Time
 }
 
-// interfaces returns the packets that VRRP has dropped, by interface.
-func (v *View) interfaces() []control.InterfaceStatus {
-	var all []control.InterfaceStatus
-	for _, link := range v.Speaker.Value.Links {
-		out := control.InterfaceStatus{Interface: link.Interface, Family: link.Family.String(), Dropped: link.Dropped}
-		for _, s := range link.Strangers {
-			out.Strangers = append(out.Strangers, control.StrangerStatus{
-				VRID: s.VRID, Address: AddressText(s.From), Age: control.Of(s.Age + v.Now.Sub(v.Speaker.Value.At)),
-			})
-		}
-		all = append(all, out)
+// link returns the packets that VRRP has dropped on an interface.
+func (v *View) link(l vrrp.LinkStatus) control.InterfaceStatus {
+	out := control.InterfaceStatus{Interface: l.Interface, Family: l.Family.String(), Dropped: l.Dropped}
+	for _, s := range l.Strangers {
+		out.Strangers = append(out.Strangers, control.StrangerStatus{
+			VRID: s.VRID, Address: AddressText(s.From), Age: control.Of(s.Age + v.Now.Sub(v.Speaker.Value.At)),
+		})
 	}
-	return all
+	return out
 }
 
 // lateness converts the speaker's histogram.

@@ -21,19 +21,6 @@ type Tracking struct {
 	Reports  map[notify.Subject]notify.Report
 }
 
-// addTracking fills in the trackers of a router, and its last notification.
-func (v *View) addTracking(out *control.RouterStatus, r config.VRRP) {
-	out.BasePriority = r.Priority
-	if r.Priority == 0 {
-		return
-	}
-	out.PriorityReason = v.Priorities[r.Name].Why
-	for _, t := range v.Config.Trackers(r) {
-		out.Trackers = append(out.Trackers, v.tracker(t, r))
-	}
-	out.Notified = v.notified(notify.Subject{Name: config.Block(r.Name)})
-}
-
 // The effects of a tracker on the eligibility, in control.TrackerStatus.
 const (
 	effectOut  = "not eligible"
@@ -71,18 +58,13 @@ func (v *View) notified(s notify.Subject) *control.NotifyStatus {
 	}
 	out := &control.NotifyStatus{State: string(r.State), At: r.At, Problem: r.Problem, Again: r.Again}
 	if !r.Running {
-		took := control.Of(r.Took)
-		out.Took = &took
+		out.Took = new(control.Of(r.Took))
 	}
 	return out
 }
 
-func (v *View) groups() []control.GroupStatus {
-	var out []control.GroupStatus
-	for _, g := range v.Config.SyncGroups {
-		out = append(out, control.GroupStatus{Name: g.Name, Members: g.Members, Notified: v.notified(notify.Subject{Group: true, Name: g.Name})})
-	}
-	return out
+func (v *View) group(g config.SyncGroup) control.GroupStatus {
+	return control.GroupStatus{Name: g.Name, Members: g.Members, Notified: v.notified(notify.Subject{Group: true, Name: g.Name})}
 }
 
 // trackingProblems adds the problems of trackers and notifications.

@@ -7,6 +7,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/desired"
+	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/netif"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -25,13 +27,8 @@ func (v *View) virtualMAC(r config.VRRP) *control.VirtualMAC {
 	if v.Links.Err != nil {
 		return out
 	}
-	up := false
-	for _, l := range v.Links.Value {
-		if l.Name == link.Name && l.Virtual {
-			up, out.MAC = l.Up, l.MAC.String()
-		}
-	}
-	out.Up = &up
+	l, _ := lists.Find(v.Links.Value, func(l netif.Link) bool { return l.Name == link.Name && l.Virtual })
+	out.Up, out.MAC = new(l.Up), l.MAC.String()
 	if want := net.HardwareAddr(link.MAC[:]).String(); out.MAC != "" && out.MAC != want && out.Error == "" {
 		out.Error = fmt.Sprintf("virtual interface %s has the MAC address %s, not %s", link.Name, out.MAC, want)
 	}

@@ -1,5 +1,7 @@
 package verdict
 
+import "github.com/haldir-lb/haldir/internal/lists"
+
 // withFirewalls adds the firewalls that drop adverts to the state of a virtual router. They may be the
 // reason for a second master. A backup behind one still receives the adverts.
 func (f Facts) withFirewalls(r Router, state State, text string) (State, string) {
@@ -16,30 +18,16 @@ func (f Facts) withFirewalls(r Router, state State, text string) (State, string)
 
 // dropping lists the firewalls that drop adverts.
 func (f Facts) dropping() string {
-	var received, sent []string
-	for _, n := range f.Nodes {
-		if !n.Here && f.Now.Sub(n.Heard) > f.Silence {
-			continue
-		}
-		if n.DropsReceived {
-			received = append(received, n.Name)
-		}
-		if n.DropsSent {
-			sent = append(sent, n.Name)
-		}
-	}
 	var all []string
-	for _, drop := range []struct {
-		nodes []string
-		what  string
-	}{{received, "VRRP adverts (IP protocol 112)"}, {sent, "sent VRRP adverts (IP protocol 112)"}} {
-		switch len(drop.nodes) {
-		case 0:
-		case 1:
-			all = append(all, "the firewall of "+drop.nodes[0]+" drops "+drop.what)
-		default:
-			all = append(all, "the firewalls of "+list(drop.nodes)+" drop "+drop.what)
+	add := func(what string, drops func(Node) bool) {
+		nodes := lists.Filter(f.Nodes, func(n Node) bool { return drops(n) && !f.silent(n) })
+		if len(nodes) == 1 {
+			all = append(all, "the firewall of "+nodes[0].Name+" drops "+what)
+		} else if len(nodes) > 1 {
+			all = append(all, "the firewalls of "+list(lists.Map(nodes, func(n Node) string { return n.Name }))+" drop "+what)
 		}
 	}
-	return join(all, " and ")
+	add("VRRP adverts (IP protocol 112)", func(n Node) bool { return n.DropsReceived })
+	add("sent VRRP adverts (IP protocol 112)", func(n Node) bool { return n.DropsSent })
+	return join(all)
 }

@@ -42,14 +42,12 @@ func (f Facts) remedy(state State, r Router) string {
 	// and a repair takes longest.
 	var serve, ready, start, repair []string
 	for _, on := range r.On {
-		i := slices.IndexFunc(f.Nodes, func(n Node) bool { return n.Name == on.Node })
-		if i < 0 || on.Master && on.Missing == "" && on.Lacks == "" {
-			continue
-		}
-		switch n := f.Nodes[i]; {
+		complete := on.Missing == "" && on.Lacks == ""
+		switch n, known := f.node(on.Node); {
+		case !known, on.Master && complete:
 		case n.Stopped && !n.Maintenance:
 			start = append(start, "start haldir on "+n.Name)
-		case !n.Here && f.Now.Sub(n.Heard) > f.Silence, !on.Silent.IsZero():
+		case f.silent(n), !on.Silent.IsZero():
 			if n.Maintenance {
 				start = append(start, fmt.Sprintf("when the work is done, start haldir on %s and run haldir maintenance off there", n.Name))
 			} else if !n.Heard.IsZero() || f.Now.Sub(f.Since) > f.Silence {
@@ -57,8 +55,7 @@ func (f Facts) remedy(state State, r Router) string {
 			}
 		case n.Maintenance:
 			ready = append(ready, fmt.Sprintf("run haldir maintenance off on %s when the work is done", n.Name))
-		case on.Can && on.Why == "" && on.Missing == "" && on.Lacks == "": // it is about to take over
-		case on.Passing != "" && on.Missing == "" && on.Lacks == "":
+		case complete && (on.Can && on.Why == "" || on.Passing != ""): // it is about to take over
 		default:
 			step, server := on.repair(n.Here)
 			if on.Master && server {
@@ -77,7 +74,7 @@ func (f Facts) remedy(state State, r Router) string {
 // abandoned returns the node whose haldir has probably died without removing the addresses of a router, or an empty string.
 func (f Facts) abandoned(r Router) string {
 	for _, on := range r.On {
-		if on.Quiet && slices.ContainsFunc(f.Nodes, func(n Node) bool { return n.Name == on.Node && !n.Here && f.Now.Sub(n.Heard) > f.Silence }) {
+		if n, known := f.node(on.Node); on.Quiet && known && f.silent(n) {
 			return on.Node
 		}
 	}
@@ -117,7 +114,7 @@ func (on On) repair(here bool) (step string, server bool) {
 			verb = "start or repair " // it may run, and give wrong answers
 		}
 	}
-	step = verb + join(names, " and ") + " on " + on.Node
+	step = verb + join(names) + " on " + on.Node
 	if never {
 		step += ", or correct the tracker"
 	}

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // State is the verdict in a word.
@@ -136,8 +138,8 @@ func Judge(f Facts) Verdict {
 	}
 	var groups []*group
 	for _, r := range f.Routers {
-		found := f.judge(r)
-		masters := r.masters()
+		masters := lists.Filter(r.On, func(on On) bool { return on.Master })
+		found := f.judge(r, masters)
 		if found.state == NotServed && len(masters) > 0 {
 			r.Address = cmp.Or(masters[0].Lacks, r.Address)
 		}
@@ -153,24 +155,16 @@ func Judge(f Facts) Verdict {
 	}
 	slices.SortStableFunc(groups, func(a, b *group) int { return cmp.Compare(b.state.rank(), a.state.rank()) })
 	for _, g := range groups {
-		about := ""
-		if len(groups) > 1 {
-			about = listOf(g.routers, func(r Router) string { return r.Name })
-		}
-		v.Lines = append(v.Lines, g.sentence(about, g.routers))
+		v.Lines = append(v.Lines, g.sentence(g.routers, len(groups) > 1))
 	}
-	if len(groups) > 0 {
-		v.Remedy = f.remedy(groups[0].state, groups[0].routers[0])
+	if len(groups) == 0 {
+		v.Lines = []string{"OK: no virtual router is configured."}
+	} else {
+		v.State, v.Remedy = groups[0].state, f.remedy(groups[0].state, groups[0].routers[0])
 	}
 	if services := f.unserved(v.By); len(services) > 0 {
 		v.State, v.Served, v.Remedy = NotServed, false, "repair the real servers; haldir status has the result of each check"
 		v.Lines = append([]string{fmt.Sprintf("Not served: too few real servers of %s answer clients.", list(services))}, v.Lines...)
-	}
-	if len(groups) > 0 && groups[0].state.rank() > v.State.rank() {
-		v.State = groups[0].state
-	}
-	if len(v.Lines) == 0 {
-		v.Lines = []string{"OK: no virtual router is configured."}
 	}
 	if f.Unconfirmed && v.State.rank() >= TwoMasters.rank() {
 		v.Remedy = strings.TrimSuffix("if the unconfirmed change is the cause, run haldir rollback; otherwise "+v.Remedy, "; otherwise ")
@@ -191,17 +185,13 @@ func (f Facts) unserved(masters []string) []string {
 	return slices.Compact(all)
 }
 
-func (r Router) masters() []On {
-	return slices.DeleteFunc(slices.Clone(r.On), func(on On) bool { return !on.Master })
+// node returns a configured director by its name.
+func (f Facts) node(name string) (n Node, known bool) {
+	return lists.Find(f.Nodes, func(n Node) bool { return n.Name == name })
 }
 
-func names(on []On) []string {
-	all := make([]string, len(on))
-	for i, o := range on {
-		all[i] = o.Node
-	}
-	return all
-}
+// silent reports whether another node sends no messages.
+func (f Facts) silent(n Node) bool { return !n.Here && f.Now.Sub(n.Heard) > f.Silence }
 
 // finding is the state of a virtual router, and the reason.
 type finding struct {
@@ -212,8 +202,7 @@ type finding struct {
 }
 
 // judge returns the state of one virtual router.
-func (f Facts) judge(r Router) finding {
-	masters := r.masters()
+func (f Facts) judge(r Router, masters []On) finding {
 	if len(masters) == 1 && r.Station != "" {
 		return finding{TwoMasters, fmt.Sprintf("clients may reach the MAC address %s instead of %s", r.Station, masters[0].Node), masters[0].Node}
 	}
@@ -244,23 +233,20 @@ func (f Facts) compare(r Router, masters []On) (State, string) {
 		return NotServed, strings.Join(why, ", ")
 	case 1:
 	default:
-		return TwoMasters, join(names(masters), " and ") + " are master"
+		return TwoMasters, join(lists.Map(masters, func(on On) string { return on.Node })) + " are master"
 	}
 	master := masters[0]
 	serving := master.Node + " " + serves
-	if master.Missing != "" {
+	switch {
+	case master.Missing != "":
 		return NotServed, fmt.Sprintf("%s on %s", master.Missing, master.Node)
-	}
-	if master.Lacks != "" {
+	case master.Lacks != "":
 		return NotServed, fmt.Sprintf("it %s on %s", master.Why, master.Node)
-	}
-	if master.Untaken != "" {
+	case master.Untaken != "":
 		return NotServed, master.Node + " " + master.Untaken
-	}
-	if len(r.On) == 1 && r.Unnamed {
+	case len(r.On) == 1 && r.Unnamed:
 		return Unknown, serving + ", and no other director has been heard"
-	}
-	if len(r.On) == 1 {
+	case len(r.On) == 1:
 		return OK, serving + "; no other director is configured"
 	}
 	best, why, ready := NotServed, []string{}, ""
@@ -274,8 +260,8 @@ func (f Facts) compare(r Router, masters []On) (State, string) {
 		}
 		why = append(why, reason)
 	}
-	switch i := slices.IndexFunc(f.Nodes, func(n Node) bool { return n.Name == master.Node }); {
-	case best == OK && i >= 0 && f.Nodes[i].OtherConfig:
+	switch n, _ := f.node(master.Node); {
+	case best == OK && n.OtherConfig:
 		return Differs, fmt.Sprintf("%s, %s can take over, but %s has a different configuration", serving, ready, master.Node)
 	case best == OK:
 		return OK, fmt.Sprintf("%s, %s can take over", serving, ready)
@@ -288,9 +274,9 @@ func (f Facts) compare(r Router, masters []On) (State, string) {
 // deaf returns the state on this node if it receives neither adverts nor messages from another node.
 func (f Facts) deaf(r Router) (here On, deaf bool) {
 	for _, on := range r.On {
-		if i := slices.IndexFunc(f.Nodes, func(n Node) bool { return n.Name == on.Node }); on.Deaf {
+		if n, known := f.node(on.Node); on.Deaf {
 			here, deaf = on, true
-		} else if i >= 0 && f.Now.Sub(f.Nodes[i].Heard) <= f.Silence {
+		} else if known && f.Now.Sub(n.Heard) <= f.Silence {
 			return On{}, false
 		}
 	}
@@ -300,13 +286,11 @@ func (f Facts) deaf(r Router) (here On, deaf bool) {
 // standby reports whether a node could take over, and if not, why. The services in unserved do not
 // count: the master does not serve them either.
 func (f Facts) standby(on On, unserved []string) (State, string) {
-	i := slices.IndexFunc(f.Nodes, func(n Node) bool { return n.Name == on.Node })
-	if i < 0 {
-		return Unknown, fmt.Sprintf("the state of %s is unknown", on.Node)
-	}
-	n := f.Nodes[i]
+	n, known := f.node(on.Node)
 	fewer := slices.DeleteFunc(slices.Clone(n.Unserved), func(s string) bool { return slices.Contains(unserved, s) })
 	switch silent := f.Now.Sub(n.Heard); {
+	case !known:
+		return Unknown, fmt.Sprintf("the state of %s is unknown", on.Node)
 	case n.Here:
 	case n.Heard.IsZero() && f.Now.Sub(f.Since) < f.Silence:
 		return Unknown, fmt.Sprintf("%s has not been heard yet", n.Name)
@@ -351,35 +335,26 @@ func (n Node) inMaintenance() string {
 	return fmt.Sprintf("%s is in maintenance (%s)", n.Name, n.Reason)
 }
 
-// sentence returns a line of the verdict. It names the virtual routers in about, if any.
-func (g finding) sentence(about string, routers []Router) string {
-	of := ""
-	if about != "" {
-		of = " (" + about + ")"
-	}
-	addresses := listOf(routers, func(r Router) string { return r.Address })
-	if g.state == TwoMasters && g.holder != "" {
-		return fmt.Sprintf("Another station has %s: %s.", addresses, g.text)
-	}
-	begins := map[State]string{
-		OK: "OK", Differs: "Redundant with a difference", Unknown: "Unknown whether another node can take over",
-		NotRedundant: "Not redundant", TwoMasters: "Two masters", CutOff: "Cut off",
-	}
-	if begin, worded := begins[g.state]; worded {
-		return fmt.Sprintf("%s%s: %s.", begin, of, g.text)
-	}
-	if g.holder != "" {
-		return fmt.Sprintf("Not served: %s has %s, but %s there.", g.holder, addresses, g.text)
-	}
-	return fmt.Sprintf("Nobody has %s: %s.", addresses, g.text)
+// beginnings has the first words of a line of the verdict.
+var beginnings = map[State]string{
+	OK: "OK", Differs: "Redundant with a difference", Unknown: "Unknown whether another node can take over",
+	NotRedundant: "Not redundant", TwoMasters: "Two masters", CutOff: "Cut off",
 }
 
-func listOf(routers []Router, word func(Router) string) string {
-	all := make([]string, len(routers))
-	for i, r := range routers {
-		all[i] = word(r)
+// sentence returns the line of the verdict for some virtual routers. If named is true, it has their names.
+func (g finding) sentence(routers []Router, named bool) string {
+	addresses := list(lists.Map(routers, func(r Router) string { return r.Address }))
+	switch {
+	case g.state == TwoMasters && g.holder != "":
+		return fmt.Sprintf("Another station has %s: %s.", addresses, g.text)
+	case g.state == NotServed && g.holder != "":
+		return fmt.Sprintf("Not served: %s has %s, but %s there.", g.holder, addresses, g.text)
+	case g.state == NotServed:
+		return fmt.Sprintf("Nobody has %s: %s.", addresses, g.text)
+	case named:
+		return fmt.Sprintf("%s (%s): %s.", beginnings[g.state], list(lists.Map(routers, func(r Router) string { return r.Name })), g.text)
 	}
-	return list(all)
+	return fmt.Sprintf("%s: %s.", beginnings[g.state], g.text)
 }
 
 // shown is how many names a sentence lists.
@@ -390,14 +365,15 @@ func list(all []string) string {
 	if more := len(all) - shown; more > 0 {
 		return fmt.Sprintf("%s and %d more", strings.Join(all[:shown], ", "), more)
 	}
-	return join(all, " and ")
+	return join(all)
 }
 
-func join(all []string, last string) string {
+// join joins all names with commas, and the last one with "and".
+func join(all []string) string {
 	if len(all) < 2 {
 		return strings.Join(all, "")
 	}
-	return strings.Join(all[:len(all)-1], ", ") + last + all[len(all)-1]
+	return strings.Join(all[:len(all)-1], ", ") + " and " + all[len(all)-1]
 }
 
 // short formats a duration for a sentence, rounded down.
