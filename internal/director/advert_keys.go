@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/secret"
 	"github.com/haldir-lb/haldir/internal/speaker"
@@ -94,13 +95,16 @@ func (k *advertKeys) renew(ready, behind bool, now time.Time) bool {
 
 // proofs returns the values with which a node proves in its messages that it has the keys. Only a node with the same
 // keys can compute them. They differ from node to node, so another host cannot use a copy of them.
-func proofs(keys []vrrp.HMACKey, node string) (all []string) {
+func proofs(keys []vrrp.HMACKey, node string) []string {
 	const octets = 12
-	for _, k := range keys {
-		proof := secret.Key{Secret: secret.Text(k.Secret)}.Derive(fmt.Sprintf("vrrp key %d on %s", k.ID, node))
-		all = append(all, hex.EncodeToString(proof[:octets]))
-	}
-	return all
+	return lists.Map(keys, func(k vrrp.HMACKey) string {
+		return hex.EncodeToString(derive(k, fmt.Sprintf("vrrp key %d on %s", k.ID, node))[:octets])
+	})
+}
+
+// derive returns the key for one purpose that belongs to a key for adverts.
+func derive(k vrrp.HMACKey, purpose string) []byte {
+	return secret.Key{Secret: secret.Text(k.Secret)}.Derive(purpose)
 }
 
 // compare compares the keys of the file with the proofs of the other nodes. lacking has the nodes without the first
@@ -144,15 +148,12 @@ func (k *advertKeys) hear(s speaker.State) {
 
 // readAdvertKeys reads the keys that sign the adverts of a configuration. It must not run on the loop, because the disk may be
 // slow.
-func (d *Director) readAdvertKeys(c *config.Config) (keys []vrrp.HMACKey, err error) {
+func (d *Director) readAdvertKeys(c *config.Config) ([]vrrp.HMACKey, error) {
 	if !c.UsesHMAC() {
 		return nil, nil
 	}
 	read, err := d.AdvertKeys()
-	for _, k := range read {
-		keys = append(keys, vrrp.HMACKey{ID: k.ID, Secret: []byte(k.Secret)})
-	}
-	return keys, err
+	return lists.Map(read, func(k secret.Key) vrrp.HMACKey { return vrrp.HMACKey{ID: k.ID, Secret: []byte(k.Secret)} }), err
 }
 
 // loadAdvertKeys finds the keys of a director that starts. The file may have changed since the last run.
@@ -201,23 +202,19 @@ func (d *Director) renewAdvertKeys(now time.Time) bool {
 // those of the directors that were heard.
 func (d *Director) otherNodes(now time.Time) (names []string, peers []peer.Peer) {
 	peers = slices.Concat(d.peers.book.Peers(now), d.peers.unproven.Peers(now))
-	if names = slices.Clone(d.index().nodes); len(names) == 0 {
-		for _, p := range d.keyHolders(now) {
-			names = append(names, p.Node)
-		}
-		slices.Sort(names)
-		names = slices.Compact(names)
+	if names = d.index().nodes; len(names) == 0 {
+		names = lists.Map(d.keyHolders(now), func(p peer.Peer) string { return p.Node })
+		names = slices.Compact(slices.Sorted(slices.Values(names)))
 	}
-	return slices.DeleteFunc(names, func(name string) bool { return name == d.config.Node }), peers
+	return lists.Filter(names, func(name string) bool { return name != d.config.Node }), peers
 }
 
 // keyHolders returns the directors whose keys matter. If no message counts, the other director may have a different key.
 func (d *Director) keyHolders(now time.Time) []peer.Peer {
-	trusted := d.trusted(now)
-	if slices.ContainsFunc(trusted, func(p peer.Peer) bool { return !p.Silent(now) }) {
-		return trusted
+	if len(d.alive(now)) > 0 {
+		return d.trusted(now)
 	}
-	return append(trusted, status.Trusted(d.config, d.peers.masters, d.ignored(now))...)
+	return append(d.trusted(now), status.Trusted(d.config, d.peers.masters, d.ignored(now))...)
 }
 
 // readAndRenew makes the speaker use a changed key file. If the file cannot be read, the speaker keeps its keys.

@@ -32,10 +32,8 @@ type counting struct {
 // with another director.
 func (d *Director) countConnections(ctx context.Context) {
 	for wake.After(ctx, countEvery) == nil {
-		wanted := false
-		_ = d.do(ctx, func() { wanted = len(d.syncDaemons()) > 0 })
 		var n *control.SyncConnections
-		if wanted {
+		if daemons, _ := fetch(ctx, d, d.syncDaemons); len(daemons) > 0 {
 			n, _ = countLearned(ctx, d.Host) // after an error the other directors get no count
 		}
 		_ = d.do(ctx, func() { d.counting = counting{time.Now(), n} })

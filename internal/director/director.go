@@ -308,9 +308,8 @@ func (d *Director) shareSocket(before string) {
 
 // Readers implements control.Backend. It returns the last group even after that was removed from the configuration,
 // because its members may still be connected.
-func (d *Director) Readers(ctx context.Context) (group string, err error) {
-	err = d.do(ctx, func() { group = d.readers })
-	return group, err
+func (d *Director) Readers(ctx context.Context) (string, error) {
+	return fetch(ctx, d, func() string { return d.readers })
 }
 
 // socketOf returns the path of the API's socket according to a configuration.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/desired"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/wake"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -36,8 +37,8 @@ func (d *Director) countDraining(ctx context.Context) {
 		case <-d.drains.wake:
 		}
 		_ = wake.After(ctx, drainEvery)
-		var keys []ipvsctl.ServiceKey
-		if _ = d.do(ctx, func() { keys = d.drains.services }); len(keys) == 0 {
+		keys, _ := fetch(ctx, d, func() []ipvsctl.ServiceKey { return d.drains.services })
+		if len(keys) == 0 {
 			continue
 		}
 		wake.Up(d.drains.wake)
@@ -72,10 +73,7 @@ func (d *Director) handleCounts(r desired.KernelReading, now time.Time) {
 		d.orders.overrides = next
 		d.saveOrdersSoon()
 	}
-	removed := d.drains.removed
-	if r.OK {
-		removed = slices.DeleteFunc(slices.Clone(removed), func(p desired.RemovedDest) bool { return p.Drained(r.Live) })
-	}
+	removed := lists.Filter(d.drains.removed, func(p desired.RemovedDest) bool { return !r.OK || !p.Drained(r.Live) })
 	over := len(removed) < len(d.drains.removed)
 	if over {
 		d.setRemoved(removed)
@@ -103,10 +101,7 @@ func (d *Director) removedPath() string { return filepath.Join(d.RunDir, "leavin
 
 // drainingServices returns the services with draining servers.
 func (d *Director) drainingServices() []ipvsctl.ServiceKey {
-	var keys []ipvsctl.ServiceKey
-	for _, p := range d.drains.removed {
-		keys = append(keys, p.Service.Key)
-	}
+	keys := lists.Map(d.drains.removed, func(p desired.RemovedDest) ipvsctl.ServiceKey { return p.Service.Key })
 	for _, o := range d.orders.overrides {
 		if o.What == control.OverrideDrain && o.Ended.IsZero() {
 			if s, _, err := desired.FindReal(d.config, o.Service, o.Real); err == nil {

@@ -1,6 +1,7 @@
 package director
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -120,25 +121,23 @@ func (d *Director) reloadHappened(result control.ReloadResult, request control.R
 // summary lists the first few changes, and how many more there are.
 func summary(changes []string) string {
 	const most = 5
-	switch {
-	case len(changes) == 0:
-		return "no differences"
-	case len(changes) > most+1:
+	if len(changes) > most+1 {
 		changes = append(slices.Clone(changes[:most]), fmt.Sprintf("and %d more", len(changes)-most))
 	}
-	return strings.Join(changes, "; ")
+	return cmp.Or(strings.Join(changes, "; "), "no differences")
 }
 
-// childrenHappened adds the new restarts of processes to the journal.
-func (d *Director) childrenHappened(before, now process.Children) {
+// recordChildren records the processes of this node, and adds their new restarts to the journal.
+func (d *Director) recordChildren(now process.Children) {
 	for _, c := range now.Children {
-		if last := before.Of(c.Role); !last.Since.IsZero() && c.Restarts > last.Restarts {
+		if last := d.children.Of(c.Role); !last.Since.IsZero() && c.Restarts > last.Restarts {
 			d.happened(journal.Event{
 				At: c.Since, Kind: journal.KindProcess, Subject: string(c.Role), To: "restarted", Reason: c.LastExit,
 				Detail: fmt.Sprintf("it was down for %v", c.Down.Round(time.Millisecond)),
 			})
 		}
 	}
+	d.children = now
 }
 
 // notified adds the result of a notification to the journal.
@@ -187,10 +186,7 @@ func (d *Director) eventsOfOthers(ctx context.Context, since time.Time) (all []c
 			if !again {
 				d.sendToPeers(now)
 			}
-			for _, p := range d.trusted(now) {
-				if p.Silent(now) {
-					continue
-				}
+			for _, p := range d.alive(now) {
 				complete = complete && p.Tells > 0 && !p.At.Before(asked)
 				if p.Tells > 0 {
 					all = append(all, control.OtherEvents{Node: p.Node, Events: eventsOf(p)})
@@ -222,8 +218,8 @@ func (d *Director) addEvents(m *peer.Message, now time.Time) {
 		m.Wants = min(max(now.Sub(since).Milliseconds(), 1), peer.MaxWants)
 	}
 	var since time.Time // the earliest time that a director has requested
-	for _, p := range d.trusted(now) {
-		if p.Wants > 0 && !p.Silent(now) {
+	for _, p := range d.alive(now) {
+		if p.Wants > 0 {
 			since = desired.Earlier(since, p.At.Add(-time.Duration(p.Wants)*time.Millisecond))
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/desired"
 	"github.com/haldir-lb/haldir/internal/journal"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/speaker"
 	"github.com/haldir-lb/haldir/internal/status"
@@ -69,12 +70,9 @@ func (d *Director) misplacedRouters(now time.Time) (theirs, ours []config.VRRP, 
 func (d *Director) whyOutranked(pair *status.Pair, v config.VRRP, node string) string {
 	ours := d.tracking.priorities[v.Name].Priority
 	for _, p := range pair.Peers {
-		at := slices.IndexFunc(p.Routers, func(r peer.Router) bool { return r.Name == v.Name })
-		if p.Node != node || p.Silent(pair.Now) || at < 0 {
-			continue
-		}
-		if theirs := p.Routers[at].Priority; theirs < v.Priorities.For(node) && theirs < ours {
-			return fmt.Sprintf("%s has priority %d now, and this node %d", node, theirs, ours)
+		theirs, found := lists.Find(p.Routers, func(r peer.Router) bool { return r.Name == v.Name })
+		if found && p.Node == node && !p.Silent(pair.Now) && theirs.Priority < min(v.Priorities.For(node), ours) {
+			return fmt.Sprintf("%s has priority %d now, and this node %d", node, theirs.Priority, ours)
 		}
 	}
 	return ""
@@ -94,8 +92,7 @@ func (d *Director) whyNotMaster(v config.VRRP) string {
 
 // reclaim makes this node preempt the master of routers that it has handed over.
 func (d *Director) reclaim(ctx context.Context, routers []config.VRRP) ([]control.Handover, error) {
-	began := time.Now()
-	bound := time.Duration(0)
+	began, bound := time.Now(), time.Duration(0)
 	err := d.do(ctx, func() {
 		for _, v := range routers {
 			bound = max(bound, vrrp.HandoverBound(v.Interval)+v.PreemptDelay)
@@ -116,18 +113,13 @@ func (d *Director) reclaim(ctx context.Context, routers []config.VRRP) ([]contro
 	if err != nil && !errors.Is(err, context.DeadlineExceeded) {
 		return nil, fmt.Errorf("taking over: %w", err)
 	}
-	out := make([]control.Handover, 0, len(routers))
-	for _, v := range routers {
-		h := control.Handover{Router: v.Name}
-		if at, over := taken[v.Name]; over {
-			h.Taken, h.Took = true, control.Of(at.Sub(began))
-		} else {
-			if err := d.do(ctx, func() { h.Problem = d.whyNotMaster(v) }); err != nil {
-				return nil, err
+	return fetch(ctx, d, func() []control.Handover {
+		return lists.Map(routers, func(v config.VRRP) control.Handover {
+			if at, over := taken[v.Name]; over {
+				return control.Handover{Router: v.Name, Taken: true, Took: control.Of(at.Sub(began))}
 			}
-			h.Problem = cmp.Or(h.Problem, fmt.Sprintf("this node did not become master within %v: run haldir failback on the master", bound))
-		}
-		out = append(out, h)
-	}
-	return out, nil
+			late := fmt.Sprintf("this node did not become master within %v: run haldir failback on the master", bound)
+			return control.Handover{Router: v.Name, Problem: cmp.Or(d.whyNotMaster(v), late)}
+		})
+	})
 }

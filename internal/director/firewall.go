@@ -6,6 +6,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/firewall"
 	"github.com/haldir-lb/haldir/internal/journal"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/speaker"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -48,9 +49,6 @@ func (d *Director) recordBlocked(b speaker.Blocked) {
 // openFirewall returns a command that makes the firewall of this host accept packets between directors
 // on these paths: sent packets if sent is true, and received ones otherwise.
 func (d *Director) openFirewall(ctx context.Context, paths []peer.Path, sent bool) (string, error) {
-	var all []firewall.Path
-	for _, p := range paths {
-		all = append(all, firewall.Path{Interface: p.Interface, IPv6: p.IPv6, Out: sent})
-	}
+	all := lists.Map(paths, func(p peer.Path) firewall.Path { return firewall.Path{Interface: p.Interface, IPv6: p.IPv6, Out: sent} })
 	return d.HowToOpen(ctx, all...)
 }

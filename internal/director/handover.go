@@ -14,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/desired"
 	"github.com/haldir-lb/haldir/internal/journal"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/netif"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/speaker"
@@ -37,8 +38,8 @@ func (d *Director) Failover(ctx context.Context, request control.FailoverRequest
 }
 
 // moveRouters handles a request of an operator, and reports its result. choose returns the routers that this node hands over,
-// and those that it takes back. success is the event if all of them have moved.
-func (d *Director) moveRouters(ctx context.Context, success journal.Event, choose func(*control.FailoverResult) (theirs, ours []config.VRRP, err error)) (control.FailoverResult, error) {
+// and those that it takes back. e is the event if all of them have moved.
+func (d *Director) moveRouters(ctx context.Context, e journal.Event, choose func(*control.FailoverResult) (theirs, ours []config.VRRP, err error)) (control.FailoverResult, error) {
 	result := control.FailoverResult{By: control.CallerOf(ctx), Handovers: []control.Handover{}}
 	done, err := takeTurn(ctx, d.operations, "operation")
 	if err != nil {
@@ -62,12 +63,11 @@ func (d *Director) moveRouters(ctx context.Context, success journal.Event, choos
 	}
 	result.Handovers = append(append(result.Handovers, given...), taken...)
 	result.Done = err == nil && allDone(result.Handovers)
-	e := success
 	switch {
 	case ctx.Err() != nil:
-		e.To = "interrupted" // nobody waited for the result
+		e.To = "interrupted" // the client did not wait for the result
 	case !result.Done:
-		e.To = "not " + success.To
+		e.To = "not " + e.To
 	}
 	e.Kind, e.By = journal.KindOperator, result.By.String()
 	d.happened(e)
@@ -88,27 +88,15 @@ func (d *Director) doUnlessStopping(ctx context.Context, f func() error) error {
 // mastersToHandOver returns the routers of which this node is master, all of them or those with the given names. If
 // they cannot be handed over, it returns the reason.
 func (d *Director) mastersToHandOver(names []string) (masters []config.VRRP, refused string, err error) {
-	var known, single []string // single: only this node has a priority
-	// The two families of a dual-stack router move together, so the name of one selects both.
-	wanted := make(map[string]bool)
+	x, wanted := d.index(), make(map[string]bool)
 	for _, name := range names {
-		wanted[config.Block(name)] = true
-	}
-	for _, v := range d.config.Routers() {
-		known = append(known, v.Name)
-		if d.roles.of[v.Name].State != vrrp.Master || len(names) > 0 && !wanted[config.Block(v.Name)] {
-			continue
+		if x.router(name) == nil && x.byBlock[name] == nil {
+			return nil, "", fmt.Errorf("%w: unknown virtual router %q (known: %s)", control.ErrInvalid, name, strings.Join(namesOf(x.routers), ", "))
 		}
-		if v.Priorities.All == 0 && len(v.Priorities.ByNode) < 2 {
-			single = append(single, v.Name)
-		}
-		masters = append(masters, v)
+		wanted[config.Block(name)] = true // the two families of a dual-stack router move together
 	}
-	for _, name := range names {
-		if !slices.Contains(known, name) && !slices.ContainsFunc(d.config.VRRP, func(v config.VRRP) bool { return v.Name == name }) {
-			return nil, "", fmt.Errorf("%w: unknown virtual router %q (known: %s)", control.ErrInvalid, name, strings.Join(known, ", "))
-		}
-	}
+	masters = lists.Filter(x.routers, func(v config.VRRP) bool { return d.isMaster(v) && (len(names) == 0 || wanted[config.Block(v.Name)]) })
+	single := namesOf(lists.Filter(masters, func(v config.VRRP) bool { return v.Priorities.All == 0 && len(v.Priorities.ByNode) < 2 }))
 	switch {
 	case len(masters) == 0 && len(names) > 0:
 		return nil, fmt.Sprintf("this node is not master of %s: there is nothing to hand over", strings.Join(names, ", ")), nil
@@ -118,6 +106,13 @@ func (d *Director) mastersToHandOver(names []string) (masters []config.VRRP, ref
 		return nil, fmt.Sprintf("no other node can take over: the priority of %s lists only this node", strings.Join(single, ", ")), nil
 	}
 	return masters, "", nil
+}
+
+// isMaster reports whether this node is master of a router.
+func (d *Director) isMaster(v config.VRRP) bool { return d.roles.of[v.Name].State == vrrp.Master }
+
+func namesOf(routers []config.VRRP) []string {
+	return lists.Map(routers, func(v config.VRRP) string { return v.Name })
 }
 
 // withSuccessor returns the routers that another node may be able to take over, and the problems of the others.
@@ -196,10 +191,7 @@ func (d *Director) handOver(ctx context.Context, routers []config.VRRP) ([]contr
 func (d *Director) moveRoles(
 	ctx context.Context, request string, routers []config.VRRP, bound time.Duration, moved func(desired.Role) bool,
 ) (times map[string]time.Time, roles map[string]desired.Role, err error) {
-	var names speaker.Handover
-	for _, v := range routers {
-		names.Routers = append(names.Routers, v.Name)
-	}
+	names := speaker.Handover{Routers: namesOf(routers)}
 	if err := d.doUnlessStopping(ctx, func() error { return d.Speaker.Send(request, "", names) }); err != nil {
 		return nil, nil, fmt.Errorf("sending a request to the speaker: %w", err)
 	}
@@ -222,15 +214,8 @@ func (d *Director) moveRoles(
 
 // handoverEnded reports whether a handover that began at a time has ended, with or without success.
 func handoverEnded(r desired.Role, began time.Time) bool {
-	switch {
-	case r.Since.Before(began):
-		return false
-	case r.State == vrrp.Backup:
-		return !r.Release.Pending // the successor has announced the addresses
-	case r.State == vrrp.Leaving:
-		return false
-	}
-	return true
+	releasing := r.State == vrrp.Backup && r.Release.Pending // until the successor has announced the addresses
+	return !r.Since.Before(began) && r.State != vrrp.Leaving && !releasing
 }
 
 // whyNotHandedOver returns the problem with a handover; empty if the router is a backup without addresses.
@@ -252,8 +237,7 @@ func whyNotHandedOver(v config.VRRP, r desired.Role, present []netif.PresentAddr
 // whyNotAnnounced returns an empty string if another host has announced the addresses of a router since a time, or
 // answers for them.
 func (d *Director) whyNotAnnounced(ctx context.Context, v config.VRRP, since time.Time) string {
-	announced := false
-	if err := d.do(ctx, func() { announced = !d.roles.announced(&v, time.Now()).Before(since) }); err != nil || announced {
+	if announced, err := fetch(ctx, d, func() time.Time { return d.roles.announced(&v, time.Now()) }); err != nil || !announced.Before(since) {
 		return ""
 	}
 	for _, prefix := range v.Addresses {

@@ -24,26 +24,19 @@ type health struct {
 	risen    map[string]time.Time // when this director saw the target come up
 }
 
-// record stores a verdict, and returns the previous one.
-func (h *health) record(v healthcheck.Verdict) (before healthcheck.Verdict) {
-	before = h.verdicts[v.ID]
-	h.verdicts[v.ID] = v
-	if v.Status == healthcheck.Up && before.Status != v.Status {
-		h.risen[v.ID] = v.Since
-	}
-	if before.Status != v.Status || before.Share != v.Share {
-		h.changes++
-	}
-	return before
-}
-
 // handleVerdict records a verdict of the checker, and reports a change.
 func (d *Director) handleVerdict(v healthcheck.Verdict) {
 	if !d.probes.Has(v.ID) {
 		return // sent before the configuration changed
 	}
-	before, newNumber, users := d.health.record(v), d.tracking.recordNumber(v), d.probes.Users[v.ID]
-	if before.Status == v.Status && before.Share == v.Share && !newNumber {
+	before, newNumber := d.health.verdicts[v.ID], d.tracking.recordNumber(v)
+	d.health.verdicts[v.ID] = v
+	if v.Status == healthcheck.Up && before.Status != v.Status {
+		d.health.risen[v.ID] = v.Since
+	}
+	if before.Status != v.Status || before.Share != v.Share {
+		d.health.changes++
+	} else if !newNumber {
 		return
 	}
 	d.due.update = time.Now() // one update of the host is enough for all waiting verdicts
@@ -55,7 +48,7 @@ func (d *Director) handleVerdict(v healthcheck.Verdict) {
 		At: v.Since, Kind: journal.KindHealth, Subject: v.ID, From: statusText(before.Status), To: statusText(v.Status),
 		Reason: string(v.Reason), Detail: v.Detail,
 	})
-	d.Log.Info("health", "target", v.ID, "services", users, "from", before.Status, "to", v.Status, "reason", string(v.Reason), "detail", v.Detail)
+	d.Log.Info("health", "target", v.ID, "services", d.probes.Users[v.ID], "from", before.Status, "to", v.Status, "reason", string(v.Reason), "detail", v.Detail)
 }
 
 // handleCheckerMessages handles a message of the checker and those that wait behind it. There
@@ -165,18 +158,11 @@ func (d *Director) loadHealth(restarted bool) {
 
 // saveHealth saves the verdicts regularly until ctx ends.
 func (d *Director) saveHealth(ctx context.Context) {
-	timer := time.NewTimer(cacheEvery)
-	defer timer.Stop()
 	var saved time.Time
 	var changes uint64 // health.changes when they were saved
 	var last wake.LastError
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-timer.C:
-		}
-		timer.Reset(cacheEvery)
+	for pause := cacheEvery; wake.After(ctx, pause) == nil; {
+		pause = cacheEvery
 		next, now := healthCache{At: time.Now()}, changes
 		err := d.do(ctx, func() {
 			if now = d.health.changes; now != changes || next.At.Sub(saved) >= cacheAgain {
@@ -187,7 +173,7 @@ func (d *Director) saveHealth(ctx context.Context) {
 			continue
 		}
 		err = statefile.Save(healthCachePath(d.StateDir), next)
-		timer.Reset(min(cacheAgain, max(cacheEvery, cacheShare*time.Since(next.At))))
+		pause = min(cacheAgain, max(cacheEvery, cacheShare*time.Since(next.At)))
 		if last.Record(err) {
 			d.Log.Warn("cannot save the health of the real servers", "error", err)
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/desired"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/netif"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -36,9 +37,7 @@ func newIndex(c *config.Config) *index {
 		byName: map[string]int{}, byBlock: map[string][]string{}, holders: map[netip.Addr][]string{}, groups: map[string][]string{},
 		elsewhere: map[string][]netif.Address{},
 	}
-	for _, s := range c.Services {
-		x.schedulers = append(x.schedulers, s.Scheduler)
-	}
+	x.schedulers = lists.Map(c.Services, func(s config.Service) string { return s.Scheduler })
 	slices.Sort(x.schedulers)
 	x.schedulers = slices.Compact(x.schedulers)
 	for i, v := range x.routers {

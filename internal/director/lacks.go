@@ -51,6 +51,7 @@ func (d *Director) updateLacks(now time.Time) (next time.Time) {
 			record = new(track.LackRecord)
 			d.lacks[v.Name] = record
 		}
+		found.What = plain.Line(found.What, peer.MaxReason)
 		if found.What == "" && record.Counts() && !d.hasEnded(v, record.Lack, &outcome) {
 			found = record.Lack
 		}
@@ -87,7 +88,7 @@ func (d *Director) findLack(v *config.VRRP, outcome *apply.Outcome) track.Lack {
 		if errors.Is(f, netif.ErrNoInterface) {
 			what = f.Address.Interface + " does not exist"
 		}
-		return track.Lack{What: plain.Line(what, peer.MaxReason), Address: f.Address.Prefix.Addr(), Tried: true}
+		return track.Lack{What: what, Address: f.Address.Prefix.Addr(), Tried: true}
 	}
 	if lack := d.findServiceLack(v, outcome); lack.What != "" {
 		return lack
@@ -95,11 +96,11 @@ func (d *Director) findLack(v *config.VRRP, outcome *apply.Outcome) track.Lack {
 	if routing := desired.Routing(*v); !routing.Empty() {
 		for _, f := range outcome.Routing.Failed {
 			if f.Op == "adding" && routing.Has(f.What) {
-				return track.Lack{What: plain.Line(fmt.Sprintf("cannot add %s: %v", f.What, f.Err), peer.MaxReason), Tried: true, Minor: true}
+				return track.Lack{What: fmt.Sprintf("cannot add %s: %v", f.What, f.Err), Tried: true, Minor: true}
 			}
 		}
 		if lasts(outcome.RoutingErr) {
-			return track.Lack{What: plain.Line(fmt.Sprintf("cannot set routes and rules: %v", outcome.RoutingErr), peer.MaxReason), Tried: true, Minor: true}
+			return track.Lack{What: fmt.Sprintf("cannot set routes and rules: %v", outcome.RoutingErr), Tried: true, Minor: true}
 		}
 	}
 	balances := func(s config.Service) bool { return s.VRRP == v.Name }
@@ -128,13 +129,13 @@ func (d *Director) findServiceLack(v *config.VRRP, outcome *apply.Outcome) track
 		case slices.Contains(outcome.NoSchedulers, s.Scheduler):
 			return track.Lack{What: fmt.Sprintf("the kernel has no scheduler %s for service %s", s.Scheduler, s.Name)}
 		case s.FWMark != 0 && lasts(outcome.MarkErr):
-			return track.Lack{What: plain.Line(fmt.Sprintf("cannot mark packets for service %s: %v", s.Name, outcome.MarkErr), peer.MaxReason), Tried: true}
+			return track.Lack{What: fmt.Sprintf("cannot mark packets for service %s: %v", s.Name, outcome.MarkErr), Tried: true}
 		}
 		keys := desired.ServiceKeys(s)
 		for _, f := range outcome.Table.Failed {
 			refused := errors.Is(f, ipvsctl.ErrNoModule) || errors.Is(f, ipvsctl.ErrNoTunnel) || errors.Is(f, syscall.EPERM)
 			if refused && slices.Contains(keys, f.Op.Service.Key) {
-				return track.Lack{What: plain.Line(fmt.Sprintf("the kernel cannot load service %s: %v", s.Name, f.Err), peer.MaxReason), Tried: true}
+				return track.Lack{What: fmt.Sprintf("the kernel cannot load service %s: %v", s.Name, f.Err), Tried: true}
 			}
 		}
 	}
@@ -169,17 +170,6 @@ func (d *Director) lackOf(v config.VRRP) string {
 		}
 	}
 	return ""
-}
-
-// present returns what the host lacks now to serve clients, by the name of the block.
-func (l lacks) present() map[string]track.Lack {
-	all := make(map[string]track.Lack)
-	for name, record := range l {
-		if record.What != "" && !record.Minor {
-			all[name] = record.Lack
-		}
-	}
-	return all
 }
 
 // tryAgain forgets that attempts to serve have failed, because an interface or the configuration has

@@ -185,8 +185,7 @@ func (d *Director) readOldFiles(last *lastConfig) {
 // remember saves the running and the previous configuration for the director that follows a crash.
 // Only the holder of the reload turn calls it.
 func (d *Director) remember() error {
-	var last lastConfig
-	err := d.do(d.background, func() { last = lastConfig{d.config.Texts, d.config.HostValues, d.rollback} })
+	last, err := fetch(d.background, d, func() lastConfig { return lastConfig{d.config.Texts, d.config.HostValues, d.rollback} })
 	if err == nil {
 		err = d.save(last)
 		_ = d.do(d.background, func() { d.setUnsaved(err) })
@@ -229,9 +228,6 @@ func (d *Director) forgetLastConfig() error {
 }
 
 func (d *Director) removeOldFiles() error {
-	var errs []error
-	for _, name := range []string{oldRollback, oldPrevious, oldEarlier, oldStaged} {
-		errs = append(errs, statefile.Remove(filepath.Join(d.RunDir, name)))
-	}
-	return errors.Join(errs...)
+	remove := func(name string) error { return statefile.Remove(filepath.Join(d.RunDir, name)) }
+	return errors.Join(remove(oldRollback), remove(oldPrevious), remove(oldEarlier), remove(oldStaged))
 }

@@ -201,6 +201,14 @@ func handleBatch[T any](first T, waiting <-chan T, handle func(T)) {
 	}
 }
 
+// offer queues a value for the loop. If the queue is full, the value is lost, as on any network.
+func offer[T any](queue chan<- T, value T) {
+	select {
+	case queue <- value:
+	default:
+	}
+}
+
 // ownName returns the name of this node. It must not run on the loop.
 func (d *Director) ownName(ctx context.Context) (name string) {
 	_ = d.do(ctx, func() { name = d.config.Node })
@@ -220,9 +228,14 @@ func (d *Director) do(ctx context.Context, f func()) error {
 	}
 }
 
+// fetch runs a function on the loop, like do, and returns its result.
+func fetch[T any](ctx context.Context, d *Director, f func() T) (result T, err error) {
+	err = d.do(ctx, func() { result = f() })
+	return result, err
+}
+
 // try runs a function on the loop, like do, and returns its error.
 func (d *Director) try(ctx context.Context, f func() error) error {
-	var failed error
-	err := d.do(ctx, func() { failed = f() })
+	failed, err := fetch(ctx, d, f)
 	return errors.Join(err, failed)
 }

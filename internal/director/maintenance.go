@@ -101,10 +101,9 @@ func (d *Director) maintenanceOn(ctx context.Context, request control.Maintenanc
 	var masters []config.VRRP
 	already := false
 	err := d.doUnlessStopping(ctx, func() error {
-		isMaster := func(v config.VRRP) bool { return d.roles.of[v.Name].State == vrrp.Master }
 		if d.maintenance != nil {
 			already, next.Since = true, d.maintenance.Since // only the reason and the end change
-		} else if !request.Force && slices.ContainsFunc(d.index().routers, isMaster) {
+		} else if !request.Force && slices.ContainsFunc(d.index().routers, d.isMaster) {
 			masters, result.Refused, _ = d.mastersToHandOver(nil)
 			if _, result.Handovers = d.withSuccessor(masters); len(result.Handovers) > 0 {
 				result.Refused = errNeeded.Error()
@@ -117,10 +116,9 @@ func (d *Director) maintenanceOn(ctx context.Context, request control.Maintenanc
 	}
 	began := false
 	err = statefile.Write(maintenancePath(d.StateDir), func(w io.Writer) error {
-		text, err := json.MarshalIndent(next, "", "\t")
-		if err == nil {
-			_, err = w.Write(append(text, '\n'))
-		}
+		encoder := json.NewEncoder(w)
+		encoder.SetIndent("", "\t")
+		err := encoder.Encode(next)
 		if err != nil || len(masters) == 0 {
 			return err
 		}
@@ -211,19 +209,13 @@ const (
 
 // electing reports whether this node may still become master of a virtual router in a current election.
 func (d *Director) electing(now time.Time) bool {
-	if d.maintenance != nil {
-		return false
-	}
-	for _, r := range d.index().own {
+	return d.maintenance == nil && slices.ContainsFunc(d.index().own, func(r vrrp.RouterConfig) bool {
 		role := d.roles.of[r.Name]
-		since := now.Sub(role.Since)
-		switch {
-		case role.State == vrrp.Backup && !role.Master.IsValid() && now.Before(role.ElectionEnd(d.roles.router(r.Name))),
-			role.State == vrrp.Init && d.ineligible(r.Name) == "" && since < shortFailure:
-			return true
+		if role.State == vrrp.Init {
+			return d.ineligible(r.Name) == "" && now.Sub(role.Since) < shortFailure
 		}
-	}
-	return false
+		return role.State == vrrp.Backup && !role.Master.IsValid() && now.Before(role.ElectionEnd(d.roles.router(r.Name)))
+	})
 }
 
 // setMaintenance starts a maintenance, or ends it if m is nil.
@@ -254,12 +246,7 @@ func (d *Director) awaitMaintenance(ctx context.Context, result *control.Mainten
 	defer cancel()
 	began := time.Now()
 	roles, err := d.awaitRoles(bounded, func(roles map[string]desired.Role) bool {
-		for _, r := range roles {
-			if r.State != vrrp.Init || r.Release.Pending {
-				return false
-			}
-		}
-		return true
+		return !anyRole(roles, func(r desired.Role) bool { return r.State != vrrp.Init || r.Release.Pending })
 	})
 	if err != nil {
 		return nil, fmt.Errorf("in maintenance from now on, but waiting until all virtual routers have left the election: %w", err)

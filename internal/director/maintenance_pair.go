@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/desired"
 	"github.com/haldir-lb/haldir/internal/journal"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/wake"
 )
 
@@ -38,11 +39,9 @@ func (d *Director) orderMaintenance(ctx context.Context, request control.Mainten
 	if err != nil {
 		return result, err
 	}
-	there := control.Partnership{Problem: "it has not been asked yet"}
-	for _, other := range d.exchangeAll(ctx) {
-		if other.Node == request.Node {
-			there = other
-		}
+	there, asked := lists.Find(d.exchangeAll(ctx), func(p control.Partnership) bool { return p.Node == request.Node })
+	if !asked {
+		there.Problem = notAsked
 	}
 	if there.Problem != "" {
 		to := "off"
@@ -94,11 +93,8 @@ func (d *Director) dropWaiting(keys []string) {
 
 // maintenanceOf returns the last order about the maintenance of a node.
 func (o *orders) maintenanceOf(node string) desired.Override {
-	i := slices.IndexFunc(o.records, func(o desired.Override) bool { return o.What == control.OverrideMaintenance && o.Real == node })
-	if i < 0 {
-		return desired.Override{}
-	}
-	return o.records[i]
+	last, _ := lists.Find(o.records, func(o desired.Override) bool { return o.What == control.OverrideMaintenance && o.Real == node })
+	return last
 }
 
 // recordMaintenance records an order for a node, or the result of an order for this node, so that the other directors
@@ -126,9 +122,8 @@ func (d *Director) followMaintenance() {
 	}
 	request := control.MaintenanceRequest{On: !o.Revoked, Reason: o.Reason}
 	if !o.Until.IsZero() && request.On {
-		request.For = control.Of(o.Until.Sub(now))
+		request.For = control.Of(max(0, o.Until.Sub(now)))
 		request.On = request.For > 0
-		request.For = max(0, request.For)
 	}
 	d.parts.Go(func() {
 		ctx, cancel := context.WithTimeout(d.background, control.HandoverBound)

@@ -15,6 +15,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/follow"
 	"github.com/haldir-lb/haldir/internal/journal"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/plain"
 	"github.com/haldir-lb/haldir/internal/script"
@@ -168,11 +169,7 @@ func (d *Director) runMove(ctx context.Context, v *config.VRRP, action follow.Ac
 
 // addressList joins addresses.
 func addressList(all []netip.Addr, separator string) string {
-	texts := make([]string, len(all))
-	for i, a := range all {
-		texts[i] = a.String()
-	}
-	return strings.Join(texts, separator)
+	return strings.Join(lists.Map(all, netip.Addr.String), separator)
 }
 
 // moverHappened reports the result of a program if it is new.

@@ -13,6 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/desired"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -36,8 +37,8 @@ func (d *Director) readMoves(now time.Time) map[string]otherMove {
 		return all
 	}
 	heard := false
-	for _, p := range d.trusted(now) {
-		if p.Silent(now) || p.Node == d.config.Node {
+	for _, p := range d.alive(now) {
+		if p.Node == d.config.Node {
 			continue
 		}
 		heard = true
@@ -96,10 +97,10 @@ func (d *Director) hearMoves(now time.Time) {
 // that node runs an old version, which does not take the addresses on request.
 func (d *Director) successorOf(block string, now time.Time) string {
 	best, priority := "", uint8(0)
-	for _, p := range d.trusted(now) {
+	for _, p := range d.alive(now) {
 		for _, r := range p.Routers {
 			able := r.State == vrrp.Backup.String() && r.Why == "" && r.Move.State != ""
-			if config.Block(r.Name) == block && able && !p.Silent(now) && r.Priority > priority {
+			if config.Block(r.Name) == block && able && r.Priority > priority {
 				best, priority = p.Node, r.Priority
 			}
 		}
@@ -167,7 +168,7 @@ const keptFor = 5 * time.Minute
 // offerRouters hands over a router if the cloud has refused its addresses to this master for MoveBound, and another
 // node can take over. It also hands over a router that a better node would have preempted if it had no units.
 func (d *Director) offerRouters(now time.Time) {
-	if d.stopping || len(d.operations) > 0 {
+	if d.stopping || len(d.operations) > 0 || len(d.movers)+len(d.units) == 0 {
 		return
 	}
 	var offered []config.VRRP
@@ -238,14 +239,11 @@ func (d *Director) unitStillHere(routers ...config.VRRP) string {
 }
 
 // mastersWithMoves returns the routers of which this node is master and that have addresses of a cloud or units.
-func (d *Director) mastersWithMoves() (masters []config.VRRP) {
-	for _, v := range d.index().routers {
+func (d *Director) mastersWithMoves() []config.VRRP {
+	return lists.Filter(d.index().routers, func(v config.VRRP) bool {
 		block := config.Block(v.Name)
-		if (d.movers[block] != nil || d.units[block] != nil) && d.roles.of[v.Name].State == vrrp.Master {
-			masters = append(masters, v)
-		}
-	}
-	return masters
+		return (d.movers[block] != nil || d.units[block] != nil) && d.isMaster(v)
+	})
 }
 
 // movingWith returns the values of a map for the blocks of some routers, and for the other blocks in their groups, because these

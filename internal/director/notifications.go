@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/desired"
 	"github.com/haldir-lb/haldir/internal/follow"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/notify"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/plain"
@@ -34,15 +35,6 @@ const (
 type notifications struct {
 	*notify.Notifier // nil before Run
 	latest           map[notify.Subject]notify.State
-}
-
-// queue adds an event, which is delivered once ready has returned. ready may be nil.
-func (n *notifications) queue(e notify.Event, ready func(context.Context)) {
-	if before := n.latest[e.Subject]; before != e.State {
-		e.Old = before
-	}
-	n.latest[e.Subject] = e.State
-	n.Tell(e, ready)
 }
 
 // openNotifier creates the notifier, which loads the states that the previous director delivered.
@@ -147,8 +139,7 @@ func (d *Director) notifiedRole(router string, role desired.Role) desired.Role {
 	if role.State == vrrp.Init && (role.Reason == vrrp.ReasonSuccessor || role.Reason == vrrp.ReasonHandoverTimeout) {
 		role.Reason = cmp.Or(d.ineligible(router), role.Reason)
 	}
-	if i, exists := d.index().byName[router]; exists && role.Reason == "" {
-		v := d.index().routers[i] // has not started yet
+	if v := d.index().router(router); v != nil && role.Reason == "" { // it has not started yet
 		if up, known := d.links.up[v.Interface]; known && !up && !v.WithoutCarrier {
 			role.Reason = vrrp.ReasonLinkDown
 		}
@@ -157,8 +148,7 @@ func (d *Director) notifiedRole(router string, role desired.Role) desired.Role {
 }
 
 // rolesOf returns the roles of the virtual routers of some blocks, for their hooks.
-func (d *Director) rolesOf(blocks ...string) []desired.Role {
-	var roles []desired.Role
+func (d *Director) rolesOf(blocks ...string) (roles []desired.Role) {
 	for _, block := range blocks {
 		for _, name := range d.index().byBlock[block] {
 			roles = append(roles, d.notifiedRole(name, d.roles.of[name]))
@@ -189,7 +179,12 @@ func (d *Director) notifyServices(services []config.Service) {
 // lacking returns what this host lacks now, by the name of the block. If a block has no addresses and routes, only its
 // hooks do something for clients, such as moving an address. So their failure is a lack too.
 func (d *Director) lacking() map[string]track.Lack {
-	all := d.lacks.present()
+	all := make(map[string]track.Lack)
+	for name, record := range d.lacks {
+		if record.What != "" && !record.Minor {
+			all[name] = record.Lack
+		}
+	}
 	for name, u := range d.units {
 		what := u.Problem
 		if what == "" && d.roles.moves[name].runs && u.Goal() == follow.Away && d.roleOf(&u.block).State == vrrp.Master && !u.leaving {
@@ -213,10 +208,8 @@ func (d *Director) lacking() map[string]track.Lack {
 
 // blocksOf returns the names of the blocks that an event is about.
 func (d *Director) blocksOf(s notify.Subject) []string {
-	for _, g := range d.config.SyncGroups {
-		if s.Group && g.Name == s.Name {
-			return g.Members
-		}
+	if g, found := lists.Find(d.config.SyncGroups, func(g config.SyncGroup) bool { return g.Name == s.Name }); found && s.Group {
+		return g.Members
 	}
 	return []string{s.Name}
 }
@@ -236,17 +229,20 @@ func (d *Director) notify(e notify.Event) {
 			_ = d.awaitChange(ctx, func() bool { return d.arrived(d.blocksOf(e.Subject)...) })
 		}
 	}
-	d.notifications.queue(e, ready)
+	if before := d.notifications.latest[e.Subject]; before != e.State {
+		e.Old = before
+	}
+	d.notifications.latest[e.Subject] = e.State
+	d.notifications.Tell(e, ready)
 }
 
 // closeNotifier waits for the last notifications, for a limited time.
 func (d *Director) closeNotifier() {
-	// After a crash the next director delivers the rest.
-	bound := time.Duration(0)
-	if d.stopping {
-		bound = min(notifyBound, stopBudget-handoverBound(d.config.VRRP))
+	bound := min(notifyBound, stopBudget-handoverBound(d.config.VRRP))
+	if !d.stopping {
+		bound = 0 // after a crash the next director delivers the rest
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), max(bound, 0))
+	ctx, cancel := context.WithTimeout(context.Background(), bound)
 	defer cancel()
 	d.notifications.Close(ctx)
 	if d.stopping {

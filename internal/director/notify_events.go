@@ -48,10 +48,8 @@ func groupState(members []desired.Role) notify.State {
 		return notify.Stop
 	case len(all) != 1: // none, or still changing
 		return ""
-	case all[notify.Master]:
-		return notify.Master
 	}
-	return notify.Backup
+	return hookState(members[0])
 }
 
 // poolEvent reports whether a service has its quorum at every listener. The state is empty while

@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/desired"
 	"github.com/haldir-lb/haldir/internal/journal"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/plain"
 	"github.com/haldir-lb/haldir/internal/statefile"
 	"github.com/haldir-lb/haldir/internal/status"
@@ -175,12 +176,8 @@ func (d *Director) Zero(ctx context.Context, request control.ZeroRequest) (contr
 	var services []config.Service
 	var names []string
 	err := d.do(ctx, func() {
-		for _, s := range d.config.Services {
-			names = append(names, s.Name)
-			if request.Service == "" || request.Service == s.Name {
-				services = append(services, s)
-			}
-		}
+		names = lists.Map(d.config.Services, func(s config.Service) string { return s.Name })
+		services = lists.Filter(d.config.Services, func(s config.Service) bool { return request.Service == "" || request.Service == s.Name })
 		if len(services) > 0 {
 			d.Log.Info("zero", "service", request.Service, "by", by.String())
 			d.happened(journal.Event{Kind: journal.KindOperator, Subject: "zero", To: request.Service, By: by.String()})

@@ -65,7 +65,7 @@ func (d *Director) pairNow(now time.Time) status.Pair {
 	applied := d.applier.Outcome()
 	v.Lacks = func(block config.VRRP) netip.Addr {
 		for _, f := range applied.Addresses.Failed {
-			if slices.ContainsFunc(block.Addresses, func(p netip.Prefix) bool { return p == f.Address.Prefix }) {
+			if slices.Contains(block.Addresses, f.Address.Prefix) {
 				return f.Address.Prefix.Addr()
 			}
 		}

@@ -69,13 +69,8 @@ func newPeers() *peers {
 	return &peers{run: run, signer: peer.NewSigner(run), book: peer.NewBook(run), unproven: peer.NewBook(run), received: make(chan peer.Datagram, 64)}
 }
 
-// receive queues a datagram for the loop. If the queue is full, the datagram is lost, as on any network.
-func (p *peers) receive(d peer.Datagram) {
-	select {
-	case p.received <- d:
-	default:
-	}
-}
+// receive queues a datagram for the loop.
+func (p *peers) receive(d peer.Datagram) { offer(p.received, d) }
 
 // sendToPeers sends the state of this director to the others, or only the first datagram if the state has not changed.
 func (d *Director) sendToPeers(now time.Time) {
@@ -227,7 +222,6 @@ func (d *Director) message(now time.Time) peer.Message {
 	}
 	m.Orders = d.orders.overrides.PeerOrders()
 	d.addEvents(&m, now)
-	m.Heard = make([]peer.Heard, 0, len(d.roles.claims))
 	for address, c := range d.roles.claims {
 		m.Heard = append(m.Heard, peer.Heard{Address: address, MAC: c.MAC, Ago: now.Sub(c.At).Milliseconds()})
 	}
@@ -279,6 +273,11 @@ func (p *peers) recordMasters(routers []vrrp.RouterStatus) {
 // trusted returns the last messages of the directors that may influence this node.
 func (d *Director) trusted(now time.Time) []peer.Peer {
 	return status.Trusted(d.config, d.peers.masters, d.peers.book.Peers(now))
+}
+
+// alive returns the trusted directors that are not silent.
+func (d *Director) alive(now time.Time) []peer.Peer {
+	return slices.DeleteFunc(d.trusted(now), func(p peer.Peer) bool { return p.Silent(now) })
 }
 
 // otherDirectors returns the addresses of the other directors, including those at which they are real

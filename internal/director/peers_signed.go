@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/peer"
-	"github.com/haldir-lb/haldir/internal/secret"
 	"github.com/haldir-lb/haldir/internal/status"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -16,9 +16,7 @@ import (
 // displace those that count. They only show who has which key.
 
 // messageKey returns the key for messages that belongs to a key for adverts.
-func messageKey(k vrrp.HMACKey) []byte {
-	return secret.Key{Secret: secret.Text(k.Secret)}.Derive("messages")
-}
+func messageKey(k vrrp.HMACKey) []byte { return derive(k, "messages") }
 
 // sendDatagrams sends datagrams to the other directors, signed if there is a key.
 func (d *Director) sendDatagrams(now time.Time, datagrams [][]byte) {
@@ -30,11 +28,7 @@ func (d *Director) sendDatagrams(now time.Time, datagrams [][]byte) {
 
 // verifyDatagram passes a datagram on to handleDatagram if it counts.
 func (d *Director) verifyDatagram(now time.Time, datagram peer.Datagram) {
-	var keys [][]byte
-	for _, k := range d.advertKeys.used {
-		keys = append(keys, messageKey(k))
-	}
-	unsigned, proof, answer := d.peers.signer.Verify(now, keys, datagram.Payload)
+	unsigned, proof, answer := d.peers.signer.Verify(now, lists.Map(d.advertKeys.used, messageKey), datagram.Payload)
 	datagram.Payload = unsigned
 	sent := d.peers.seq
 	switch {
@@ -57,17 +51,15 @@ func (d *Director) verifyDatagram(now time.Time, datagram peer.Datagram) {
 func (d *Director) ignored(now time.Time) []peer.Peer {
 	counted := d.peers.book.Peers(now)
 	return slices.DeleteFunc(d.peers.unproven.Peers(now), func(p peer.Peer) bool {
-		proven := slices.ContainsFunc(counted, func(c peer.Peer) bool { return c.Run == p.Run && !c.Silent(now) })
-		return proven || p.Silent(now) || !status.Concerns(d.config, d.peers.masters, p)
+		return heardIn(counted, p, now) || p.Silent(now) || !status.Concerns(d.config, d.peers.masters, p)
 	})
 }
 
 // ignoredProblems returns a problem for each address whose messages do not count.
-func (d *Director) ignoredProblems(now time.Time) (problems []string) {
-	for _, p := range d.ignored(now) {
-		problems = append(problems, fmt.Sprintf(
+func (d *Director) ignoredProblems(now time.Time) []string {
+	return slices.Compact(lists.Map(d.ignored(now), func(p peer.Peer) string {
+		return fmt.Sprintf(
 			"messages from %s in the name of %s are ignored, because they do not prove the pair key (remedy: if that is a director, check its pair.key and hmac, and that it receives UDP port %d)",
-			status.AddressText(p.From), p.Node, peer.Port))
-	}
-	return slices.Compact(problems)
+			status.AddressText(p.From), p.Node, peer.Port)
+	}))
 }

@@ -43,11 +43,11 @@ func (d *Director) awaitRefusals(ctx context.Context) {
 
 // applyRefusals passes the latest addresses to the kernel. Only refusals.changes calls it.
 func (d *Director) applyRefusals() error {
-	var addresses []netip.Addr
-	if err := d.do(d.background, func() { addresses = d.refusals.dropped }); err != nil {
+	addresses, err := fetch(d.background, d, func() []netip.Addr { return d.refusals.dropped })
+	if err != nil {
 		return err
 	}
-	err := d.DropRefusals(addresses)
+	err = d.DropRefusals(addresses)
 	if d.refusals.problem.Record(err) {
 		d.Log.Warn("clients may be refused while units move to another node", "error", err)
 	}

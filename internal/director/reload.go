@@ -11,6 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/desired"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/statefile"
 	"github.com/haldir-lb/haldir/internal/status"
 	"github.com/haldir-lb/haldir/internal/verdict"
@@ -298,13 +299,8 @@ func (d *Director) readUnjudged(ctx context.Context, running, next *config.Confi
 
 // errorLines returns one line for each error of a configuration.
 func errorLines(err error) []string {
-	var diagnostics config.Diagnostics
-	if errors.As(err, &diagnostics) {
-		lines := make([]string, len(diagnostics))
-		for i, diagnostic := range diagnostics {
-			lines[i] = diagnostic.Error()
-		}
-		return lines
+	if diagnostics, ok := errors.AsType[config.Diagnostics](err); ok {
+		return lists.Map(diagnostics, config.Diagnostic.Error)
 	}
 	return []string{err.Error()}
 }
@@ -324,12 +320,8 @@ func (d *Director) others(digest string) map[string]desired.Others {
 	}
 	all := make(map[string]desired.Others)
 	for _, r := range facts.Routers {
-		var others desired.Others
-		var here verdict.On
-		if i := slices.IndexFunc(r.On, func(on verdict.On) bool { return on.Node == d.config.Node }); i >= 0 {
-			here = r.On[i]
-		}
-		others.Master = here.Master
+		here, _ := lists.Find(r.On, func(on verdict.On) bool { return on.Node == d.config.Node })
+		others := desired.Others{Master: here.Master}
 		for _, on := range r.On {
 			last := heard[on.Node]
 			if on.Node == d.config.Node || !last.IsZero() && !on.Master && (facts.Now.Sub(last) > facts.Silence || !on.Can) {

@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/desired"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/wake"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -37,10 +38,7 @@ func (s *pairStep) run(ctx context.Context, request control.ReconfigureRequest) 
 	if s.ReloadResult, err = s.apply(ctx, request); err != nil {
 		s.Errors = []string{err.Error()}
 	}
-	for _, line := range s.Errors {
-		wrong = append(wrong, s.Node+": "+line)
-	}
-	return wrong, err
+	return lists.Map(s.Errors, func(line string) string { return s.Node + ": " + line }), err
 }
 
 // reloadPair applies the files of this node on all directors with the same key: first it checks them everywhere, then
@@ -72,7 +70,7 @@ func (d *Director) reloadPair(ctx context.Context, request control.ReconfigureRe
 				result.Errors = append(result.Errors, o.Node+": "+o.Problem)
 			}
 		}
-		master = slices.ContainsFunc(d.index().routers, func(v config.VRRP) bool { return d.roles.of[v.Name].State == vrrp.Master })
+		master = slices.ContainsFunc(d.index().routers, d.isMaster)
 		result.Errors = append(result.Errors, d.splits(next, len(away) > 0)...)
 		return nil
 	})
@@ -144,8 +142,7 @@ func applyAll(ctx context.Context, steps []pairStep, request control.Reconfigure
 			i++ // it may have applied the change
 		}
 		for _, s := range steps[:i] {
-			back := control.ReconfigureRequest{Previous: true}
-			if _, err := s.apply(undo, back); err != nil && !errors.Is(err, control.ErrInvalid) {
+			if _, err := s.apply(undo, control.ReconfigureRequest{Previous: true}); err != nil && !errors.Is(err, control.ErrInvalid) {
 				wrong = append(wrong, fmt.Sprintf("%s returns to its previous configuration within %v: %v", s.Node, request.Confirm.Duration(), err))
 			}
 		}
@@ -160,8 +157,7 @@ func (d *Director) Apply(ctx context.Context, request control.ReconfigureRequest
 		return control.ReloadResult{}, control.Invalid("the request has no files")
 	}
 	if request.Previous {
-		pending := false
-		if err := d.do(ctx, func() { pending = d.rollback.From != "" && !d.rollback.Until.IsZero() }); err != nil || !pending {
+		if waits, err := fetch(ctx, d, d.rollback.waitsOnPair); err != nil || !waits {
 			return control.ReloadResult{}, errors.Join(err, control.Invalid("no change of the pair waits to be confirmed"))
 		}
 	}
@@ -175,11 +171,9 @@ func (d *Director) rollBack(ctx context.Context, request control.ReconfigureRequ
 	waits := false
 	err := d.do(ctx, func() {
 		waits = !d.rollback.Until.IsZero()
-		for _, p := range d.sharing.reached {
-			if waits && d.rollback.From != "" || !waits && d.sharing.different[p.Node].waits {
-				others = append(others, p)
-			}
-		}
+		others = lists.Filter(d.sharing.reached, func(p peer.Peer) bool {
+			return d.rollback.waitsOnPair() || !waits && d.sharing.different[p.Node].waits
+		})
 	})
 	if err != nil {
 		return control.ReloadResult{}, err
@@ -198,8 +192,7 @@ func (d *Director) rollBack(ctx context.Context, request control.ReconfigureRequ
 // undoOn undoes a change of the pair on other directors. It returns those that had one, and those that did not answer.
 func (d *Director) undoOn(ctx context.Context, others []peer.Peer) (asked []control.Partnership) {
 	for _, p := range others {
-		back := control.ReconfigureRequest{Previous: true}
-		_, err := d.partner(p, d.signature(ctx)).Apply(ctx, back)
+		_, err := d.partner(p, d.signature(ctx)).Apply(ctx, control.ReconfigureRequest{Previous: true})
 		switch {
 		case errors.Is(err, control.ErrInvalid): // it has no such change
 		case err != nil:

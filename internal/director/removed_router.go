@@ -7,6 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/desired"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -45,10 +46,9 @@ func (r *roles) keepRemoved(old, next *config.Config) {
 }
 
 // servicesOf returns the services at the addresses of a virtual router.
-func servicesOf(c *config.Config, router string) []config.Service {
-	var services []config.Service
+func servicesOf(c *config.Config, router string) (services []config.Service) {
 	for _, s := range c.Services {
-		s.Listen = slices.DeleteFunc(slices.Clone(s.Listen), func(a netip.AddrPort) bool { return s.Router(a) != router })
+		s.Listen = lists.Filter(s.Listen, func(a netip.AddrPort) bool { return s.Router(a) == router })
 		if len(s.Listen) > 0 {
 			services = append(services, s)
 		}

@@ -67,12 +67,7 @@ func (r *roles) change(name string, e desired.RoleEvent, now time.Time) {
 // lackMaster reports whether a backup may follow a master that is unknown here. No transition reports a master that a backup
 // hears after its start, but the next speaker has to know it.
 func (r *roles) lackMaster() bool {
-	for _, role := range r.of {
-		if role.State == vrrp.Backup && !role.Master.IsValid() {
-			return true
-		}
-	}
-	return false
+	return anyRole(r.of, func(role desired.Role) bool { return role.State == vrrp.Backup && !role.Master.IsValid() })
 }
 
 // recordMasters records which masters the backups follow.
@@ -105,8 +100,13 @@ func (r *roles) announced(v *config.VRRP, now time.Time) time.Time {
 
 // releasing reports whether any router keeps its addresses until the new master has announced them.
 func (r *roles) releasing() bool {
-	for _, role := range r.of {
-		if role.Release.Pending {
+	return anyRole(r.of, func(role desired.Role) bool { return role.Release.Pending })
+}
+
+// anyRole reports whether one of the roles matches.
+func anyRole(roles map[string]desired.Role, matches func(desired.Role) bool) bool {
+	for _, role := range roles {
+		if matches(role) {
 			return true
 		}
 	}

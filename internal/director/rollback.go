@@ -33,6 +33,9 @@ type rollback struct {
 // retryRollback is the pause after a rollback that failed.
 const retryRollback = 30 * time.Second
 
+// waitsOnPair reports whether a change of the pair waits to be confirmed.
+func (r *rollback) waitsOnPair() bool { return r.From != "" && !r.Until.IsZero() }
+
 // changed records a reload or a rollback. replaced is the configuration before it, or nil if
 // nothing was different.
 func (r *rollback) changed(now time.Time, request control.ReconfigureRequest, replaced *config.Config) {

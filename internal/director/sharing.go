@@ -16,6 +16,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/desired"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/secret"
 	"github.com/haldir-lb/haldir/internal/status"
@@ -31,8 +32,8 @@ const (
 	exchangesBound = 2*exchangeBound + time.Second
 )
 
-// silent is the problem of a director that is away.
-const silent = "it is silent"
+// The problems of a director that is away, and of one whose exchange has not ended in time.
+const silent, notAsked = "it is silent", "it has not been asked yet"
 
 // sharing owns the connections to directors with the same key.
 type sharing struct {
@@ -58,6 +59,14 @@ type sharing struct {
 
 // keyed reports whether this node has a key.
 func (s *sharing) keyed() bool { return s.tls.Load() != nil }
+
+// config returns the TLS configuration with the present keys.
+func (s *sharing) config() (*tls.Config, error) {
+	if config := s.tls.Load(); config != nil {
+		return config, nil
+	}
+	return nil, errors.New("this node has no pair key any more")
+}
 
 // share exchanges orders with the other directors after each change and from time to time, until ctx ends.
 func (d *Director) share(ctx context.Context) {
@@ -86,7 +95,7 @@ func (d *Director) exchangeAll(ctx context.Context) []control.Partnership {
 	if err != nil { // the disk with the keys may not answer
 		_ = d.do(d.background, func() { results = slices.Clone(d.sharing.results) })
 		for i := range results {
-			results[i].Problem = cmp.Or(results[i].Problem, "it has not been asked yet")
+			results[i].Problem = cmp.Or(results[i].Problem, notAsked)
 		}
 	}
 	return results
@@ -121,10 +130,7 @@ func (d *Director) useKeys() error {
 	s := &d.sharing
 	keys, err := d.Keys()
 	if err == nil {
-		var ids []string
-		for _, k := range keys {
-			ids = append(ids, hex.EncodeToString(k.Derive("orders")[:8]))
-		}
+		ids := lists.Map(keys, func(k secret.Key) string { return hex.EncodeToString(k.Derive("orders")[:8]) })
 		_ = d.do(d.background, func() { d.dropWaiting(ids) })
 	}
 	if len(keys) == 0 {
@@ -153,12 +159,7 @@ func (d *Director) useKeys() error {
 	serving, stop := context.WithCancel(d.background)
 	s.close = stop
 	s.serving.Store(true)
-	current := func(*tls.ClientHelloInfo) (*tls.Config, error) {
-		if config := s.tls.Load(); config != nil {
-			return config, nil
-		}
-		return nil, errors.New("this node has no pair key any more")
-	}
+	current := func(*tls.ClientHelloInfo) (*tls.Config, error) { return s.config() }
 	d.parts.Go(func() {
 		defer s.serving.Store(false)
 		defer stop()
@@ -181,10 +182,8 @@ func (d *Director) exchangeWith(ctx context.Context) (results []control.Partners
 		}
 		delete(problems, d.config.Node)
 		for _, p := range d.peers.book.Peers(now) {
-			if p.Silent(now) || p.Node == d.config.Node || len(named) > 0 && !slices.Contains(named, p.Node) {
-				continue
-			}
-			if status.Concerns(d.config, d.peers.masters, p) {
+			candidate := !p.Silent(now) && p.Node != d.config.Node && (len(named) == 0 || slices.Contains(named, p.Node))
+			if candidate && status.Concerns(d.config, d.peers.masters, p) {
 				e := d.shared(now)
 				e.Known = d.sharing.different[p.Node].digest
 				others, ours = append(others, p), append(ours, e)
@@ -210,14 +209,13 @@ func (d *Director) exchangeWith(ctx context.Context) (results []control.Partners
 	}
 	exchanges.Wait()
 	for i, p := range others {
-		if errs[i] != nil {
+		switch {
+		case slices.ContainsFunc(reached, func(r peer.Peer) bool { return r.Node == p.Node }):
+		// Other senders may have used the same name, such as a previous process.
+		case errs[i] != nil:
 			problems[p.Node] = reason(errs[i])
-		}
-	}
-	for i, p := range others { // other senders may have used the same name, such as a previous process
-		if errs[i] == nil && !slices.ContainsFunc(reached, func(r peer.Peer) bool { return r.Node == p.Node }) {
-			problems[p.Node] = ""
-			reached = append(reached, p)
+		default:
+			problems[p.Node], reached = "", append(reached, p)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(problems)) {
@@ -240,9 +238,9 @@ func reason(err error) string {
 // partner returns a client of another director, for a request of an operator.
 func (d *Director) partner(p peer.Peer, by string) *control.Client {
 	return control.NewPartner(p.Node, by, func(ctx context.Context) (net.Conn, error) {
-		config := d.sharing.tls.Load()
-		if config == nil {
-			return nil, errors.New("this node has no pair key any more")
+		config, err := d.sharing.config()
+		if err != nil {
+			return nil, err
 		}
 		ctx, cancel := context.WithTimeout(ctx, exchangeBound) // the node may have disappeared
 		defer cancel()
@@ -262,7 +260,7 @@ func (d *Director) partner(p peer.Peer, by string) *control.Client {
 func (d *Director) shared(now time.Time) control.Exchange {
 	return control.Exchange{
 		Node: d.config.Node, At: now, Orders: d.orders.all().Shared(), Digest: d.config.Digest(),
-		Confirmed: d.sharing.confirmed, Waits: d.rollback.From != "" && !d.rollback.Until.IsZero(),
+		Confirmed: d.sharing.confirmed, Waits: d.rollback.waitsOnPair(),
 		Numbers: d.advertNumbers.all(),
 	}
 }
@@ -298,14 +296,13 @@ func (d *Director) learn(ctx context.Context, from string, theirs control.Exchan
 		}
 		d.orders.overrides, d.orders.records = next.Split()
 		for _, o := range news {
-			if o.What == control.OverrideMaintenance {
-				if o.Real == d.config.Node {
-					d.followMaintenance()
-				}
-				continue
+			switch {
+			case o.What != control.OverrideMaintenance:
+				d.Log.Info("order from another director", "from", from, "service", o.Service, "real", o.Real, "what", o.What, "revoked", o.Revoked, "by", o.By, "reason", o.Reason)
+				d.happened(orderEvent(control.Order{Action: o.Action(), Service: o.Service, Real: o.Real, Weight: o.Weight, Reason: o.Reason}, o.By))
+			case o.Real == d.config.Node:
+				d.followMaintenance()
 			}
-			d.Log.Info("order from another director", "from", from, "service", o.Service, "real", o.Real, "what", o.What, "revoked", o.Revoked, "by", o.By, "reason", o.Reason)
-			d.happened(orderEvent(control.Order{Action: o.Action(), Service: o.Service, Real: o.Real, Weight: o.Weight, Reason: o.Reason}, o.By))
 		}
 		d.update()
 		d.saveOrdersSoon()

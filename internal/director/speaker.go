@@ -52,13 +52,13 @@ func (d *Director) resume(hello process.Hello) map[string]vrrp.Resume {
 // loop handles no new role before the plan is saved, so every address on the host is in it.
 func (d *Director) configureSpeaker(resume map[string]vrrp.Resume) {
 	routers := d.routers()
+	c := speaker.Configure{Routers: routers, Resume: resume, Numbers: d.advertNumbers.open(d.RunDir, d.config.UsesHMAC())}
+	d.tracking.sent = make(map[string]speaker.Standing, len(routers))
 	for i, r := range routers {
 		if r.HMAC != nil {
 			routers[i].HMAC = &vrrp.HMAC{Mode: r.HMAC.Mode, Keys: d.advertKeys.used}
 		}
-	}
-	c := speaker.Configure{Routers: routers, Resume: resume, Numbers: d.advertNumbers.open(d.RunDir, d.config.UsesHMAC())}
-	for _, r := range routers {
+		d.tracking.sent[r.Name] = speaker.Standing{Router: r.Name, Priority: r.Priority, Ineligible: r.Ineligible}
 		up, known := d.links.up[r.Interface]
 		switch {
 		case up:
@@ -69,10 +69,6 @@ func (d *Director) configureSpeaker(resume map[string]vrrp.Resume) {
 		}
 	}
 	d.send(d.Speaker, speaker.KindConfigure, "", c)
-	d.tracking.sent = make(map[string]speaker.Standing, len(routers))
-	for _, r := range routers {
-		d.tracking.sent[r.Name] = speaker.Standing{Router: r.Name, Priority: r.Priority, Ineligible: r.Ineligible}
-	}
 	d.lastConfigureID = d.requests.next()
 	d.requestSpeakerState(d.lastConfigureID)
 	d.saveCleanupPlan()
@@ -139,11 +135,7 @@ func (d *Director) handleSupervisorMessage(m process.Message) error {
 	if m.Kind != process.KindChildren {
 		return errUnknownKind
 	}
-	return process.Handle(m, func(now process.Children) {
-		before := d.children
-		d.children = now
-		d.childrenHappened(before, now)
-	})
+	return process.Handle(m, d.recordChildren)
 }
 
 var errUnknownKind = errors.New("unknown kind")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/desired"
 	"github.com/haldir-lb/haldir/internal/journal"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/status"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -129,10 +130,7 @@ func (d *Director) watchForMasters(now time.Time) {
 
 // directorsOf returns the addresses of other directors that a query can ask for.
 func (d *Director) directorsOf(q query) []netip.Addr {
-	all := slices.Clone(d.peers.masters)
-	for _, p := range d.peers.book.Peers(time.Now()) {
-		all = append(all, p.From.Unmap())
-	}
+	all := append(lists.Map(d.peers.book.Peers(time.Now()), func(p peer.Peer) netip.Addr { return p.From.Unmap() }), d.peers.masters...)
 	slices.SortFunc(all, netip.Addr.Compare)
 	all = slices.DeleteFunc(slices.Compact(all), func(a netip.Addr) bool { return a.Is4() != q.addresses[0].Is4() })
 	return all[:min(len(all), maxQueryAddresses)]
@@ -217,8 +215,7 @@ func (d *Director) endSplitBrain(router string, r *otherMaster, now time.Time) {
 // earlier message, with outdated times. The next one follows at once.
 func (d *Director) compareMasterships(now time.Time, before []peer.Peer) {
 	for _, p := range d.trusted(now) {
-		heard := slices.ContainsFunc(before, func(b peer.Peer) bool { return b.Run == p.Run && !b.Silent(now) })
-		if !heard || !p.At.Equal(now) {
+		if !heardIn(before, p, now) || !p.At.Equal(now) {
 			continue
 		}
 		for _, theirs := range p.Routers {

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
@@ -16,6 +17,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/drill/history"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/speaker"
 	"github.com/haldir-lb/haldir/internal/status"
@@ -64,11 +66,8 @@ func (d *Director) Status(ctx context.Context) (control.Status, error) {
 	if v.Config.NamedByHost {
 		v.HostName, _ = config.ShortHostname() // without it, a different name is not reported
 	}
-	fetched := make(chan struct{})
-	go func() {
-		defer close(fetched)
-		v.Speaker = status.ResultOf(d.fetchSpeakerState(ctx))
-	}()
+	var fetching sync.WaitGroup
+	fetching.Go(func() { v.Speaker = status.ResultOf(d.fetchSpeakerState(ctx)) })
 	kernel, cancel := context.WithTimeout(ctx, kernelBound)
 	defer cancel()
 	v.Addresses = status.ResultOf(d.Host.Addresses(kernel))
@@ -94,45 +93,43 @@ func (d *Director) Status(ctx context.Context) (control.Status, error) {
 	v.Announced = status.ResultOf(d.Host.Announced(kernel))
 	v.Applied, v.Ours = d.applier.Outcome(), d.applier.Owned()
 	v.JournalProblem, v.EventsLost = d.journal.Trouble()
-	<-fetched
+	fetching.Wait()
 	v.Now = time.Now()
 	s := v.Status()
 	d.addDrills(&s)
 	return s, nil
 }
 
-// await sends a request to another process and waits for its answer. It calls ask on the loop to
-// send the request. answered is false if there was no answer in time.
-func await[T any](ctx context.Context, d *Director, waiting map[uint64]chan T, bound time.Duration, ask func(id uint64)) (answer T, answered bool, err error) {
+// errNoAnswer is the end of the error about a process that has not answered in time.
+var errNoAnswer = errors.New("does not answer")
+
+// await sends a request to another process and waits for its answer. It calls send on the loop.
+func await[T any](ctx context.Context, d *Director, process string, waiting map[uint64]chan T, bound time.Duration, send func(id uint64)) (answer T, err error) {
 	to := make(chan T, 1)
 	var id uint64
 	err = d.do(ctx, func() {
 		id = d.requests.next()
 		waiting[id] = to
-		ask(id)
+		send(id)
 	})
 	if err != nil {
-		return answer, false, fmt.Errorf("asking the director: %w", err)
+		return answer, fmt.Errorf("asking the director: %w", err)
 	}
 	select {
 	case answer = <-to:
-		return answer, true, nil
+		return answer, nil
 	case <-time.After(bound):
 		// Remove the request even if the client has disconnected.
 		bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), bound)
 		defer cancel()
 		_ = d.do(bounded, func() { delete(waiting, id) })
-		return answer, false, nil
+		return answer, fmt.Errorf("the %s %w", process, errNoAnswer)
 	}
 }
 
 // fetchSpeakerState returns the state of the speaker's virtual routers.
 func (d *Director) fetchSpeakerState(ctx context.Context) (speaker.State, error) {
-	state, answered, err := await(ctx, d, d.requests.speaker, speakerBound, d.requestSpeakerState)
-	if err == nil && !answered {
-		err = errors.New("the speaker does not answer")
-	}
-	return state, err
+	return await(ctx, d, "speaker", d.requests.speaker, speakerBound, d.requestSpeakerState)
 }
 
 // requestSpeakerState requests the state of the speaker. The answer has the number id.
@@ -150,11 +147,10 @@ const (
 // addDrills adds the drills of this node to a status.
 func (d *Director) addDrills(s *control.Status) {
 	h, err := history.Load(d.StateDir)
-	if err != nil {
-		s.Unknown = append(s.Unknown, fmt.Sprintf("drills: %v", err))
-		return
+	if err == nil {
+		s.Drill, err = h.Status(d.RunDir)
 	}
-	if s.Drill, err = h.Status(d.RunDir); err != nil {
+	if err != nil {
 		s.Unknown = append(s.Unknown, fmt.Sprintf("drills: %v", err))
 	}
 	if s.Drill == nil {
@@ -190,26 +186,20 @@ func (d *Director) Checks(ctx context.Context, real string) (control.ChecksRepor
 	if len(targets) == 0 {
 		return control.ChecksReport{}, fmt.Errorf("%w: no service checks a real server %s", control.ErrInvalid, real)
 	}
-	history, answered, err := await(ctx, d, d.requests.checker, checkerBound, func(id uint64) {
-		request := checker.HistoryRequest{ID: id}
-		for _, t := range targets {
-			request.Targets = append(request.Targets, t.ID)
-		}
+	history, err := await(ctx, d, "checker", d.requests.checker, checkerBound, func(id uint64) {
+		request := checker.HistoryRequest{ID: id, Targets: lists.Map(targets, func(t healthcheck.Target) string { return t.ID })}
 		d.send(d.Checker, checker.KindHistoryRequest, strconv.FormatUint(id, 10), request)
 	})
-	if err != nil {
+	report := control.ChecksReport{At: time.Now()}
+	if errors.Is(err, errNoAnswer) {
+		report.Unknown = err.Error()
+	} else if err != nil {
 		return control.ChecksReport{}, err
 	}
-	report := control.ChecksReport{At: time.Now()}
-	if !answered {
-		report.Unknown = "the checker does not answer"
-	}
 	for _, t := range targets {
-		check := control.CheckReport{CheckStatus: status.Check(t, health[t.ID], report.At), Services: users[t.ID], History: []control.CheckRecord{}}
-		for _, r := range history.Records[t.ID] {
-			check.History = append(check.History, checkRecord(r))
-		}
-		report.Checks = append(report.Checks, check)
+		records := append([]control.CheckRecord{}, lists.Map(history.Records[t.ID], checkRecord)...) // never null in JSON
+		check := status.Check(t, health[t.ID], report.At)
+		report.Checks = append(report.Checks, control.CheckReport{CheckStatus: check, Services: users[t.ID], History: records})
 	}
 	return report, nil
 }

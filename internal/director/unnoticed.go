@@ -35,13 +35,16 @@ func (d *Director) outlast(now time.Time) {
 // welcome announces the addresses of this master again if a message ended the silence of another director. before has the
 // directors that were known before that message.
 func (d *Director) welcome(now time.Time, before []peer.Peer) {
-	back := func(p peer.Peer) bool {
-		return p.At.Equal(now) && !slices.ContainsFunc(before, func(b peer.Peer) bool { return b.Run == p.Run && !b.Silent(now) })
-	}
+	back := func(p peer.Peer) bool { return p.At.Equal(now) && !heardIn(before, p, now) }
 	if slices.ContainsFunc(d.trusted(now), back) {
 		// Forged messages must not cause endless announcements.
 		d.reannounce(now, func(r desired.Role) bool { return now.Sub(r.Epoch) > peer.Every })
 	}
+}
+
+// heardIn reports whether a list has the same run of a director, and that was not silent.
+func heardIn(list []peer.Peer, p peer.Peer, now time.Time) bool {
+	return slices.ContainsFunc(list, func(q peer.Peer) bool { return q.Run == p.Run && !q.Silent(now) })
 }
 
 // reannounce announces the addresses of the routers of which this node is master, if their role needs that.
