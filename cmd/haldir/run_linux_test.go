@@ -414,7 +414,7 @@ func TestRunningNodeIsFoundAfterItsRunDirectoryWasRemoved(t *testing.T) {
 		return running
 	})
 	after := m.master(func(s control.Status) bool {
-		return strings.Contains(strings.Join(s.Problems, "\n"), "removed files of the run directory")
+		return strings.Contains(strings.Join(s.Problems, "\n"), "removed the socket of the API")
 	})
 	if !maps.Equal(before, pids(after)) {
 		t.Errorf("the processes are %v, were %v", pids(after), before)

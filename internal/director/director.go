@@ -150,6 +150,7 @@ type Director struct {
 
 	journal       *journal.Journal
 	web           webServer
+	socket        string // the path of the API's socket
 	readers       string // the last group that shared the API's socket, or empty
 	notifications notifications
 
@@ -225,6 +226,7 @@ func (d *Director) Run(ctx context.Context, orphaned <-chan struct{}, reload <-c
 	if err != nil {
 		return err
 	}
+	d.socket = listener.Addr().String()
 	d.shareSocket("")
 	d.journal.Start()
 	defer d.journal.Close(flushBound)

@@ -112,12 +112,8 @@ func (d *Director) tick(now time.Time) {
 	d.offerRouters(now)
 	d.undoUnconfirmed(now)
 	d.rereadFiles()
-	d.restoreRunDir()
-	if d.unsaved != "" && !d.stopping {
-		d.betweenReloads(func() { _ = d.remember() }) // the status shows the error
-	}
-	if d.cleanupProblem != "" && !d.stopping {
-		d.saveCleanupPlan()
+	if !d.stopping {
+		d.restoreRunDir()
 	}
 }
 

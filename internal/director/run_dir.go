@@ -9,31 +9,33 @@ import (
 	"github.com/haldir-lb/haldir/internal/control"
 )
 
-// runDirEmptied is the problem of a node whose run directory another program has emptied.
-const runDirEmptied = "another program has removed files of the run directory: at its next stop, haldir may not restore kernel parameters, or remove IPVS services that are no longer configured"
+// socketRemoved is the problem of a node whose run directory another program may have emptied.
+const socketRemoved = "another program has removed the socket of the API: if it has emptied the run directory, the next stop will not restore kernel parameters"
 
-// restoreRunDir opens the API's socket and saves the running configuration again if another program has removed them.
-// Otherwise commands would report that haldir is not running.
+// restoreRunDir opens the API's socket and saves the running configuration again if they are gone, or could not be
+// saved. Without the socket, commands would report that haldir is not running.
 func (d *Director) restoreRunDir() {
 	missing := func(path string) bool {
 		_, err := os.Lstat(path)
 		return errors.Is(err, fs.ErrNotExist)
 	}
-	if d.stopping || d.unsaved != "" || !missing(d.lastConfigPath()) {
-		return
-	}
-	err := os.MkdirAll(d.RunDir, 0o755)
-	if socket := d.socketOf(d.config); err == nil && missing(socket) {
-		listener, failed := d.Listen(socket)
-		if err = failed; err == nil {
+	if d.socket != "" && missing(d.socket) {
+		listener, err := d.Listen(d.socket)
+		if err == nil {
 			d.shareSocket("")
 			d.parts.Go(func() { _ = control.Serve(d.background, listener, d, d.Log) })
 		}
+		if !slices.Contains(d.lost, socketRemoved) {
+			d.lost = append(d.lost, socketRemoved)
+			d.Log.Error("another program has removed the socket of the API; opening it again", "error", err)
+		}
 	}
-	if !slices.Contains(d.lost, runDirEmptied) {
-		d.lost = append(d.lost, runDirEmptied)
-		d.Log.Error("another program has removed files of the run directory; restoring them", "error", err)
+	// The director of a previous run may have removed these files at its end.
+	lost := missing(d.lastConfigPath())
+	if lost || d.unsaved != "" {
+		d.betweenReloads(func() { _ = d.remember() }) // the status shows the error
 	}
-	d.betweenReloads(func() { _ = d.remember() }) // the status shows the error
-	d.saveCleanupPlan()
+	if lost || d.cleanupProblem != "" {
+		d.saveCleanupPlan()
+	}
 }

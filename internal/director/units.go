@@ -189,7 +189,7 @@ func (d *Director) watchMaster(u *unitSet, role desired.Role, now time.Time) {
 // runUnits starts, stops or checks units.
 func (d *Director) runUnits(ctx context.Context, names []string, action follow.Action, goal follow.Goal) (problem string, lost bool) {
 	systemd := units.Systemd{Run: d.RunProgram}
-	if goal == follow.Away {
+	if goal == follow.Away || action == follow.Check {
 		d.awaitRefusals(ctx)
 	}
 	var err error

@@ -132,7 +132,7 @@ func cutSignature(datagram []byte) (signature, unsigned []byte) {
 
 func mac(key, head, datagram []byte) []byte {
 	h := hmac.New(sha256.New, key)
-	h.Write([]byte{byte(len(head))})
+	h.Write(binary.BigEndian.AppendUint16(nil, uint16(len(head))))
 	h.Write(head)
 	h.Write(datagram)
 	return h.Sum(nil)[:macSize]
