@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/facts"
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // segmentKinds concern ARP answers and VRRP adverts in the segment.
@@ -94,7 +95,7 @@ func (p *examination) segment() {
 // owners examines the stations that answered for a virtual address.
 func (p *examination) owners(ifname string, vip netip.Addr, directory *Directory) {
 	all := p.Segment.Owners[facts.Question{Interface: ifname, Address: vip}]
-	stations := matching(all, func(a arp.Answer) bool { return !a.Own })
+	stations := lists.Filter(all, func(a arp.Answer) bool { return !a.Own })
 	here := len(stations) < len(all) || slices.ContainsFunc(p.Host.Has(vip), func(a facts.Address) bool { return p.answersOn(ifname, a) })
 	var who []string
 	if here {
@@ -171,13 +172,13 @@ func (p *examination) adverts(v config.VRRP) {
 	}
 }
 
-// addressesOf returns the addresses in the adverts of a router; at least one.
+// addressesOf returns the addresses in the adverts of a router. A router without any advertises the IPv4 dummy
+// address (RFC 7600, section 4.8).
 func addressesOf(v config.VRRP) []netip.Addr {
-	list := make([]netip.Addr, len(v.Addresses))
-	for i, prefix := range v.Addresses {
-		list[i] = prefix.Addr()
+	if len(v.Addresses) == 0 {
+		return []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 0, 8})}
 	}
-	return list
+	return lists.Map(v.Addresses, netip.Prefix.Addr)
 }
 
 // sameAddresses compares regardless of order.

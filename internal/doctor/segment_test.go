@@ -126,6 +126,18 @@ func TestFindingsOnTheSegment(t *testing.T) {
 	}
 }
 
+func TestAdvertsOfRouterWithoutAddressesAreExamined(t *testing.T) {
+	cfg := cluster("dr")
+	cfg.VRRP[0].Version, cfg.VRRP[0].Addresses, cfg.Services = 3, nil, nil
+	segment := heard(advert(func(a *facts.Advert) { a.Addresses = []netip.Addr{netip.MustParseAddr("192.0.0.8")} }))
+	for state, want := range map[string][]string{"backup": nil, "master": {"two-masters"}} {
+		found := Examine(Input{Host: onSegment(func(*facts.Host) {}), Config: cfg, Status: status(state), Segment: segment})
+		if d := cmp.Diff(want, without(ids(found), "clock-unsynchronised")); d != "" {
+			t.Errorf("kinds of findings on a %s (-want +got):\n%s", state, d)
+		}
+	}
+}
+
 func without(list []string, id string) []string {
 	return slices.DeleteFunc(list, func(s string) bool { return s == id })
 }
