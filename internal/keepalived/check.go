@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // real is a real_server as a [[service.real]] table.
@@ -64,7 +66,7 @@ func hosts(c *statement) []*statement {
 	if c.get("host") == nil {
 		return []*statement{c}
 	}
-	return each(c.all("host"), func(h *statement) *statement {
+	return lists.Map(c.all("host"), func(h *statement) *statement {
 		return &statement{Place: h.Place, name: c.name, args: c.args, block: slices.Concat(c.block, h.block)}
 	})
 }
@@ -154,7 +156,7 @@ func (t *translator) check(c, rs, vs *statement, port string, v *service) []*blo
 	if len(urls) == 0 {
 		urls = []*statement{{Place: c.Place, name: "url"}}
 	}
-	return each(urls, func(u *statement) *block {
+	return lists.Map(urls, func(u *statement) *block {
 		one := newBlock(u.Place, b.head)
 		t.page(c, u, lookup("virtualhost"), one)
 		for _, it := range b.items {

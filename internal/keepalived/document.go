@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/plain"
 )
 
@@ -191,7 +192,7 @@ func quote(s string) string {
 }
 
 // quoted returns a list of strings in TOML.
-func quoted(words []string) string { return "[" + strings.Join(each(words, quote), ", ") + "]" }
+func quoted(words []string) string { return "[" + strings.Join(lists.Map(words, quote), ", ") + "]" }
 
 // readable returns a duration as people write it: "60s" and "5m".
 func readable(d time.Duration) string {

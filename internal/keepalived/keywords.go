@@ -145,8 +145,8 @@ const (
 	noRegexp    = "haldir supports only a regular expression in Go syntax that must match somewhere in the page"
 )
 
-// lists are the keywords whose block is a list, or is not translated.
-var lists = strings.Fields(`virtual_ipaddress virtual_ipaddress_excluded virtual_routes virtual_rules track_interface track_script track_process track_bfd unicast_peer
+// listKeywords are the keywords whose block is a list, or is not translated.
+var listKeywords = strings.Fields(`virtual_ipaddress virtual_ipaddress_excluded virtual_routes virtual_rules track_interface track_script track_process track_bfd unicast_peer
 	notification_email group virtual_server_group interface_up_down_delays static_ipaddress static_routes static_rules track_group garp_group linkbeat_interfaces
 	bfd_instance SSL BFD_CHECK FILE_CHECK`)
 

@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // merge combines the configurations of all nodes. haldir uses the same file on all nodes, so a setting
@@ -29,7 +31,7 @@ func merge(nodes []*translator, others []Source, ns *notes) []*block {
 		}
 		r.track = r.mergeTrackers(ns)
 		first.preemption(r)
-		r.mergeHooks(each(r.all, func(r *router) *block { return r.block }), r.nodes(), ns)
+		r.mergeHooks(lists.Map(r.all, func(r *router) *block { return r.block }), r.nodes(), ns)
 		for _, other := range r.all[1:] {
 			r.mergeRouter(other, ns)
 		}
@@ -44,11 +46,11 @@ func merge(nodes []*translator, others []Source, ns *notes) []*block {
 }
 
 // nodes returns the names of the nodes that have the virtual router.
-func (r *router) nodes() []string { return each(r.all, func(r *router) string { return r.node }) }
+func (r *router) nodes() []string { return lists.Map(r.all, func(r *router) string { return r.node }) }
 
 // priorities writes the priority of each node.
 func (t *translator) priorities(r *router, others []Source) {
-	list := each(r.all, func(r *router) string { return fmt.Sprintf("%s = %d", r.node, r.priority) })
+	list := lists.Map(r.all, func(r *router) string { return fmt.Sprintf("%s = %d", r.node, r.priority) })
 	for _, o := range others {
 		list = append(list, fmt.Sprintf("%s = %d", o.Node, o.Priority))
 		if len(t.routers) > 1 {
@@ -226,12 +228,8 @@ func inNetwork(n netip.Prefix) string {
 
 // network returns the network of the first address that has one.
 func (r *router) network() netip.Prefix {
-	for _, p := range r.addresses {
-		if !p.IsSingleIP() {
-			return p.Masked()
-		}
-	}
-	return netip.Prefix{}
+	p, _ := lists.Find(r.addresses, func(p netip.Prefix) bool { return !p.IsSingleIP() })
+	return p.Masked()
 }
 
 // mergeRest adds the services, groups and global settings of another node.
@@ -288,12 +286,10 @@ func (t *translator) addressHere(r *router, peers *item) netip.Addr {
 	if t.Here == nil {
 		return netip.Addr{}
 	}
-	for _, p := range t.Here(r.ifname) {
-		if !slices.Contains(peers.values, quote(p.Addr().String())) && slices.ContainsFunc(each(peers.values, peerAddress), p.Contains) {
-			return p.Addr()
-		}
-	}
-	return netip.Addr{}
+	own, _ := lists.Find(t.Here(r.ifname), func(p netip.Prefix) bool {
+		return !slices.Contains(peers.values, quote(p.Addr().String())) && slices.ContainsFunc(lists.Map(peers.values, peerAddress), p.Contains)
+	})
+	return own.Addr()
 }
 
 // sortPeers sorts the peers by address, so that the order of the files does not matter.
@@ -313,7 +309,7 @@ func (t *translator) blocks() (all []*block) {
 		r.addTrack(r.track)
 		all = append(all, r.block)
 	}
-	all = slices.Concat(all, t.groups, each(t.services, func(v *service) *block { return v.block }), []*block{t.sync, t.timeouts})
+	all = slices.Concat(all, t.groups, lists.Map(t.services, func(v *service) *block { return v.block }), []*block{t.sync, t.timeouts})
 	all = slices.DeleteFunc(all, func(b *block) bool { return b == nil })
 	for _, b := range all {
 		b.sort(keyOrder[b.head])

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/plain"
 )
 
@@ -102,7 +103,7 @@ func (ns *notes) differs(at Place, about, format string, args ...any) {
 
 // sorted returns the report in the order of kinds, files and lines.
 func (ns *notes) sorted() []Note {
-	all := each(ns.list, func(n *Note) Note { return *n })
+	all := lists.Map(ns.list, func(n *Note) Note { return *n })
 	slices.SortStableFunc(all, func(a, b Note) int {
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Places[0].File, b.Places[0].File), cmp.Compare(a.Places[0].Line, b.Places[0].Line))
 	})

@@ -5,6 +5,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // hook is a program of keepalived, and the key of a notify table that it becomes. line is nil if there
@@ -57,7 +59,7 @@ func (t *translator) hooks(at Place, b *block, head string, all ...hook) {
 // mergeHooks combines the notifications of the same router or group on all nodes. A program that only some
 // nodes have runs on all.
 func (b *block) mergeHooks(own []*block, on []string, ns *notes) {
-	tables := each(own, func(o *block) *block { return firstOf(o.tables, (*block).notifies) })
+	tables := lists.Map(own, func(o *block) *block { return firstOf(o.tables, (*block).notifies) })
 	some := cmp.Or(tables...)
 	if some == nil {
 		return
@@ -67,7 +69,7 @@ func (b *block) mergeHooks(own []*block, on []string, ns *notes) {
 		tables[i] = cmp.Or(tables[i], &block{})
 	}
 	merged := b.table(some.Place, some.head)
-	for _, it := range slices.Concat(each(tables, func(t *block) []*item { return t.items })...) {
+	for _, it := range slices.Concat(lists.Map(tables, func(t *block) []*item { return t.items })...) {
 		if merged.item(it.key) != nil {
 			continue
 		}

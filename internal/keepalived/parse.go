@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // statement is a keyword with its arguments and block.
@@ -92,20 +93,15 @@ func (s *statement) unknown(c *statement, ns *notes) {
 // hasBlock reports whether a keyword can be followed by a block.
 func (s *statement) hasBlock(name string) bool {
 	_, known := s.known[name]
-	return known && (keywords[name] != nil || slices.Contains(lists, name))
+	return known && (keywords[name] != nil || slices.Contains(listKeywords, name))
 }
 
 // named returns the statements with one of these names without marking them as used.
-func (s *statement) named(names ...string) (found []*statement) {
+func (s *statement) named(names ...string) []*statement {
 	if s == nil {
 		return nil
 	}
-	for _, c := range s.block {
-		if slices.Contains(names, c.name) {
-			found = append(found, c)
-		}
-	}
-	return found
+	return lists.Filter(s.block, func(c *statement) bool { return slices.Contains(names, c.name) })
 }
 
 // get returns the last statement with one of these names, or nil. In keepalived the last one counts.
@@ -129,7 +125,7 @@ func markUsed(all []*statement) []*statement {
 
 // entries returns the lines of all lists with a name.
 func (s *statement) entries(name string) []*statement {
-	return slices.Concat(each(s.all(name), (*statement).items)...)
+	return slices.Concat(lists.Map(s.all(name), (*statement).items)...)
 }
 
 // items returns the lines of a list, such as the addresses of virtual_ipaddress.

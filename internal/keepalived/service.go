@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // service is a virtual_server as a [[service]] table.
@@ -64,7 +66,7 @@ func (t *translator) virtualServer(s *statement) {
 	t.hooks(s.Place, v.block, "[service.notify]", hook{"quorum_lost", lost}, hook{"quorum_regained", s.get("quorum_up")},
 		hook{"real_down", down}, hook{"real_up", t.common(reals, "notify_up")})
 	v.shareChecks()
-	v.tables = append(v.tables, each(v.real, func(r *real) *block { return r.block })...)
+	v.tables = append(v.tables, lists.Map(v.real, func(r *real) *block { return r.block })...)
 	t.services = append(t.services, v)
 }
 
@@ -296,7 +298,7 @@ func (t *translator) pool(s *statement, v *service, reals []*statement) {
 			t.notes.do(sorry.Place, sorry.text(), "not an address, so keepalived ignores it")
 		}
 	}
-	inhibited := each(reals, func(r *statement) bool { return r.get("inhibit_on_failure").truth() })
+	inhibited := lists.Map(reals, func(r *statement) bool { return r.get("inhibit_on_failure").truth() })
 	if all := s.get("inhibit_on_failure").truth(); all || slices.Contains(inhibited, true) {
 		v.text(s.Place, "on_failure", "quiesce")
 		if !all && slices.Contains(inhibited, false) {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/lazy"
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // line is a line after the expansion of includes, variables and conditions.
@@ -249,13 +250,13 @@ func (r *reader) repeat(at Place, text string, depth int) error {
 
 // fieldsOf reads "A" or "{A, B}".
 func fieldsOf(s string) []string {
-	return each(strings.Split(strings.Trim(s, "{} "), ","), strings.TrimSpace)
+	return lists.Map(strings.Split(strings.Trim(s, "{} "), ","), strings.TrimSpace)
 }
 
 // listOf reads "a, b" or "{a, 1}, {b, 2}".
 func listOf(s string) [][]string {
 	if !strings.Contains(s, "{") {
-		return each(fieldsOf(s), func(f string) []string { return []string{f} })
+		return lists.Map(fieldsOf(s), func(f string) []string { return []string{f} })
 	}
 	var all [][]string
 	for part := range strings.SplitSeq(s, "}") {

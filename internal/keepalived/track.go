@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // tracker is one element of track.
@@ -305,7 +307,7 @@ func byNode(nodes []string, commands [][]string) []string {
 	var cases strings.Builder
 	for i, name := range nodes {
 		if commands[i] != nil {
-			fmt.Fprintf(&cases, ` %s|%[1]s.*) exec %s "$@";;`, name, strings.Join(each(commands[i], shellWord), " "))
+			fmt.Fprintf(&cases, ` %s|%[1]s.*) exec %s "$@";;`, name, strings.Join(lists.Map(commands[i], shellWord), " "))
 		}
 	}
 	return []string{"/bin/sh", "-c", "case $(uname -n) in" + cases.String() + " esac", "sh"}

@@ -2,10 +2,11 @@ package keepalived
 
 import (
 	"net/netip"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // host returns an address without the length of its network, which keepalived ignores.
@@ -88,19 +89,8 @@ func nameOf(s string) string {
 	return s[:min(len(s), 63)]
 }
 
-// each applies a function to each value.
-func each[T, U any](values []T, of func(T) U) []U {
-	all := make([]U, len(values))
-	for i, v := range values {
-		all[i] = of(v)
-	}
-	return all
-}
-
 // firstOf returns the first value that matches, or nil.
 func firstOf[T any](values []*T, matches func(*T) bool) *T {
-	if i := slices.IndexFunc(values, matches); i >= 0 {
-		return values[i]
-	}
-	return nil
+	first, _ := lists.Find(values, matches)
+	return first
 }

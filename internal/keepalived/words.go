@@ -5,6 +5,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/plain"
 )
 
@@ -19,7 +20,7 @@ type token struct {
 func decode(data []byte) []string {
 	text := plain.Decode(string(data))
 	if !utf8.ValidString(text) {
-		text = string(each([]byte(text), func(b byte) rune { return rune(b) }))
+		text = string(lists.Map([]byte(text), func(b byte) rune { return rune(b) }))
 	}
 	return strings.Split(strings.ReplaceAll(text, "\r\n", "\n"), "\n")
 }
@@ -112,7 +113,7 @@ func escaped(s string) (string, int) {
 
 // command divides the text of a command into the program and its arguments.
 func command(args []string) []string {
-	return each(tokens(strings.Join(args, " "), ""), func(t token) string { return t.text })
+	return lists.Map(tokens(strings.Join(args, " "), ""), func(t token) string { return t.text })
 }
 
 // queue has the words of a line that were not read yet.
