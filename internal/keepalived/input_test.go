@@ -220,6 +220,7 @@ func TestPairs(t *testing.T) {
 	for _, test := range []struct{ name, a, b, want, says string }{
 		{"interfaces with different names", instance, strings.Replace(instance, "eth0", "ens3", 1), `interface = '{{ GetAllInterfaces | include "network" "192.0.2.0/24" | attr "name" }}'`, ""},
 		{"interfaces with different names, and no network", without, strings.Replace(without, "eth0", "ens3", 1), `interface = '{{ GetAllInterfaces | include "name" "^(ens3|eth0)$" | attr "name" }}'`, ""},
+		{"an interface only on the second node, and no network", strings.Replace(without, "interface eth0", "unicast_peer {\n192.0.2.3\n}", 1), without, `interface = "eth0"`, `interface = "eth0": exists only on lvs2`},
 		{"nopreempt of a master", line(instance, "\tstate MASTER\n\tpriority 150\n\tnopreempt"), instance, "priority = { lvs1 = 150, lvs2 = 100 }\naddresses", "a:4: nopreempt: keepalived ignores it with state MASTER"},
 		{"nopreempt on both nodes, with weights", line(weighted, "\tnopreempt"), line(weighted, "\tnopreempt"), "preempt = false", ""},
 		{"nopreempt on one node, with weights", line(weighted, "\tnopreempt\n\tpriority 150"), weighted, "priority = { lvs1 = 150, lvs2 = 100 }\naddresses", "a:1: VI_1: only lvs1 has nopreempt, but haldir has one setting for all nodes. It was left out, because weights move the addresses only with preemption. So the addresses return to lvs1"},

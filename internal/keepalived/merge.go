@@ -145,8 +145,9 @@ func (t *translator) weighted(r *router) bool {
 
 // mergeRouter adds the settings of the same router on another node.
 func (r *router) mergeRouter(other *router, ns *notes) {
-	if theirs := other.item("interface"); theirs != nil && other.ifname != r.ifname {
-		own := r.item("interface")
+	if own := r.item("interface"); own == nil {
+		r.ifname = other.ifname // adopt adds the key
+	} else if other.item("interface") != nil && other.ifname != r.ifname {
 		if n := r.network(); n.IsValid() {
 			own.values[0] = inNetwork(n)
 		} else {
