@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/secret"
 )
 
@@ -231,14 +232,8 @@ func present[T any](block *T) []T {
 	return []T{*block}
 }
 
-// each applies a function to each value. It returns nil for an empty list.
-func each[T, U any](values []T, of func(T) U) []U {
-	all := slices.Grow([]U(nil), len(values))
-	for _, v := range values {
-		all = append(all, of(v))
-	}
-	return all
-}
+// each is short for lists.Map, which most files of this package need.
+func each[T, U any](values []T, of func(T) U) []U { return lists.Map(values, of) }
 
 // blocks is both for blocks with the keys of a section.
 func blocks[T any](c *changes, format string, s *section, old, next []T, name func(*T) string) {

@@ -172,13 +172,10 @@ func (p Priorities) For(node string) uint8 {
 
 // Lowest returns the lowest priority of a node.
 func (p Priorities) Lowest() uint8 {
-	lowest := p.All
-	for _, priority := range p.ByNode {
-		if lowest == 0 || priority < lowest {
-			lowest = priority
-		}
+	if len(p.ByNode) == 0 {
+		return p.All
 	}
-	return lowest
+	return slices.Min(slices.Collect(maps.Values(p.ByNode)))
 }
 
 // Nodes returns the names that ByNode lists, sorted.

@@ -1,11 +1,13 @@
 package config
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/netif"
 )
 
@@ -96,19 +98,15 @@ func (doc *document) checkDevices(b *vrrpBlock) {
 
 // advertised returns one of Addresses with its attributes.
 func (v *VRRP) advertised(prefix netip.Prefix) ExtraAddress {
-	if i := slices.IndexFunc(v.Attributes, func(e ExtraAddress) bool { return e.Prefix == prefix }); i >= 0 {
-		return v.Attributes[i]
-	}
-	return ExtraAddress{Prefix: prefix}
+	e, _ := lists.Find(v.Attributes, func(e ExtraAddress) bool { return e.Prefix == prefix })
+	e.Prefix = prefix
+	return e
 }
 
 // InterfaceOf returns the interface that has one of Addresses.
 func (v *VRRP) InterfaceOf(address netip.Addr) string {
-	i := slices.IndexFunc(v.Attributes, func(e ExtraAddress) bool { return e.Prefix.Addr() == address })
-	if i < 0 || v.Attributes[i].Interface == "" {
-		return v.Interface
-	}
-	return v.Attributes[i].Interface
+	e, _ := lists.Find(v.Attributes, func(e ExtraAddress) bool { return e.Prefix.Addr() == address })
+	return cmp.Or(e.Interface, v.Interface)
 }
 
 // Interfaces lists the interfaces with addresses of the router. The interface of its adverts comes first.

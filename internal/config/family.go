@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // Routers returns the virtual routers of all [[vrrp]] blocks. Each has only addresses of one family and
@@ -63,16 +65,8 @@ func (v VRRP) of(six bool) VRRP {
 	return out
 }
 
-// only returns the elements of a list that keep accepts, or nil if there are none.
-func only[T any](list []T, keep func(T) bool) []T {
-	var out []T
-	for _, x := range list {
-		if keep(x) {
-			out = append(out, x)
-		}
-	}
-	return out
-}
+// only is short for lists.Filter, which most files of this package need.
+func only[T any](list []T, keep func(T) bool) []T { return lists.Filter(list, keep) }
 
 const ipv6Suffix = "/ipv6"
 

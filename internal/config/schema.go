@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // key describes one key of the configuration. Reading, messages, suggestions, the digest and the
@@ -188,12 +190,8 @@ func homeOf(key string) string {
 
 // sectionAt returns the section of a table, or nil.
 func sectionAt(path string) *section {
-	for _, s := range sections() {
-		if strings.Trim(s.header, "[]") == path {
-			return s
-		}
-	}
-	return nil
+	s, _ := lists.Find(sections(), func(s *section) bool { return strings.Trim(s.header, "[]") == path })
+	return s
 }
 
 // keyCalled returns the first key with a name, or nil.

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -246,10 +247,5 @@ func unseen(line string) int {
 
 // firstInvisible returns the name of the first invisible character, or an empty string.
 func firstInvisible(text string) string {
-	for _, r := range text {
-		if name := invisible(r); name != "" {
-			return name
-		}
-	}
-	return ""
+	return cmp.Or(each([]rune(text), invisible)...)
 }

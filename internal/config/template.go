@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -62,14 +61,11 @@ func (h *host) oneAddress(text string) (result string, what problem, ofHost bool
 
 func (h *host) preferIPv4(text string) (result string, what problem, ofHost bool) {
 	result, what, ofHost = h.evaluate(text, func(a HostAddress) bool { return a.Prefix.Addr().Is4() })
-	if what.message != yieldsNothing {
-		return result, what, ofHost
-	}
-	six, with6, _ := h.evaluate(text, func(a HostAddress) bool {
-		return a.Prefix.Addr().Is6() && !a.Prefix.Addr().IsLinkLocalUnicast()
-	})
-	if with6.message == "" {
-		return six, with6, false
+	if what.message == yieldsNothing {
+		global := func(a HostAddress) bool { return a.Prefix.Addr().Is6() && !a.Prefix.Addr().IsLinkLocalUnicast() }
+		if six, wrong, _ := h.evaluate(text, global); wrong.message == "" {
+			return six, wrong, false
+		}
 	}
 	return result, what, ofHost
 }
@@ -125,13 +121,9 @@ func describe(addresses []HostAddress) string {
 		return "no addresses"
 	}
 	const most = 8
-	var words []string
-	for i, a := range addresses {
-		if i == most {
-			words = append(words, fmt.Sprintf("and %d more", len(addresses)-most))
-			break
-		}
-		words = append(words, a.Prefix.String()+" on "+a.Interface.Name)
+	words := each(addresses, func(a HostAddress) string { return a.Prefix.String() + " on " + a.Interface.Name })
+	if more := len(words) - most; more > 0 {
+		words = append(words[:most], fmt.Sprintf("and %d more", more))
 	}
 	return list(words)
 }
@@ -170,11 +162,8 @@ func (h *host) expand(text string, addresses []HostAddress) (output, frame strin
 		}
 		all = append(all, sockaddr.IfAddr{SockAddr: ip, Interface: a.Interface})
 	}
-	functions := template.FuncMap{}
-	maps.Copy(functions, sockaddrtemplate.FilterFuncs)
-	maps.Copy(functions, sockaddrtemplate.HelperFuncs)
-	maps.Copy(functions, local{h, all}.functions())
-	t, err := template.New("").Option("missingkey=error").Funcs(functions).Parse(text)
+	t, err := template.New("").Option("missingkey=error").
+		Funcs(sockaddrtemplate.FilterFuncs).Funcs(sockaddrtemplate.HelperFuncs).Funcs(local{h, all}.functions()).Parse(text)
 	if err != nil {
 		return "", "", err
 	}
@@ -195,23 +184,17 @@ func (h *host) expand(text string, addresses []HostAddress) (output, frame strin
 
 // resolve parses the value of f, or the result of its template.
 func resolve[T any](l *loader, f field[string], parse func(string) (T, problem)) (parsed T, ok bool) {
-	text, what := f.value, problem{}
-	if isTemplate(text) {
-		if text, what, _ = l.host.oneAddress(f.value); what.message != "" {
-			l.found.add(f.place, what)
-			return parsed, false
+	if !isTemplate(f.value) {
+		parsed, what := parse(f.value)
+		return parsed, l.found.accept(f.place, what)
+	}
+	text, what, _ := l.host.oneAddress(f.value)
+	if what.message == "" {
+		if parsed, what = parse(text); what.message != "" {
+			what = problem{message: fmt.Sprintf("the template yields %q: %s", text, what.message), legal: what.legal}
 		}
 	}
-	parsed, what = parse(text)
-	if what.message == "" {
-		return parsed, true
-	}
-	if isTemplate(f.value) {
-		what.message = fmt.Sprintf("the template yields %q: %s", text, what.message)
-		what.suggestion = ""
-	}
-	l.found.add(f.place, what)
-	return parsed, false
+	return parsed, l.found.accept(f.place, what)
 }
 
 // local has the template functions that replace those of go-sockaddr. They use the field all, which
@@ -248,7 +231,7 @@ func (l local) onDefaultRoute() (sockaddr.IfAddrs, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", err, errHost)
 	}
-	return slices.DeleteFunc(slices.Clone(l.all), func(a sockaddr.IfAddr) bool { return a.Name != name }), nil
+	return only(l.all, func(a sockaddr.IfAddr) bool { return a.Name == name }), nil
 }
 
 var errNoDefaultRoute = errors.New("this host has no default route")
@@ -289,31 +272,24 @@ func filter(list sockaddr.IfAddrs, filters ...addressFilter) (sockaddr.IfAddrs, 
 	return list, nil
 }
 
-func private(list sockaddr.IfAddrs) (sockaddr.IfAddrs, error) {
-	in, _, err := sockaddr.IfByRFC("6890", list)
-	return in, err
-}
+// The filters of the functions of go-sockaddr.
+var (
+	private     = include("rfc", "6890")
+	forwardable = include("flag", "forwardable")
+	up          = include("flag", "up")
+)
 
 func public(list sockaddr.IfAddrs) (sockaddr.IfAddrs, error) {
-	_, out, err := sockaddr.IfByRFC("6890", list)
-	return out, err
-}
-
-func forwardable(list sockaddr.IfAddrs) (sockaddr.IfAddrs, error) {
-	in, _, err := sockaddr.IfByFlag("forwardable", list)
-	return in, err
-}
-
-func up(list sockaddr.IfAddrs) (sockaddr.IfAddrs, error) {
-	in, _, err := sockaddr.IfByFlag("up", list)
-	return in, err
+	return sockaddr.ExcludeIfs("rfc", "6890", list)
 }
 
 // called matches interfaces whose whole name matches expression.
-func called(expression string) addressFilter {
+func called(expression string) addressFilter { return include("name", "^(?:"+expression+")$") }
+
+// include is the function of this name in templates.
+func include(selector, value string) addressFilter {
 	return func(list sockaddr.IfAddrs) (sockaddr.IfAddrs, error) {
-		in, _, err := sockaddr.IfByName("^(?:"+expression+")$", list)
-		return in, err
+		return sockaddr.IncludeIfs(selector, value, list)
 	}
 }
 
