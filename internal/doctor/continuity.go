@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -41,10 +42,9 @@ func (p *examination) syncDaemons() {
 	}
 	configured := at(want.Interface, want.ID, want.Group, want.Port)
 	for _, role := range []ipvsctl.SyncRole{ipvsctl.SyncMaster, ipvsctl.SyncBackup} {
-		i := slices.IndexFunc(p.Host.SyncDaemons, func(d ipvsctl.SyncDaemon) bool { return d.Role == role })
 		is := "does not run"
-		if i >= 0 {
-			d := p.Host.SyncDaemons[i].Canonical()
+		if d, runs := lists.Find(p.Host.SyncDaemons, func(d ipvsctl.SyncDaemon) bool { return d.Role == role }); runs {
+			d = d.Canonical()
 			if is = "has " + at(d.Interface, d.ID, d.Group, d.Port); is == "has "+configured {
 				continue
 			}

@@ -8,6 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/facts"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/netif"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -79,7 +80,7 @@ func newExamination(in Input) *examination {
 			p.absent = append(p.absent, v)
 		}
 	}
-	p.served = matching(in.Config.Services, func(s config.Service) bool {
+	p.served = lists.Filter(in.Config.Services, func(s config.Service) bool {
 		return slices.ContainsFunc(p.routers, func(v config.VRRP) bool { return v.Name == s.VRRP })
 	})
 	return p
@@ -94,10 +95,7 @@ func (p *examination) hides(vip netip.Addr) bool {
 // Roles describes the roles of this host in the configuration.
 func Roles(in Input) []string {
 	p := newExamination(in)
-	var roles []string
-	for _, v := range slices.Concat(p.routers, p.absent) {
-		roles = append(roles, "director of "+v.Name)
-	}
+	roles := lists.Map(slices.Concat(p.routers, p.absent), func(v config.VRRP) string { return "director of " + v.Name })
 	for _, d := range p.duties {
 		roles = include(roles, "real server of "+d.service.Name)
 	}
@@ -159,7 +157,7 @@ func (d duty) serves(vip netip.Addr) bool {
 
 // endpoints returns the listeners of the service whose packets the real server can receive.
 func (d duty) endpoints() []netip.AddrPort {
-	return matching(d.service.Endpoints(), func(at netip.AddrPort) bool { return d.serves(at.Addr()) })
+	return lists.Filter(d.service.Endpoints(), func(at netip.AddrPort) bool { return d.serves(at.Addr()) })
 }
 
 // answers reports whether the kernel answers ARP on an interface for its addresses.
@@ -167,12 +165,9 @@ func answers(l netif.Link) bool { return !l.Loopback && !l.NoARP }
 
 // directs returns the virtual router with the address if this host is its director.
 func (p *examination) directs(vip netip.Addr) (config.VRRP, bool) {
-	for _, v := range p.routers {
-		if slices.ContainsFunc(v.Addresses, func(a netip.Prefix) bool { return a.Addr() == vip }) {
-			return v, true
-		}
-	}
-	return config.VRRP{}, false
+	return lists.Find(p.routers, func(v config.VRRP) bool {
+		return slices.ContainsFunc(v.Addresses, func(a netip.Prefix) bool { return a.Addr() == vip })
+	})
 }
 
 // master reports whether the daemon is master of a router.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/netif"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -21,11 +22,7 @@ var kernelKinds = []Kind{
 
 // Modules returns the kernel modules that the configuration needs on this host.
 func Modules(in Input) []string {
-	var names []string
-	for _, n := range newExamination(in).modulesFor() {
-		names = append(names, n.module)
-	}
-	return names
+	return lists.Map(newExamination(in).modulesFor(), func(n need) string { return n.module })
 }
 
 // need is a required kernel module, the kind of finding if it is missing, and the first

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/netif"
 )
 
@@ -58,8 +59,8 @@ func (p *examination) entrances() []string {
 
 // best returns the default routes of the address's family that the kernel uses.
 func best(routes []netif.Route, family netip.Addr) []netif.Route {
-	same := matching(routes, func(r netif.Route) bool { return !r.Gateway.IsValid() || r.Gateway.Is4() == family.Is4() })
-	return matching(same, func(r netif.Route) bool { return r.Metric == same[0].Metric })
+	same := lists.Filter(routes, func(r netif.Route) bool { return !r.Gateway.IsValid() || r.Gateway.Is4() == family.Is4() })
+	return lists.Filter(same, func(r netif.Route) bool { return r.Metric == same[0].Metric })
 }
 
 // replyPath checks the routes of replies, once for each source address.
@@ -119,7 +120,7 @@ func familyFlag(four bool) string {
 // addresses of the family, one of which is in the real server's network.
 func natRemedy(d duty, vips []netip.Addr) string {
 	four := d.real.Address.Is4()
-	same := matching(vips, func(a netip.Addr) bool { return a.Is4() == four })
+	same := lists.Filter(vips, func(a netip.Addr) bool { return a.Is4() == four })
 	return fmt.Sprintf("ip%s route replace default via %s, the directors' address in this host's network, and the same in the system's network configuration",
 		familyFlag(four), anyOf(same))
 }

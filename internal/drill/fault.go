@@ -4,10 +4,10 @@ package drill
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/process"
 )
 
@@ -56,11 +56,7 @@ var Faults = []Fault{
 
 // Find returns the fault with this name.
 func Find(name string) (Fault, bool) {
-	i := slices.IndexFunc(Faults, func(f Fault) bool { return f.Name == name })
-	if i < 0 {
-		return Fault{}, false
-	}
-	return Faults[i], true
+	return lists.Find(Faults, func(f Fault) bool { return f.Name == name })
 }
 
 // Timers describes a failover of this node according to the configuration. Durations are the longest of all its virtual

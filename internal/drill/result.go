@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/drill/report"
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // report returns the report of a drill with its result.
@@ -82,11 +83,8 @@ func timeline(node string, f Fault, c course) []report.Moment {
 	if c.clients != nil {
 		all = append(all, c.clients.Moments()...)
 	}
-	for _, m := range c.heard {
-		if m.Kind != report.Role || !reported[m.Node] { // the events of a node are more exact
-			all = append(all, m)
-		}
-	}
+	// The events of a node are more exact than the roles that follow from its packets.
+	all = append(all, lists.Filter(c.heard, func(m report.Moment) bool { return m.Kind != report.Role || !reported[m.Node] })...)
 	slices.SortStableFunc(all, func(a, b report.Moment) int { return a.At.Compare(b.At) })
 	return all
 }

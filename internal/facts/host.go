@@ -4,10 +4,10 @@ import (
 	"io/fs"
 	"net"
 	"net/netip"
-	"slices"
 	"strconv"
 
 	"github.com/haldir-lb/haldir/internal/firewall"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/netif"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -97,21 +97,12 @@ type Clock struct{ Synchronised bool }
 
 // Link finds an interface by name.
 func (h *Host) Link(name string) (netif.Link, bool) {
-	i := slices.IndexFunc(h.Links, func(l netif.Link) bool { return l.Name == name })
-	if i < 0 {
-		return netif.Link{}, false
-	}
-	return h.Links[i], true
+	return lists.Find(h.Links, func(l netif.Link) bool { return l.Name == name })
 }
 
 // Has returns the entries for an address, on any interface.
-func (h *Host) Has(addr netip.Addr) (found []Address) {
-	for _, a := range h.Addresses {
-		if a.Prefix.Addr() == addr {
-			found = append(found, a)
-		}
-	}
-	return found
+func (h *Host) Has(addr netip.Addr) []Address {
+	return lists.Filter(h.Addresses, func(a Address) bool { return a.Prefix.Addr() == addr })
 }
 
 // Conf returns the number in net/FAMILY/conf/NAME/KEY; false if it is unknown.
@@ -135,10 +126,6 @@ func (h *Host) Larger(name, key string) (int, bool) {
 
 // MACOf returns the MAC of an address in the neighbour table.
 func (h *Host) MACOf(addr netip.Addr) net.HardwareAddr {
-	for _, n := range h.Neighbours {
-		if n.Address == addr {
-			return n.MAC
-		}
-	}
-	return nil
+	n, _ := lists.Find(h.Neighbours, func(n Neighbour) bool { return n.Address == addr })
+	return n.MAC
 }

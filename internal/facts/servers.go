@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/plain"
 )
 
@@ -30,10 +31,7 @@ func Servers() ([]Server, error) {
 		return nil, err
 	}
 	owners := socketOwners("/proc")
-	servers := make([]Server, len(sockets))
-	for i, s := range sockets {
-		servers[i] = Server{owners[s.inode], s.at}
-	}
+	servers := lists.Map(sockets, func(s socket) Server { return Server{owners[s.inode], s.at} })
 	slices.SortFunc(servers, func(a, b Server) int {
 		return cmp.Or(cmp.Compare(a.At.Port(), b.At.Port()), a.At.Compare(b.At), strings.Compare(a.Program, b.Program))
 	})

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -62,12 +63,8 @@ const (
 
 // commands returns the commands that make the chain accept packets.
 func (b Blocker) commands(p Path, accept []Match) []string {
-	var list []string
 	each := func(format string, text func(Match) string) []string {
-		for _, m := range accept {
-			list = append(list, fmt.Sprintf(format, text(m)))
-		}
-		return list
+		return lists.Map(accept, func(m Match) string { return fmt.Sprintf(format, text(m)) })
 	}
 	switch b.Program {
 	case "firewalld":

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -109,7 +110,7 @@ func load(scheduler string, c Candidate) (load, weight uint64, known bool) {
 
 // schedule predicts the choice of the scheduler, as far as this is possible.
 func schedule(s ipvsctl.LiveService, candidates []Candidate) Choice {
-	in := slices.DeleteFunc(slices.Clone(candidates), func(c Candidate) bool { return c.Out != "" })
+	in := lists.Filter(candidates, func(c Candidate) bool { return c.Out == "" })
 	choice := Choice{By: "scheduler", Candidates: candidates}
 	switch len(in) {
 	case 0:
@@ -148,7 +149,7 @@ func winners(scheduler string, in []Candidate) (*Candidate, int) {
 		return nil, 0
 	}
 	if scheduler == "nq" { // an idle one comes first
-		if idle := slices.DeleteFunc(slices.Clone(in), func(c Candidate) bool { return c.Active > 0 }); len(idle) > 0 {
+		if idle := lists.Filter(in, func(c Candidate) bool { return c.Active == 0 }); len(idle) > 0 {
 			return &idle[0], len(idle)
 		}
 	}
@@ -158,6 +159,6 @@ func winners(scheduler string, in []Candidate) (*Candidate, int) {
 		return cmp.Compare(loadA*weightB, loadB*weightA)
 	}
 	best := slices.MinFunc(in, compare)
-	tied := slices.DeleteFunc(slices.Clone(in), func(c Candidate) bool { return compare(c, best) != 0 })
+	tied := lists.Filter(in, func(c Candidate) bool { return compare(c, best) == 0 })
 	return &best, len(tied)
 }

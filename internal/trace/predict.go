@@ -9,6 +9,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/facts"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/netif"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -29,9 +30,7 @@ func Predict(in Input) Journey {
 	}
 	choice := choose(in, live)
 	j.Choice = &choice
-	i := slices.IndexFunc(live.Dests, func(d ipvsctl.LiveDest) bool {
-		return d.Key.Address == choice.Real.Addr() && d.Key.Port == choice.Real.Port()
-	})
+	i := slices.IndexFunc(choice.Candidates, func(c Candidate) bool { return c.Real == choice.Real })
 	if !choice.Real.IsValid() {
 		// Any candidate can serve as an example.
 		i = slices.IndexFunc(choice.Candidates, func(c Candidate) bool { return c.Out == "" })
@@ -148,15 +147,9 @@ func (r *route) service() (ipvsctl.LiveService, bool) {
 
 // configured returns the service that listens on the target in the configuration.
 func (r *route) configured() (config.Service, bool) {
-	if r.Config == nil {
-		return config.Service{}, false
-	}
-	for _, s := range r.Config.Services {
-		if s.Protocol == r.Protocol.String() && slices.Contains(s.Listen, r.Target) {
-			return s, true
-		}
-	}
-	return config.Service{}, false
+	return lists.Find(cmp.Or(r.Config, &config.Config{}).Services, func(s config.Service) bool {
+		return s.Protocol == r.Protocol.String() && slices.Contains(s.Listen, r.Target)
+	})
 }
 
 // forwarded adds the hop to the real server, and the way back.

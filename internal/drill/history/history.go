@@ -12,6 +12,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/drill/report"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/process"
 	"github.com/haldir-lb/haldir/internal/statefile"
 )
@@ -71,10 +72,7 @@ func Report(stateDir, id string) (report.Report, error) {
 	}
 	id = cmp.Or(id, h.Drills[0].ID)
 	if !slices.ContainsFunc(h.Drills, func(f report.Figures) bool { return f.ID == id }) {
-		var known []string
-		for _, f := range h.Drills[:min(len(h.Drills), 5)] {
-			known = append(known, f.ID)
-		}
+		known := lists.Map(h.Drills[:min(len(h.Drills), 5)], func(f report.Figures) string { return f.ID })
 		return r, fmt.Errorf("this node has no drill %q; the newest are %s", id, strings.Join(known, ", "))
 	}
 	return r, statefile.Load(reportPath(stateDir, id), &r)
@@ -101,7 +99,7 @@ func Awaited(runDir string, r report.Report) (bool, error) {
 
 // Earlier returns up to n drills of a fault, newest first.
 func (h History) Earlier(fault string, n int) []report.Figures {
-	all := slices.DeleteFunc(slices.Clone(h.Drills), func(f report.Figures) bool { return f.Fault != fault })
+	all := lists.Filter(h.Drills, func(f report.Figures) bool { return f.Fault == fault })
 	return all[:min(len(all), n)]
 }
 
@@ -152,9 +150,8 @@ func (h History) Status(runDir string) (*control.DrillStatus, error) {
 	if failed := h.Failed(); failed != nil {
 		s.Failed = new(outcomeOf(*failed))
 	}
-	if i := slices.IndexFunc(h.Drills, func(f report.Figures) bool { return f.Result == report.Passed }); i >= 0 {
-		s.Passed = h.Drills[i].At
-	}
+	passed, _ := lists.Find(h.Drills, func(f report.Figures) bool { return f.Result == report.Passed })
+	s.Passed = passed.At
 	if h.Drills[0].Unfinished {
 		goesOn, err := process.Locked(runDir, LockName)
 		if err != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/drill/report"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/wake"
 )
 
@@ -148,10 +149,7 @@ func (l *local) finish(exchanges []exchange) (report.Clients, error) {
 	for _, s := range l.streams {
 		times, books = append(times, s.held...), append(books, &s.book)
 	}
-	var touch []span
-	for _, e := range exchanges {
-		touch = append(touch, span{e.asked.Sub(l.begin), e.answered.Sub(l.begin)})
-	}
+	touch := lists.Map(exchanges, func(e exchange) span { return span{e.asked.Sub(l.begin), e.answered.Sub(l.begin)} })
 	if touch != nil && !l.options.Silent {
 		times = append(times, isolated(books, touch)...)
 	}

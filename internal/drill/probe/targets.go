@@ -45,13 +45,7 @@ func Targets(cfg *config.Config, rate, lasting int) (targets []Target, untested 
 
 // entrances returns the first address and port of each family.
 func entrances(s config.Service) []netip.AddrPort {
-	all := slices.Clone(s.Listen)
-	if s.FWMark != 0 {
-		all = nil
-		for _, r := range s.Marked {
-			all = append(all, netip.AddrPortFrom(r.From, r.FromPort))
-		}
-	}
+	all := slices.Clone(s.Endpoints())
 	slices.SortStableFunc(all, func(a, b netip.AddrPort) int { return cmp.Compare(a.Addr().BitLen(), b.Addr().BitLen()) })
 	return slices.CompactFunc(all, func(a, b netip.AddrPort) bool { return a.Addr().Is4() == b.Addr().Is4() })
 }

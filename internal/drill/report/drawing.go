@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // drawing shows a part of the timeline as shapes, which are painted in this order. Units are pixels.
@@ -77,7 +78,7 @@ func (r Report) draw(d drawing, from, to time.Time, requests float64) drawing {
 		w.requests(*r.Clients, requests)
 	}
 	for _, node := range r.machines() {
-		w.machine(node, slices.DeleteFunc(slices.Clone(r.Timeline), func(m Moment) bool { return m.Node != node }))
+		w.machine(node, lists.Filter(r.Timeline, func(m Moment) bool { return m.Node == node }))
 	}
 	w.axis(top)
 	d.Height = int(w.y) + 4

@@ -1,6 +1,8 @@
 package report
 
 import (
+	"github.com/haldir-lb/haldir/internal/lists"
+
 	_ "embed"
 	"fmt"
 	"html/template"
@@ -73,11 +75,7 @@ func (r Report) HTML(w io.Writer) error { return HTML(w, r) }
 
 // HTML writes reports as one self-contained web page.
 func HTML(w io.Writer, reports ...Report) error {
-	var views []view
-	for _, r := range reports {
-		views = append(views, r.view())
-	}
-	if err := pageTemplate().Execute(w, views); err != nil {
+	if err := pageTemplate().Execute(w, lists.Map(reports, Report.view)); err != nil {
 		return fmt.Errorf("writing the report as HTML: %w", err)
 	}
 	return nil
@@ -125,7 +123,7 @@ func (r Report) pictures() []picture {
 
 // faultMoments returns when faults began. A drill has one fault, a lab may have many.
 func (r Report) faultMoments() []Moment {
-	all := slices.DeleteFunc(slices.Clone(r.Timeline), func(m Moment) bool { return m.Kind != Injected })
+	all := lists.Filter(r.Timeline, func(m Moment) bool { return m.Kind == Injected })
 	if len(all) == 0 && !r.Fault.At.IsZero() {
 		all = append(all, Moment{At: r.Fault.At, Kind: Injected})
 	}

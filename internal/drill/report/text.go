@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // width is the maximum number of columns, unless a single word is longer.
@@ -233,14 +234,10 @@ func (s Stream) Facts(origin time.Time) []Fact {
 }
 
 func answeredBy(servers []Server) string {
-	var parts []string
-	for _, s := range servers {
-		parts = append(parts, fmt.Sprintf("%s %d", s.Name, s.Answered))
-	}
-	if len(parts) == 0 {
+	if len(servers) == 0 {
 		return ""
 	}
-	return "by " + strings.Join(parts, ", ")
+	return "by " + strings.Join(lists.Map(servers, func(s Server) string { return fmt.Sprintf("%s %d", s.Name, s.Answered) }), ", ")
 }
 
 func clock(t time.Time) string { return t.Local().Format("15:04:05.000") }

@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/control"
@@ -150,11 +151,10 @@ func Segments(s control.Status) []Segment {
 		only = s.Directors[0].Node
 	}
 	var all []Segment
-	index := make(map[string]int)
 	for _, r := range s.Routers {
-		i, known := index[r.Interface]
-		if !known {
-			i, index[r.Interface] = len(all), len(all)
+		i := slices.IndexFunc(all, func(s Segment) bool { return s.Interface == r.Interface })
+		if i < 0 {
+			i = len(all)
 			all = append(all, Segment{
 				Interface: r.Interface, Node: s.Node, Nodes: nodes, Other: only,
 				Routers: make(map[Router]string), Addresses: make(map[netip.Addr]bool),
