@@ -9,6 +9,8 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // Rule marks the packets of a protocol to addresses and ports.
@@ -27,13 +29,8 @@ type Span struct{ From, To netip.Addr }
 func ofFamily(rules []Rule, six bool) []Rule {
 	var out []Rule
 	for _, r := range rules {
-		var spans []Span
-		for _, s := range r.Addresses {
-			if s.From.Is6() == six {
-				spans = append(spans, s)
-			}
-		}
-		if r.Addresses = spans; len(spans) > 0 {
+		r.Addresses = lists.Filter(r.Addresses, func(s Span) bool { return s.From.Is6() == six })
+		if len(r.Addresses) > 0 {
 			out = append(out, r)
 		}
 	}

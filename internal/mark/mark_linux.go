@@ -83,11 +83,11 @@ func (f family) set(ctx context.Context, conn *nftables.Conn, rules []Rule) (cha
 	case err == nil && len(rules) > 0 && slices.EqualFunc(existing, rules, same):
 		return false, nil
 	}
-	fill := func(table *nftables.Table) error { return f.add(conn, table, rules) }
+	nft.Remove(conn, f.own())
 	if len(rules) == 0 {
-		fill = nil
+		return true, nil
 	}
-	if err := nft.Replace(conn, f.own(), fill); err != nil {
+	if err := f.add(conn, conn.AddTable(f.own()), rules); err != nil {
 		return false, fmt.Errorf("marking packets: %w", err)
 	}
 	return true, nil
@@ -133,7 +133,7 @@ func (f family) add(conn *nftables.Conn, table *nftables.Table, rules []Rule) er
 func (f family) expressions(r Rule, set *nftables.Set) []expr.Any {
 	return []expr.Any{
 		f.protocol,
-		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{r.Protocol}},
+		nft.Equals([]byte{r.Protocol}),
 		f.address,
 		&expr.Lookup{SourceRegister: 1, SetName: set.Name, SetID: set.ID},
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2},

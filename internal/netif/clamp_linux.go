@@ -6,6 +6,8 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/nft"
 )
 
 // clampTable has a chain after source NAT, so that its rules match the address that the peer
@@ -31,11 +33,11 @@ func clampExprs(c Clamp) ([]expr.Any, error) {
 	if !c.Address.IsValid() || c.MSS == 0 {
 		return nil, fmt.Errorf("invalid clamp %s", c)
 	}
-	exprs := append(matchIP(c.Address, 12, 8, unix.IPPROTO_TCP),
+	exprs := append(nft.MatchIP(c.Address, 12, 8, unix.IPPROTO_TCP),
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 13, Len: 1},
-		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{tcpSYN | tcpRST}, Xor: []byte{0}}, equals([]byte{tcpSYN}))
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{tcpSYN | tcpRST}, Xor: []byte{0}}, nft.Equals([]byte{tcpSYN}))
 	if c.Port != 0 {
-		exprs = append(exprs, matchBytes(expr.PayloadBaseTransportHeader, 0, be16(c.Port))...)
+		exprs = append(exprs, nft.MatchBytes(expr.PayloadBaseTransportHeader, 0, be16(c.Port))...)
 	}
 	return append(exprs, &expr.Immediate{Register: 1, Data: be16(c.MSS)},
 		&expr.Exthdr{SourceRegister: 1, Type: optionMSS, Offset: 2, Len: 2, Op: expr.ExthdrOpTcpopt}), nil

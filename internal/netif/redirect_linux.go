@@ -9,6 +9,8 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/nft"
 )
 
 const redirectChain = "prerouting"
@@ -36,7 +38,7 @@ func redirectExprs(r Redirect) ([]expr.Any, error) {
 	if !known || !r.Address.IsValid() || r.Port == 0 || r.To == 0 {
 		return nil, fmt.Errorf("%s cannot be redirected", r)
 	}
-	return slices.Concat(matchIP(r.Address, 16, 24, protocol), matchBytes(expr.PayloadBaseTransportHeader, 2, be16(r.Port)), []expr.Any{
+	return slices.Concat(nft.MatchIP(r.Address, 16, 24, protocol), nft.MatchBytes(expr.PayloadBaseTransportHeader, 2, be16(r.Port)), []expr.Any{
 		&expr.Fib{Register: 1, FlagDADDR: true, FlagIIF: true, ResultADDRTYPE: true},
 		&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: binary.NativeEndian.AppendUint32(nil, unix.RTN_LOCAL)},
 		&expr.Immediate{Register: 1, Data: be16(r.To)},

@@ -111,8 +111,10 @@ func (t ruleTable[T]) replace(ctx context.Context, want []T) error {
 	if err != nil {
 		return err
 	}
-	fill := func(table *nftables.Table) error {
-		chain := conn.AddChain(&nftables.Chain{Name: t.chain, Table: table, Type: t.kind, Hooknum: t.hook, Priority: t.priority})
+	table := &nftables.Table{Family: t.family, Name: t.name}
+	nft.Remove(conn, table)
+	if len(want) > 0 {
+		chain := conn.AddChain(&nftables.Chain{Name: t.chain, Table: conn.AddTable(table), Type: t.kind, Hooknum: t.hook, Priority: t.priority})
 		for _, r := range sortedSet(want) {
 			exprs, err := t.exprs(r)
 			if err != nil {
@@ -120,13 +122,6 @@ func (t ruleTable[T]) replace(ctx context.Context, want []T) error {
 			}
 			conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: exprs})
 		}
-		return nil
-	}
-	if len(want) == 0 {
-		fill = nil
-	}
-	if err := nft.Replace(conn, &nftables.Table{Family: t.family, Name: t.name}, fill); err != nil {
-		return err
 	}
 	if err := t.commit(conn); err != nil {
 		return err
@@ -147,29 +142,6 @@ func (t ruleTable[T]) commit(conn *nftables.Conn) error {
 		}
 	}
 	return err
-}
-
-// equals compares register 1 with data.
-func equals(data []byte) *expr.Cmp { return &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: data} }
-
-// matchMeta matches a property of the packet.
-func matchMeta(key expr.MetaKey, value byte) []expr.Any {
-	return []expr.Any{&expr.Meta{Key: key, Register: 1}, equals([]byte{value})}
-}
-
-// matchBytes matches data at an offset in a header.
-func matchBytes(header expr.PayloadBase, offset uint32, data []byte) []expr.Any {
-	return []expr.Any{&expr.Payload{DestRegister: 1, Base: header, Offset: offset, Len: uint32(len(data))}, equals(data)}
-}
-
-// matchIP matches the family of an address, the address at the offset for its family, and the protocol.
-func matchIP(address netip.Addr, offset4, offset6 uint32, protocol byte) []expr.Any {
-	family, offset := byte(unix.NFPROTO_IPV4), offset4
-	if address.Is6() {
-		family, offset = unix.NFPROTO_IPV6, offset6
-	}
-	return slices.Concat(matchMeta(expr.MetaKeyNFPROTO, family),
-		matchBytes(expr.PayloadBaseNetworkHeader, offset, address.AsSlice()), matchMeta(expr.MetaKeyL4PROTO, protocol))
 }
 
 func be16(n uint16) []byte { return binary.BigEndian.AppendUint16(nil, n) }

@@ -49,8 +49,8 @@ func silenceExprs(s Silence) ([]expr.Any, error) {
 		return nil, fmt.Errorf("%s: ARP is only for IPv4", s.Address)
 	}
 	return slices.Concat(
-		matchBytes(expr.PayloadBaseNetworkHeader, 0, []byte{0, 1, 8, 0, 6, 4}),
-		matchBytes(expr.PayloadBaseNetworkHeader, 14, s.Address.AsSlice()),
+		nft.MatchBytes(expr.PayloadBaseNetworkHeader, 0, []byte{0, 1, 8, 0, 6, 4}),
+		nft.MatchBytes(expr.PayloadBaseNetworkHeader, 14, s.Address.AsSlice()),
 		[]expr.Any{&expr.Verdict{Kind: expr.VerdictDrop}}), nil
 }
 

@@ -76,15 +76,10 @@ func generation() (uint32, error) {
 	return 0, cmp.Or(err, errors.New("the kernel does not report the generation of the rules"))
 }
 
-// Replace adds the replacement of a table to the next transaction of conn. The function fill adds
-// the new content. If it is nil, the table is removed.
-func Replace(conn *nftables.Conn, table *nftables.Table, fill func(*nftables.Table) error) error {
+// Remove adds the removal of a table to the next transaction of conn. To replace the table, add it again afterwards.
+func Remove(conn *nftables.Conn, table *nftables.Table) {
 	conn.AddTable(table) // deleting a missing table would fail
 	conn.DelTable(table)
-	if fill == nil {
-		return nil
-	}
-	return fill(conn.AddTable(table))
 }
 
 // Unsupported reports whether an error means that the kernel lacks nftables, or a family of it.

@@ -18,15 +18,14 @@ func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
 
 var must = testenv.Must
 
-// fill adds a chain with this number of rules.
-func fill(conn *nftables.Conn, rules int) func(*nftables.Table) error {
-	return func(table *nftables.Table) error {
-		chain := conn.AddChain(&nftables.Chain{Name: "rules", Table: table})
-		for range rules {
-			conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: []expr.Any{&expr.Counter{}}})
-		}
-		return nil
+// replace replaces a table with one that has a chain with this number of rules.
+func replace(conn *nftables.Conn, table *nftables.Table, rules int) error {
+	Remove(conn, table)
+	chain := conn.AddChain(&nftables.Chain{Name: "rules", Table: conn.AddTable(table)})
+	for range rules {
+		conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: []expr.Any{&expr.Counter{}}})
 	}
+	return conn.Flush()
 }
 
 // Another program changes its rules during two of three readings. Rules that it keeps must neither be missing
@@ -41,7 +40,7 @@ func TestReadIsConsistent(t *testing.T) {
 	defer close(change)
 	go func() {
 		for range change {
-			changed <- errors.Join(Replace(busy, &nftables.Table{Family: nftables.TableFamilyINet, Name: "busy"}, fill(busy, 3)), busy.Flush())
+			changed <- replace(busy, &nftables.Table{Family: nftables.TableFamilyINet, Name: "busy"}, 3)
 		}
 	}()
 	readings := 0
@@ -64,8 +63,7 @@ func TestReadIsConsistent(t *testing.T) {
 	ns.Do(t, func() {
 		conn, err := New()
 		must(t, err)
-		must(t, Replace(conn, &nftables.Table{Family: nftables.TableFamilyINet, Name: "stays"}, fill(conn, rules)))
-		must(t, conn.Flush())
+		must(t, replace(conn, &nftables.Table{Family: nftables.TableFamilyINet, Name: "stays"}, rules))
 		for range 30 {
 			handles, err := Read(t.Context(), stays)
 			if err != nil || len(handles) != rules {
@@ -97,7 +95,7 @@ func TestWatchReportsEachTransaction(t *testing.T) {
 	conn, err := New(nftables.WithNetNSFd(ns.Fd()))
 	must(t, err)
 	table := &nftables.Table{Family: nftables.TableFamilyINet, Name: "theirs"}
-	must(t, errors.Join(Replace(conn, table, fill(conn, 2000)), conn.Flush()))
+	must(t, replace(conn, table, 2000))
 	wait("new rules")
 	conn.FlushRuleset()
 	must(t, conn.Flush())

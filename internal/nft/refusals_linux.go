@@ -27,21 +27,17 @@ func DropRefusals(addresses []netip.Addr) error {
 func replaceRefusals(conn *nftables.Conn, addresses []netip.Addr) error {
 	table := &nftables.Table{Family: nftables.TableFamilyINet, Name: "haldir-units"}
 	chain := &nftables.Chain{Table: table, Name: "refusals", Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityFilter}
-	fill := func(*nftables.Table) error {
+	same := func(a netip.Addr, r *nftables.Rule) bool { return Same(dropRefusal(a), r.Exprs) }
+	if rules, err := conn.GetRules(table, chain); err == nil && len(addresses) > 0 && slices.EqualFunc(addresses, rules, same) {
+		return nil
+	}
+	Remove(conn, table)
+	if len(addresses) > 0 {
+		conn.AddTable(table)
 		conn.AddChain(chain)
 		for _, a := range addresses {
 			conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: dropRefusal(a)})
 		}
-		return nil
-	}
-	same := func(a netip.Addr, r *nftables.Rule) bool { return Same(dropRefusal(a), r.Exprs) }
-	if len(addresses) == 0 {
-		fill = nil
-	} else if rules, err := conn.GetRules(table, chain); err == nil && slices.EqualFunc(addresses, rules, same) {
-		return nil
-	}
-	if err := Replace(conn, table, fill); err != nil {
-		return err
 	}
 	return conn.Flush()
 }
@@ -50,17 +46,8 @@ func replaceRefusals(conn *nftables.Conn, addresses []netip.Addr) error {
 // closed port looks like that.
 func dropRefusal(a netip.Addr) []expr.Any {
 	const rstAck = 0x14
-	family, source := byte(unix.NFPROTO_IPV4), uint32(12)
-	if a.Is6() {
-		family, source = unix.NFPROTO_IPV6, 8
-	}
-	is := func(data ...byte) expr.Any { return &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: data} }
-	return []expr.Any{
-		&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1}, is(family),
-		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: source, Len: uint32(a.BitLen() / 8)}, is(a.AsSlice()...),
-		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, is(unix.IPPROTO_TCP),
-		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 13, Len: 1}, is(rstAck),
-		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 4, Len: 4}, is(0, 0, 0, 0),
-		&expr.Verdict{Kind: expr.VerdictDrop},
-	}
+	return slices.Concat(MatchIP(a, 12, 8, unix.IPPROTO_TCP),
+		MatchBytes(expr.PayloadBaseTransportHeader, 13, []byte{rstAck}),
+		MatchBytes(expr.PayloadBaseTransportHeader, 4, []byte{0, 0, 0, 0}),
+		[]expr.Any{&expr.Verdict{Kind: expr.VerdictDrop}})
 }

@@ -1,0 +1,32 @@
+package nft
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+)
+
+// Equals compares register 1 with data.
+func Equals(data []byte) *expr.Cmp { return &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: data} }
+
+// matchMeta matches a property of the packet.
+func matchMeta(key expr.MetaKey, value byte) []expr.Any {
+	return []expr.Any{&expr.Meta{Key: key, Register: 1}, Equals([]byte{value})}
+}
+
+// MatchBytes matches data at an offset in a header.
+func MatchBytes(header expr.PayloadBase, offset uint32, data []byte) []expr.Any {
+	return []expr.Any{&expr.Payload{DestRegister: 1, Base: header, Offset: offset, Len: uint32(len(data))}, Equals(data)}
+}
+
+// MatchIP matches the family of an address, the address at the offset for its family, and the protocol.
+func MatchIP(address netip.Addr, offset4, offset6 uint32, protocol byte) []expr.Any {
+	family, offset := byte(unix.NFPROTO_IPV4), offset4
+	if address.Is6() {
+		family, offset = unix.NFPROTO_IPV6, offset6
+	}
+	return slices.Concat(matchMeta(expr.MetaKeyNFPROTO, family),
+		MatchBytes(expr.PayloadBaseNetworkHeader, offset, address.AsSlice()), matchMeta(expr.MetaKeyL4PROTO, protocol))
+}
