@@ -63,12 +63,8 @@ func decodeAddress(data []byte) (heldAddress, bool) {
 	}
 	// With a peer the prefix length is the peer's and the local address is a single one;
 	// without, both attributes are equal, or IFA_LOCAL is missing (IPv6).
-	switch {
-	case !local.IsValid() || local == address:
-		h.Prefix = netip.PrefixFrom(address, bits)
-	default:
-		h.Prefix = netip.PrefixFrom(local, local.BitLen())
-		h.peer = netip.PrefixFrom(address, bits)
+	if h.Prefix = netip.PrefixFrom(address, bits); local.IsValid() && local != address {
+		h.Prefix, h.peer = netip.PrefixFrom(local, local.BitLen()), h.Prefix
 	}
 	if h.byMetric = h.byMetric && h.Proto == 0; h.byMetric {
 		h.Proto = Protocol

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 var (
@@ -89,12 +91,8 @@ func (p *addressPlan) secondariesToKeep(held heldAddress, actual addressTable) [
 	if held.secondary || !held.Prefix.Addr().Is4() {
 		return nil
 	}
-	var kept []heldAddress
-	for _, other := range actual.held {
-		if other.secondary && other.index == held.index && other.Prefix.Masked() == held.Prefix.Masked() &&
-			!slices.Contains(p.remove, other) {
-			kept = append(kept, other)
-		}
-	}
-	return kept
+	return lists.Filter(actual.held, func(other heldAddress) bool {
+		return other.secondary && other.index == held.index && other.Prefix.Masked() == held.Prefix.Masked() &&
+			!slices.Contains(p.remove, other)
+	})
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 	"syscall"
+
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // ErrNoInterface is wrapped by errors about an interface that does not exist.
@@ -12,11 +14,7 @@ var ErrNoInterface = errors.New("no such interface")
 
 // joined returns errors of one type as one, nil if there are none.
 func joined[E error](list []E) error {
-	errs := make([]error, len(list))
-	for i, e := range list {
-		errs[i] = e
-	}
-	return errors.Join(errs...)
+	return errors.Join(lists.Map(list, func(e E) error { return e })...)
 }
 
 // UnsupportedError means that the kernel lacks a feature. It matches

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/internal/dump"
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // complete returns a list that no concurrent change interrupted.
@@ -25,10 +26,7 @@ func linksBy(ctx context.Context, handle *netlink.Handle) ([]Link, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listing interfaces: %w", err)
 	}
-	links := make([]Link, 0, len(list))
-	for _, l := range list {
-		links = append(links, linkOf(l))
-	}
+	links := lists.Map(list, linkOf)
 	slices.SortFunc(links, func(a, b Link) int { return a.Index - b.Index })
 	return links, nil
 }

@@ -51,15 +51,14 @@ func RouteTo(context.Context, netip.Addr, netip.Addr) (Route, error) { return Ro
 type (
 	host        struct{ addressKernel }
 	kernelLinks struct{ virtualKernel }
-	noRouting   struct{ routingKernel }
+	routingOf   struct{ routingKernel }
 )
 
-func hostKernel() addressKernel  { return host{} }
-func routingHost() routingKernel { return noRouting{} }
+func hostKernel() addressKernel { return host{} }
 
 func (host) read(context.Context) (addressTable, error)   { return addressTable{}, errOtherSystem }
 func (kernelLinks) links(context.Context) ([]Link, error) { return nil, errOtherSystem }
-func (noRouting) readRouting(context.Context) ([]heldRoute, []heldRule, error) {
+func (routingOf) readRouting(context.Context) ([]heldRoute, []heldRule, error) {
 	return nil, nil, errOtherSystem
 }
 

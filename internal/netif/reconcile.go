@@ -10,6 +10,8 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 const (
@@ -241,16 +243,8 @@ func (c *Change) result() AddressResult {
 			there[p.Address] = true
 		}
 	}
-	for _, addr := range sortedSet(c.added) {
-		if there[addr] && c.failed[addr] == nil {
-			result.Added = append(result.Added, addr)
-		}
-	}
-	for _, addr := range sortedSet(c.removed) {
-		if !there[addr] {
-			result.Removed = append(result.Removed, addr)
-		}
-	}
+	result.Added = lists.Filter(sortedSet(c.added), func(a Address) bool { return there[a] && c.failed[a] == nil })
+	result.Removed = lists.Filter(sortedSet(c.removed), func(a Address) bool { return !there[a] })
 	result.Failed = slices.SortedFunc(maps.Values(c.failed), func(a, b *AddressError) int { return a.Address.Compare(b.Address) })
 	return result
 }

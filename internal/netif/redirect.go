@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
+
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // RedirectTable is the name of the nftables tables for redirects.
@@ -70,16 +72,9 @@ func (t redirectTables) set(ctx context.Context, want []Redirect) error {
 	var v4, v6 []Redirect
 	err := t.inet.set(ctx, want)
 	if errors.Is(err, errors.ErrUnsupported) {
-		for _, r := range want {
-			if r.Address.Is4() {
-				v4 = append(v4, r)
-			} else {
-				v6 = append(v6, r)
-			}
-		}
-		err = nil
-	}
-	if err != nil {
+		v4 = lists.Filter(want, func(r Redirect) bool { return r.Address.Is4() })
+		v6 = lists.Filter(want, func(r Redirect) bool { return !r.Address.Is4() })
+	} else if err != nil {
 		return err
 	}
 	return errors.Join(t.ip.set(ctx, v4), t.ip6.set(ctx, v6))

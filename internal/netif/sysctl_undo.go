@@ -8,6 +8,7 @@ import (
 	"os"
 	"path"
 
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/statefile"
 )
 
@@ -161,11 +162,7 @@ func (hostSysctls) interfaces(path string) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listing sysctls: %w", err)
 	}
-	names := make([]string, 0, len(entries))
-	for _, e := range entries {
-		names = append(names, e.Name())
-	}
-	return names, nil
+	return lists.Map(entries, fs.DirEntry.Name), nil
 }
 
 func (hostSysctls) readFile(name string) ([]byte, error) {

@@ -7,6 +7,8 @@ import (
 	"path"
 	"slices"
 	"strconv"
+
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 func (u undo) apply(want []Sysctl) ([]SysctlChange, error) {
@@ -142,11 +144,7 @@ func (u undo) set(want []Sysctl) ([]SysctlChange, error) {
 			}
 		}
 	}
-	var errs []error
-	for _, s := range want {
-		errs = append(errs, failed[s.Path])
-	}
-	return changes, errors.Join(errs...)
+	return changes, errors.Join(lists.Map(want, func(s Sysctl) error { return failed[s.Path] })...)
 }
 
 // gradual are sysctls whose larger values include the effect of smaller ones.
@@ -211,17 +209,11 @@ func (u undo) putBack(entries []undoEntry) (SysctlRestore, error) {
 	if indexOf(target, Forwarding6) >= 0 {
 		forced, err := u.forced()
 		errs = append(errs, err)
-		for _, s := range forced {
-			if indexOf(target, s.Path) < 0 {
-				target = append(target, s)
-			}
-		}
+		target = append(target, lists.Filter(forced, func(s Sysctl) bool { return indexOf(target, s.Path) < 0 })...)
 	}
 	changes, err := u.set(target)
-	for _, c := range changes {
-		if !slices.ContainsFunc(result.Left, func(l SysctlLeft) bool { return l.Path == c.Path }) {
-			result.Restored = append(result.Restored, c)
-		}
-	}
+	result.Restored = lists.Filter(changes, func(c SysctlChange) bool {
+		return !slices.ContainsFunc(result.Left, func(l SysctlLeft) bool { return l.Path == c.Path })
+	})
 	return result, errors.Join(append(errs, err)...)
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // tunnelKind is a type of tunnel device.
@@ -168,10 +170,8 @@ func findLink(ctx context.Context, name string) (netlink.Link, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listing interfaces: %w", err)
 	}
-	for _, l := range list {
-		if l.Attrs().Name == name {
-			return l, nil
-		}
+	if link, found := lists.Find(list, func(l netlink.Link) bool { return l.Attrs().Name == name }); found {
+		return link, nil
 	}
 	return nil, ErrNoInterface
 }

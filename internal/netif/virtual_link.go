@@ -9,6 +9,8 @@ import (
 	"io/fs"
 	"net"
 	"slices"
+
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // virtualGroup is the link group of our links (`ip link show group 1751215204`): "hald".
@@ -229,11 +231,7 @@ func (d VirtualLink) matches(l Link, links []Link) bool {
 }
 
 func find(links []Link, name string) (Link, bool) {
-	i := slices.IndexFunc(links, func(l Link) bool { return l.Name == name })
-	if i < 0 {
-		return Link{}, false
-	}
-	return links[i], true
+	return lists.Find(links, func(l Link) bool { return l.Name == name })
 }
 
 // virtualOf describes one of our links that is not desired.

@@ -224,7 +224,7 @@ type routingKernel interface {
 // ReconcileRouting adds the desired routes and rules and removes our other ones. It does not change
 // those of other programs. A failure of one does not affect the others.
 func ReconcileRouting(ctx context.Context, desired Routing) (RoutingResult, error) {
-	return reconcileRouting(ctx, routingHost(), desired)
+	return reconcileRouting(ctx, routingOf{}, desired)
 }
 
 func reconcileRouting(ctx context.Context, kernel routingKernel, desired Routing) (RoutingResult, error) {

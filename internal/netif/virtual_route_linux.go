@@ -16,8 +16,6 @@ import (
 // routingOf manages routes and rules in the network namespace of this process.
 type routingOf struct{}
 
-func routingHost() routingKernel { return routingOf{} }
-
 var kindNumbers = map[RouteKind]int{
 	Unicast: unix.RTN_UNICAST, Blackhole: unix.RTN_BLACKHOLE, Unreachable: unix.RTN_UNREACHABLE, Prohibit: unix.RTN_PROHIBIT,
 }

@@ -85,12 +85,11 @@ func (t *tracker) link(now Link) []Event {
 	} else if !bytes.Equal(before.MAC, now.MAC) || before.MTU != now.MTU {
 		events = append(events, Event{Kind: LinkChanged, Link: now})
 	}
-	if now.Running() != before.Running() {
-		kind := LinkDown
-		if now.Running() {
-			kind = LinkUp
-		}
-		events = append(events, Event{Kind: kind, Link: now})
+	switch {
+	case now.Running() && !before.Running():
+		events = append(events, Event{Kind: LinkUp, Link: now})
+	case before.Running() && !now.Running():
+		events = append(events, Event{Kind: LinkDown, Link: now})
 	}
 	t.links[now.Index] = now
 	return events
