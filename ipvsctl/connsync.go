@@ -55,10 +55,7 @@ type SyncDaemon struct {
 
 // Canonical returns the daemon with all defaults filled in.
 func (d SyncDaemon) Canonical() SyncDaemon {
-	if !d.Group.IsValid() {
-		d.Group = DefaultSyncGroup
-	}
-	d.Group = d.Group.Unmap()
+	d.Group = cmp.Or(d.Group, DefaultSyncGroup).Unmap()
 	d.Port = cmp.Or(d.Port, DefaultSyncPort)
 	d.TTL = cmp.Or(d.TTL, DefaultSyncTTL)
 	return d

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // maxRounds limits how often one Reconcile plans again because the table has changed since it was read.
@@ -34,11 +36,7 @@ type Result struct {
 
 // Err joins the failures. It returns nil if there are none.
 func (r Result) Err() error {
-	errs := make([]error, len(r.Failed))
-	for i, f := range r.Failed {
-		errs[i] = f
-	}
-	return errors.Join(errs...)
+	return errors.Join(lists.Map(r.Failed, func(f OpError) error { return f })...)
 }
 
 // Reconcile reads the table, applies the operations of Plan, and reads back what it changed. It returns
@@ -131,10 +129,7 @@ func (r *Reconciler) addSkipped(ctx context.Context, desired Table, live LiveTab
 
 // touched returns the sorted keys of the services that the operations change.
 func touched(ops []Op) []ServiceKey {
-	keys := make([]ServiceKey, len(ops))
-	for i, op := range ops {
-		keys[i] = op.Service.Key
-	}
+	keys := lists.Map(ops, func(op Op) ServiceKey { return op.Service.Key })
 	slices.SortFunc(keys, ServiceKey.Compare)
 	return slices.Compact(keys)
 }

@@ -3,6 +3,8 @@ package ipvsctl
 import (
 	"cmp"
 	"slices"
+
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // Table is the desired state of an IPVS table.
@@ -15,10 +17,7 @@ func (t Table) Canonical() Table {
 	if t.isCanonical() {
 		return t
 	}
-	c := make(Table, len(t))
-	for i, s := range t {
-		c[i] = s.canonical()
-	}
+	c := lists.Map(t, Service.canonical)
 	slices.SortStableFunc(c, compareServices)
 	return c
 }

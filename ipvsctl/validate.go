@@ -62,19 +62,16 @@ func (s *Service) validate(duplicate bool) (p problems) {
 }
 
 func (k ServiceKey) validate() error {
-	if k.FWMark != 0 {
-		if k.Protocol != 0 || k.Address.IsValid() || k.Port != 0 {
-			return errors.New("has both a firewall mark and a protocol, an address or a port")
-		}
-		if k.Family != IPv4 && k.Family != IPv6 {
-			return errors.New("a firewall mark needs the family ipv4 or ipv6")
-		}
+	switch marked := k.FWMark != 0; {
+	case marked && (k.Protocol != 0 || k.Address.IsValid() || k.Port != 0):
+		return errors.New("has both a firewall mark and a protocol, an address or a port")
+	case marked && k.Family != IPv4 && k.Family != IPv6:
+		return errors.New("a firewall mark needs the family ipv4 or ipv6")
+	case marked:
 		return nil
-	}
-	if k.Family != 0 {
+	case k.Family != 0:
 		return errors.New("has an address family, which requires a firewall mark")
-	}
-	if k.Protocol != TCP && k.Protocol != UDP && k.Protocol != SCTP {
+	case k.Protocol != TCP && k.Protocol != UDP && k.Protocol != SCTP:
 		return fmt.Errorf("%v is not one of tcp, udp, sctp", k.Protocol)
 	}
 	return unicast(k.Address)
@@ -122,16 +119,12 @@ func (s *Service) validateFlags() error {
 }
 
 func (s *Service) validatePersistence() error {
-	if s.Persistence == 0 {
-		if s.Engine != "" {
-			return fmt.Errorf("persistence engine %q needs persistence", s.Engine)
-		}
-		return nil
-	}
-	if s.Persistence < time.Second || s.Persistence > maxPersistence || s.Persistence%time.Second != 0 {
+	switch most := hostPrefix(s.Key.AddressFamily()); {
+	case s.Persistence == 0 && s.Engine != "":
+		return fmt.Errorf("persistence engine %q needs persistence", s.Engine)
+	case s.Persistence < 0 || s.Persistence > maxPersistence || s.Persistence%time.Second != 0:
 		return fmt.Errorf("persistence %v is not a number of whole seconds from 1s to 31 days", s.Persistence)
-	}
-	if most := hostPrefix(s.Key.AddressFamily()); s.PersistencePrefix > most {
+	case s.Persistence != 0 && s.PersistencePrefix > most:
 		return fmt.Errorf("persistence prefix %d is longer than %d", s.PersistencePrefix, most)
 	}
 	return nil

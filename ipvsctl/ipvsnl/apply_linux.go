@@ -1,6 +1,7 @@
 package ipvsnl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,14 +20,12 @@ func (h *Handle) Apply(ctx context.Context, ops []ipvsctl.Op) []error {
 	}
 	errs := slices.Repeat([]error{errPending}, len(ops))
 	err := h.transact(ctx, func(l *link) error { return l.apply(ctx, ops, errs) })
-	failed := false
 	for i := range errs {
 		if errs[i] == errPending {
 			errs[i] = fmt.Errorf("not tried: %w", err)
 		}
-		failed = failed || errs[i] != nil
 	}
-	if !failed {
+	if cmp.Or(errs...) == nil {
 		return nil
 	}
 	return errs

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strconv"
 	"strings"
 
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -37,18 +36,13 @@ func syncBacklog(r io.Reader, port uint16) (ipvsctl.SyncBacklog, error) {
 		if !strings.HasSuffix(f[1], suffix) && !strings.HasSuffix(f[2], suffix) {
 			continue
 		}
-		unsent, unread, _ := strings.Cut(f[4], ":")
-		for _, n := range []struct {
-			text string
-			base int
-			to   *uint64
-		}{{unsent, 16, &sum.Unsent}, {unread, 16, &sum.Unread}, {f[12], 10, &sum.Lost}} {
-			value, err := strconv.ParseUint(n.text, n.base, 64)
-			if err != nil {
-				return sum, fmt.Errorf("reading the list of udp sockets: %w", err)
-			}
-			*n.to += value
+		var unsent, unread, lost uint64
+		if _, err := fmt.Sscanf(f[4]+" "+f[12], "%x:%x %d\n", &unsent, &unread, &lost); err != nil {
+			return sum, fmt.Errorf("reading the list of udp sockets: %w", err)
 		}
+		sum.Unsent += unsent
+		sum.Unread += unread
+		sum.Lost += lost
 		sum.Sockets++
 	}
 	return sum, lines.Err()

@@ -137,15 +137,13 @@ func (f *Fake) Apply(ctx context.Context, ops []ipvsctl.Op) []error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	errs := make([]error, len(ops))
-	failed := false
 	for i, op := range ops {
 		if errs[i] = f.usable(ctx); errs[i] == nil {
 			f.log = append(f.log, op)
 			errs[i] = f.do(op)
 		}
-		failed = failed || errs[i] != nil
 	}
-	if !failed {
+	if cmp.Or(errs...) == nil {
 		return nil
 	}
 	return errs
@@ -223,14 +221,7 @@ func indexOf(s *ipvsctl.LiveService, key ipvsctl.DestKey) int {
 // with a prefix only if the service is persistent.
 func asHeld(s ipvsctl.Service) ipvsctl.Service {
 	s.Dests = nil
-	switch {
-	case s.Persistence == 0:
-		s.PersistencePrefix = 0
-	case s.PersistencePrefix == 0 && s.Key.AddressFamily() == ipvsctl.IPv6:
-		s.PersistencePrefix = 128
-	case s.PersistencePrefix == 0:
-		s.PersistencePrefix = 32
-	}
+	s.PersistencePrefix = ipvsctl.Table{s}.Canonical()[0].PersistencePrefix
 	return s
 }
 
