@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/netif"
 	"github.com/haldir-lb/haldir/internal/statefile"
 	"github.com/haldir-lb/haldir/internal/wake"
@@ -221,15 +222,12 @@ func (k *keeping) check(ctx context.Context, now time.Time, full bool) {
 	if now.Before(k.retryAt) {
 		return
 	}
+	read := k.Runner.silentFindings
 	if full {
-		k.checkedAt = now
+		k.checkedAt, read = now, k.Runner.hostFindings
 		if k.applyChanges(ctx, now, false) {
 			return
 		}
-	}
-	read := k.Runner.silentFindings
-	if full {
-		read = k.Runner.hostFindings
 	}
 	findings, err := read(ctx, k.state)
 	if err != nil {
@@ -283,17 +281,14 @@ func (k *keeping) applyChanges(ctx context.Context, now time.Time, asked bool) b
 // brieflyMissing reports whether an address of this host disappeared less than lossDelay
 // ago.
 func (k *keeping) brieflyMissing(next State, now time.Time) bool {
-	for _, own := range k.state.Own {
-		if !slices.Contains(next.Own, own) {
-			if k.missingSince.IsZero() {
-				k.missingSince = now
-				k.log.Warn("this host lost an address; waiting for its return", "address", own.Address, "interface", own.Interface, "at_most", lossDelay)
-			}
-			return now.Sub(k.missingSince) < lossDelay
-		}
+	own, missing := lists.Find(k.state.Own, func(a HostAddress) bool { return !slices.Contains(next.Own, a) })
+	if !missing {
+		k.missingSince = time.Time{}
+	} else if k.missingSince.IsZero() {
+		k.missingSince = now
+		k.log.Warn("this host lost an address; waiting for its return", "address", own.Address, "interface", own.Interface, "at_most", lossDelay)
 	}
-	k.missingSince = time.Time{}
-	return false
+	return missing && now.Sub(k.missingSince) < lossDelay
 }
 
 func (k *keeping) succeeded(state State, now time.Time) {

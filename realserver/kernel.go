@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/arp"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/netif"
 )
 
@@ -87,11 +88,6 @@ const probeTimeout = 250 * time.Millisecond
 
 func (hostKernel) Claimants(ctx context.Context, ifname string, addr netip.Addr) ([]string, error) {
 	answers, err := arp.Probe(ctx, ifname, addr, probeTimeout)
-	var all []string
-	for _, a := range answers {
-		if !a.Own {
-			all = append(all, a.MAC.String())
-		}
-	}
-	return all, err
+	others := lists.Filter(answers, func(a arp.Answer) bool { return !a.Own })
+	return lists.Map(others, func(a arp.Answer) string { return a.MAC.String() }), err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/netif"
@@ -19,11 +20,12 @@ type ruleSet[T netif.Rule[T]] struct {
 	services     [][]string // for each rule of want
 	read         func(context.Context) (netif.Rules[T], error)
 	set          func(context.Context, []T) error
+	log          *slog.Logger
 }
 
 func (r *Runner) redirectRules(state State) ruleSet[netif.Redirect] {
 	s := ruleSet[netif.Redirect]{noun: "redirect", plural: "redirects", table: "inet " + netif.RedirectTable,
-		read: r.kernel().ReadRedirects, set: r.kernel().SetRedirects}
+		read: r.kernel().ReadRedirects, set: r.kernel().SetRedirects, log: r.log()}
 	for _, w := range state.Redirects {
 		s.want, s.services = append(s.want, w.Redirect), append(s.services, w.Services)
 	}
@@ -32,7 +34,7 @@ func (r *Runner) redirectRules(state State) ruleSet[netif.Redirect] {
 
 func (r *Runner) clampRules(state State) ruleSet[netif.Clamp] {
 	s := ruleSet[netif.Clamp]{noun: "clamp of TCP segments for", plural: "clamps", table: "inet " + netif.ClampTable,
-		read: r.kernel().ReadClamps, set: r.kernel().SetClamps}
+		read: r.kernel().ReadClamps, set: r.kernel().SetClamps, log: r.log()}
 	for _, w := range state.Clamps {
 		s.want, s.services = append(s.want, w.Clamp), append(s.services, w.Services)
 	}
@@ -41,7 +43,7 @@ func (r *Runner) clampRules(state State) ruleSet[netif.Clamp] {
 
 func (r *Runner) silenceRules(state State) ruleSet[netif.Silence] {
 	s := ruleSet[netif.Silence]{noun: "ARP silence", plural: "silences", table: "arp " + netif.SilenceTable,
-		read: r.kernel().ReadSilences, set: r.kernel().SetSilences}
+		read: r.kernel().ReadSilences, set: r.kernel().SetSilences, log: r.log()}
 	for _, w := range state.Silences {
 		s.want, s.services = append(s.want, w.Silence), append(s.services, w.Services)
 	}
@@ -49,7 +51,7 @@ func (r *Runner) silenceRules(state State) ruleSet[netif.Silence] {
 }
 
 // apply replaces the rules of the kernel with the wanted ones.
-func (s ruleSet[T]) apply(ctx context.Context, r *Runner) error {
+func (s ruleSet[T]) apply(ctx context.Context, _ State) error {
 	now, err := s.read(ctx)
 	if err != nil || now.Are(s.want) {
 		return err
@@ -57,7 +59,7 @@ func (s ruleSet[T]) apply(ctx context.Context, r *Runner) error {
 	if err := s.set(ctx, s.want); err != nil {
 		return err
 	}
-	r.log().Info(s.plural+" set", "from", len(now.Rules), "to", len(s.want))
+	s.log.Info(s.plural+" set", "from", len(now.Rules), "to", len(s.want))
 	return nil
 }
 
@@ -91,18 +93,10 @@ func (s ruleSet[T]) findings(ctx context.Context, _ State) ([]Finding, error) {
 	return all, nil
 }
 
-func (r *Runner) setRedirects(ctx context.Context, state State) error {
-	return r.redirectRules(state).apply(ctx, r)
-}
-
-func (r *Runner) setClamps(ctx context.Context, state State) error {
-	return r.clampRules(state).apply(ctx, r)
-}
-
 // setSilences ignores a kernel without nftables for ARP, because the sysctls already
 // prevent ARP with the VIPs.
 func (r *Runner) setSilences(ctx context.Context, state State) error {
-	err := r.silenceRules(state).apply(ctx, r)
+	err := r.silenceRules(state).apply(ctx, state)
 	if errors.Is(err, errors.ErrUnsupported) {
 		r.log().Info("only arp_ignore and arp_announce hide the virtual addresses", "error", err)
 		return nil

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/netif"
 	"github.com/haldir-lb/haldir/internal/statefile"
 )
@@ -97,7 +98,7 @@ func (r *Runner) change(ctx context.Context, state State) error {
 	return inOrder(ctx, state,
 		r.raiseTunnels, r.setSysctls, r.addSilences,
 		// Before removing VIPs, so that no packet is lost when a redirect replaces a VIP.
-		r.setRedirects, r.setClamps,
+		r.redirectRules(state).apply, r.clampRules(state).apply,
 		r.setAddresses, r.setSilences, r.restoreTunnels, r.readBack)
 }
 
@@ -132,10 +133,7 @@ func (r *Runner) setSysctls(_ context.Context, state State) error {
 
 // setAddresses adds the addresses of state and removes our other ones.
 func (r *Runner) setAddresses(ctx context.Context, state State) error {
-	var desired []netif.Address
-	for _, a := range state.Addresses {
-		desired = append(desired, a.Address)
-	}
+	desired := lists.Map(state.Addresses, func(a Address) netif.Address { return a.Address })
 	result, err := r.kernel().ReconcileAddresses(ctx, desired)
 	for _, a := range result.Added {
 		r.log().Info("address added", "address", a.Prefix, "interface", a.Interface)
@@ -200,7 +198,8 @@ func (r *Runner) Remove(ctx context.Context) error {
 // remove stops at the first failure, because the sysctls must hide a VIP that could not be
 // removed.
 func (r *Runner) remove(ctx context.Context) error {
-	if err := inOrder(ctx, State{}, r.setAddresses, r.setClamps, r.setRedirects, r.setSilences, r.restoreTunnels); err != nil {
+	var none State
+	if err := inOrder(ctx, none, r.setAddresses, r.clampRules(none).apply, r.redirectRules(none).apply, r.setSilences, r.restoreTunnels); err != nil {
 		return err
 	}
 	result, err := r.kernel().RestoreSysctls(r.file(sysctlRecord))

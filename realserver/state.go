@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/netif"
 )
 
@@ -123,11 +124,5 @@ func (s State) Services() []string {
 
 // Connections counts the connections to one of the Endpoints.
 func (s State) Connections(all []netif.Connection) int {
-	n := 0
-	for _, c := range all {
-		if slices.Contains(s.Endpoints, c.Local) {
-			n++
-		}
-	}
-	return n
+	return len(lists.Filter(all, func(c netif.Connection) bool { return slices.Contains(s.Endpoints, c.Local) }))
 }

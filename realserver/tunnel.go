@@ -103,22 +103,18 @@ func (r *Runner) restoreTunnels(ctx context.Context, state State) error {
 	if err != nil {
 		return err
 	}
-	var kept tunnelUndo
+	kept := tunnelUndo{Version: undo.Version, Boot: undo.Boot}
 	for _, before := range slices.Backward(undo.Before) {
 		if slices.ContainsFunc(state.Tunnels, func(t TunnelState) bool { return t.Name == before.Name }) {
 			kept.Before = append(kept.Before, before)
-			continue
-		}
-		if err := r.restoreTunnel(ctx, before, present); err != nil {
+		} else if err := r.restoreTunnel(ctx, before, present); err != nil {
 			return err
 		}
 	}
 	for _, port := range undo.Ports {
 		if slices.ContainsFunc(state.Ports, func(p Port) bool { return p.At == port }) {
 			kept.Ports = append(kept.Ports, port)
-			continue
-		}
-		if err := r.kernel().RemoveGUEPort(ctx, port); err != nil {
+		} else if err := r.kernel().RemoveGUEPort(ctx, port); err != nil {
 			return err
 		}
 	}
@@ -128,7 +124,6 @@ func (r *Runner) restoreTunnels(ctx context.Context, state State) error {
 	case len(kept.Before) == len(undo.Before) && len(kept.Ports) == len(undo.Ports):
 		return nil
 	}
-	kept.Version, kept.Boot = undo.Version, undo.Boot
 	slices.Reverse(kept.Before)
 	return r.saveTunnels(kept)
 }

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // claimFindings checks that no other machine in the segment has an address of this host
@@ -46,7 +48,7 @@ func (r *Runner) replyFindings(ctx context.Context, state State) ([]Finding, err
 	for _, reply := range state.Replies {
 		f := Finding{
 			Item: "way of replies from " + reply.From.String() + " to clients",
-			Want: "via " + joined(reply.Via, " or "), OK: true, Services: reply.Services,
+			Want: "via " + strings.Join(lists.Map(reply.Via, netip.Addr.String), " or "), OK: true, Services: reply.Services,
 		}
 		ways, err := r.kernel().ReplyWays(ctx, reply.From)
 		if err != nil {
@@ -65,12 +67,4 @@ func (r *Runner) replyFindings(ctx context.Context, state State) ([]Finding, err
 		all = append(all, f)
 	}
 	return all, nil
-}
-
-func joined(addrs []netip.Addr, separator string) string {
-	text := make([]string, len(addrs))
-	for i, a := range addrs {
-		text[i] = a.String()
-	}
-	return strings.Join(text, separator)
 }
