@@ -1,6 +1,8 @@
 package healthcheck
 
 import (
+	"maps"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -11,7 +13,7 @@ import (
 // connector.
 type connector struct {
 	poller  *poller
-	sockets sockets
+	idle    map[pool][]int  // sockets for later connections
 	pending map[int]attempt // by socket
 	armed   bool            // the poller will signal ready
 }
@@ -42,7 +44,7 @@ func newConnector() (*connector, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &connector{poller: p, sockets: sockets{poller: p, idle: make(map[pool][]int)}, pending: make(map[int]attempt)}, nil
+	return &connector{poller: p, idle: make(map[pool][]int), pending: make(map[int]attempt)}, nil
 }
 
 // close cancels all checks. A nil connector has none.
@@ -53,13 +55,15 @@ func (c *connector) close() {
 	for socket := range c.pending {
 		_ = unix.Close(socket)
 	}
-	c.sockets.close()
+	for _, socket := range slices.Concat(slices.Collect(maps.Values(c.idle))...) {
+		_ = unix.Close(socket)
+	}
 	c.poller.close()
 }
 
 // begin starts a check at now. After an error, the check has already ended.
 func (c *connector) begin(now time.Time, e *entry) error {
-	socket, err := c.sockets.connect(e.target)
+	socket, err := c.connect(e.target)
 	if err != nil {
 		if socket >= 0 {
 			_ = unix.Close(socket)
@@ -89,7 +93,7 @@ func (c *connector) each(f func(e *entry, begun time.Time, r Result)) {
 		}
 		if events&(unix.EPOLLERR|unix.EPOLLHUP) == 0 {
 			delete(c.pending, socket)
-			c.sockets.reset(socket, this.entry.target)
+			c.reset(socket, this.entry.target)
 			f(this.entry, this.begun, Result{Outcome: Pass, Reason: ReasonConnected})
 			return
 		}

@@ -3,6 +3,8 @@ package healthcheck
 import (
 	"slices"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 const (
@@ -57,14 +59,7 @@ func (h history) add(now time.Time, status Status, r Result, took time.Duration)
 // plain reports whether the checks passed without a warning.
 func (r Record) plain() bool { return r.Passed && !r.Warning }
 
-func (h history) passes() (n int) {
-	for _, r := range h {
-		if r.plain() {
-			n++
-		}
-	}
-	return n
-}
+func (h history) passes() int { return len(lists.Filter(h, Record.plain)) }
 
 // forget removes the oldest record that passed without a warning, if there are at least two of these. Otherwise it
 // removes the oldest record.

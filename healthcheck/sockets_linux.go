@@ -2,15 +2,9 @@ package healthcheck
 
 import "golang.org/x/sys/unix"
 
-// idleLimit is the number of sockets of each kind that are kept for later connections.
+// idleLimit is the number of sockets of each kind that are kept for later connections. Creating a socket, adding it
+// to the poller and closing it would take a third of the time of a check.
 const idleLimit = 2 * connectBatch
-
-// sockets reuses sockets for many connections. Creating a socket, adding it to the poller and closing it would
-// take a third of the time of a check.
-type sockets struct {
-	poller *poller
-	idle   map[pool][]int
-}
 
 // pool identifies sockets that can replace one another.
 type pool struct {
@@ -19,11 +13,11 @@ type pool struct {
 }
 
 // connect starts a connection. It returns the socket even after an error, or -1 if there is no socket.
-func (s *sockets) connect(t Target) (socket int, err error) {
+func (c *connector) connect(t Target) (socket int, err error) {
 	family, to := addressOf(t.Address)
 	same := pool{family, t.Reset}
-	if idle := s.idle[same]; len(idle) > 0 {
-		socket, s.idle[same] = idle[len(idle)-1], idle[:len(idle)-1]
+	if idle := c.idle[same]; len(idle) > 0 {
+		socket, c.idle[same] = idle[len(idle)-1], idle[:len(idle)-1]
 		return socket, connectNow(socket, &to)
 	}
 	socket, err = unix.Socket(family, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, unix.IPPROTO_TCP)
@@ -36,25 +30,16 @@ func (s *sockets) connect(t Target) (socket int, err error) {
 	if err := connectNow(socket, &to); err != nil {
 		return socket, err
 	}
-	return socket, s.poller.add(socket)
+	return socket, c.poller.add(socket)
 }
 
 // reset ends the connection to t and keeps the socket for later.
-func (s *sockets) reset(socket int, t Target) {
+func (c *connector) reset(socket int, t Target) {
 	family, _ := addressOf(t.Address)
 	same := pool{family, t.Reset}
-	if len(s.idle[same]) == idleLimit || connectNow(socket, &nowhere) != nil {
+	if len(c.idle[same]) == idleLimit || connectNow(socket, &nowhere) != nil {
 		_ = unix.Close(socket)
 		return
 	}
-	s.idle[same] = append(s.idle[same], socket)
-}
-
-// close closes the sockets that are kept.
-func (s *sockets) close() {
-	for _, idle := range s.idle {
-		for _, socket := range idle {
-			_ = unix.Close(socket)
-		}
-	}
+	c.idle[same] = append(c.idle[same], socket)
 }

@@ -166,7 +166,7 @@ func (c *tlsClient) verify(state tls.ConnectionState, names []string) error {
 		options.Intermediates.AddCert(certificate)
 	}
 	if _, err := state.PeerCertificates[0].Verify(options); err != nil {
-		return &certificateError{err}
+		return &tls.CertificateVerificationError{UnverifiedCertificates: state.PeerCertificates, Err: err}
 	}
 	return nil
 }
@@ -191,16 +191,10 @@ func (c *tlsClient) checkExpiry(now time.Time, state tls.ConnectionState, r Resu
 	return r
 }
 
-// certificateError is the reason why a certificate was refused.
-type certificateError struct{ err error }
-
-func (e *certificateError) Error() string { return e.err.Error() }
-func (e *certificateError) Unwrap() error { return e.err }
-
 // handshakeResult returns the result for an error of connecting to a TLS server.
 func handshakeResult(err error) Result {
 	var (
-		certificate *certificateError
+		certificate *tls.CertificateVerificationError
 		header      tls.RecordHeaderError
 		connect     *net.OpError
 	)
@@ -208,7 +202,7 @@ func handshakeResult(err error) Result {
 	case errors.Is(err, errCannot):
 		return cannotCheck(err)
 	case errors.As(err, &certificate):
-		return failure(ReasonCertificate, shorten(certificate.Error()))
+		return failure(ReasonCertificate, shorten(certificate.Err.Error()))
 	case errors.As(err, &header):
 		return failure(ReasonMalformed, "not TLS")
 	case errors.As(err, &connect) && connect.Op == "dial":
