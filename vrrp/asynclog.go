@@ -12,18 +12,13 @@ const logQueueLen = 256
 // asyncHandler is a slog.Handler that never blocks. Another goroutine writes the lines. If it
 // cannot keep up, lines are dropped and counted.
 type asyncHandler struct {
-	next  slog.Handler
-	queue chan slog.Record
-	end   chan struct{}
-	lost  atomic.Int64
+	slog.Handler // writes the lines
+	queue        chan slog.Record
+	lost         atomic.Int64
 }
 
 func newAsyncHandler(next slog.Handler) *asyncHandler {
-	return &asyncHandler{next: next, queue: make(chan slog.Record, logQueueLen), end: make(chan struct{})}
-}
-
-func (h *asyncHandler) Enabled(ctx context.Context, level slog.Level) bool {
-	return h.next.Enabled(ctx, level)
+	return &asyncHandler{Handler: next, queue: make(chan slog.Record, logQueueLen)}
 }
 
 func (h *asyncHandler) Handle(_ context.Context, r slog.Record) error {
@@ -41,24 +36,13 @@ func (h *asyncHandler) WithGroup(string) slog.Handler      { return h }
 
 // run writes lines until stop is called, and then those that are queued.
 func (h *asyncHandler) run() {
-	for {
-		select {
-		case r := <-h.queue:
-			h.write(r)
-		case <-h.end:
-			for len(h.queue) > 0 {
-				h.write(<-h.queue)
-			}
-			return
+	for r := range h.queue {
+		if lost := h.lost.Swap(0); lost > 0 {
+			r.AddAttrs(slog.Int64("lines_lost", lost))
 		}
+		_ = h.Handler.Handle(context.Background(), r) // a failing log cannot be reported
 	}
 }
 
-func (h *asyncHandler) write(r slog.Record) {
-	if lost := h.lost.Swap(0); lost > 0 {
-		r.AddAttrs(slog.Int64("lines_lost", lost))
-	}
-	_ = h.next.Handle(context.Background(), r) // a failing log cannot be reported
-}
-
-func (h *asyncHandler) stop() { close(h.end) }
+// stop must be called after the last line. Only the loop logs, so that is when the loop has ended.
+func (h *asyncHandler) stop() { close(h.queue) }

@@ -47,12 +47,7 @@ func (f Family) unspecified() netip.Addr {
 }
 
 // addressLen returns the length of an address in octets.
-func (f Family) addressLen() int {
-	if f == IPv6 {
-		return 16
-	}
-	return 4
-}
+func (f Family) addressLen() int { return f.Group().BitLen() / 8 }
 
 // plain reports whether packets can carry the address: IPv4 or IPv6 without a zone, but not
 // IPv4 mapped to IPv6.

@@ -78,7 +78,7 @@ func (l *loop) arrived(now time.Time, r *router, d *Datagram) {
 
 // forgetArrival stops reporting dropped adverts once no more adverts arrive.
 func (l *loop) forgetArrival(now time.Time, r *router) {
-	if !r.arrival.lost.IsZero() && now.Sub(r.heard.at) > 3*r.heard.interval {
+	if !r.arrival.lost.IsZero() && now.Sub(r.heard.at) > 3*r.heard.Interval {
 		r.arrival.lost = time.Time{}
 		l.setBlocked(r, Blocked{Out: r.blocked.Out})
 	}

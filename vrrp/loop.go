@@ -1,6 +1,7 @@
 package vrrp
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -237,11 +238,7 @@ func (l *loop) perform(r *router, actions []Action) {
 			}
 			out := a.Outgoing
 			if r.cfg.HMAC.signs() {
-				destination := out.To
-				if !destination.IsValid() {
-					destination = r.link.family.Group()
-				}
-				out.Message = l.sign(time.Now(), r, out.Message, destination)
+				out.Message = l.sign(time.Now(), r, out.Message, cmp.Or(out.To, r.link.family.Group()))
 			}
 			r.link.enqueue(r, out)
 		case ActionTransition:

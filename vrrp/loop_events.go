@@ -181,10 +181,7 @@ func (l *loop) makeMachine(now time.Time, r *router) {
 	if r.machine != nil {
 		return
 	}
-	source := r.source
-	if !source.IsValid() { // not known yet
-		source = r.cfg.Family().unspecified()
-	}
+	source := cmp.Or(r.source, r.cfg.Family().unspecified()) // it may not be known yet
 	r.machine = NewMachine(*r.cfg, source, now)
 	r.cfg = r.machine.cfg
 	r.machine.actions = l.actions // safe, because each turn performs them at once
@@ -273,10 +270,10 @@ func (l *loop) packetIn(now time.Time, k *link, d *Datagram) {
 	}
 	l.arrived(now, r, d)
 	r.received++
-	r.heard = heard{from: d.Source, priority: l.packet.Priority, interval: l.packet.Interval, checksum: l.packet.Checksum, at: now,
-		key: l.packet.key, addresses: r.differingAddresses(l.packet.Addresses)}
+	r.heard.Heard = Heard{From: d.Source, Priority: l.packet.Priority, Interval: l.packet.Interval, Checksum: l.packet.Checksum, Key: l.packet.key}
+	r.heard.at, r.heard.addresses = now, r.differingAddresses(l.packet.Addresses)
 	if l.packet.number != 0 {
-		r.heard.ahead = ahead(l.packet.number, numberAt(now))
+		r.heard.Ahead = ahead(l.packet.number, numberAt(now))
 	}
 	if r.machine == nil {
 		return

@@ -5,12 +5,14 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // group holds the routers with the same RouterConfig.Group. The first one leads.
 type group struct {
 	routers []*router
-	core    *SyncGroup // of the members that have a machine; nil if there is none
+	core    *SyncGroup // of the members that have a machine
 }
 
 // regroup rebuilds the groups from the configuration. The routers keep their state.
@@ -48,16 +50,13 @@ func (l *loop) releaseWaiting(now time.Time) {
 
 // bind rebuilds the SyncGroup from the members that have a machine.
 func (g *group) bind() {
-	g.core = nil
 	var machines []*Machine
 	for _, r := range g.routers {
 		if r.machine != nil {
 			machines = append(machines, r.machine)
 		}
 	}
-	if len(machines) > 0 {
-		g.core = NewSyncGroup(machines...)
-	}
+	g.core = NewSyncGroup(machines...)
 }
 
 // canRun reports whether a router may take part in the election.
@@ -67,11 +66,8 @@ func (r *router) canRun() bool {
 
 // obstacle returns the first member that cannot run, or nil. It keeps the others in Init.
 func (g *group) obstacle() *router {
-	i := slices.IndexFunc(g.routers, func(r *router) bool { return !r.canRun() })
-	if i < 0 {
-		return nil
-	}
-	return g.routers[i]
+	first, _ := lists.Find(g.routers, func(r *router) bool { return !r.canRun() })
+	return first
 }
 
 // problemOf returns why a member cannot start or take over because of another member of the
@@ -80,7 +76,7 @@ func (g *group) problemOf(r *router) string {
 	if other := g.obstacle(); other != nil && other != r && r.state() == Init {
 		return "waits for " + other.cfg.Name + " of the same group: " + cmp.Or(other.ownProblem(), string(other.cfg.Ineligible), "it cannot run")
 	}
-	if r.machine != nil && r.machine.asBackup.ready && g.core != nil && !g.core.ready() {
+	if r.machine != nil && r.machine.asBackup.ready && !g.core.ready() {
 		return "hears no master, while another member of the group hears one"
 	}
 	return ""
@@ -130,11 +126,8 @@ func (l *loop) hinderGroup(now time.Time, other *router) {
 // restartGroups starts the groups that waited for the end of a handover.
 func (l *loop) restartGroups(now time.Time) {
 	for _, name := range slices.Sorted(maps.Keys(l.groups)) {
-		for _, r := range l.groups[name].routers {
-			if r.state() == Init {
-				l.startGroup(now, r, ReasonGroupFit)
-				break
-			}
+		if r, found := lists.Find(l.groups[name].routers, func(r *router) bool { return r.state() == Init }); found {
+			l.startGroup(now, r, ReasonGroupFit)
 		}
 	}
 }

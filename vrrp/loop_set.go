@@ -105,7 +105,7 @@ func (l *loop) reconcile(now time.Time) {
 		}
 	}
 	l.updateWanted()
-	for _, k := range slices.Collect(maps.Values(l.links)) {
+	for _, k := range l.links {
 		if !k.updateFilter() {
 			l.discard(k)
 		}

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // rejected is the last advert of another router that was dropped.
@@ -73,10 +75,7 @@ var dropRemedies = map[DropReason]string{
 // list names the first three addresses.
 func list(addresses []netip.Addr) string {
 	const most = 3
-	var names []string
-	for _, a := range addresses[:min(most, len(addresses))] {
-		names = append(names, a.String())
-	}
+	names := lists.Map(addresses[:min(most, len(addresses))], netip.Addr.String)
 	if more := len(addresses) - most; more > 0 {
 		names = append(names, fmt.Sprintf("%d more", more))
 	}

@@ -57,13 +57,8 @@ type router struct {
 
 // heard is the last valid advert of another router.
 type heard struct {
-	from     netip.Addr
-	priority uint8
-	interval time.Duration
-	checksum Checksum
-	at       time.Time
-	ahead    time.Duration // of our clock, according to a signed advert
-	key      uint8         // of a signed advert
+	Heard // without Age
+	at    time.Time
 	// addresses are the addresses in the advert; nil if they are the same as in this router's configuration.
 	addresses []netip.Addr
 }
@@ -183,8 +178,9 @@ func (r *router) status(now time.Time) RouterStatus {
 		s.Ceded = r.machine.Ceded()
 		s.Displaced = r.machine.asMaster.displaced
 	}
-	if r.heard.from.IsValid() {
-		s.Heard = &Heard{From: r.heard.from, Priority: r.heard.priority, Interval: r.heard.interval, Age: now.Sub(r.heard.at), Checksum: r.heard.checksum, Ahead: r.heard.ahead, Key: r.heard.key}
+	if r.heard.From.IsValid() {
+		s.Heard = new(r.heard.Heard)
+		s.Heard.Age = now.Sub(r.heard.at)
 		s.HeardAddresses = r.heard.addresses
 	}
 	for state, n := range r.entered {
@@ -199,7 +195,7 @@ func (r *router) status(now time.Time) RouterStatus {
 // routers count only while their adverts arrive.
 func (r *router) problem(now time.Time) string {
 	mismatch := r.mismatch
-	if now.Sub(r.heard.at) > 4*r.heard.interval {
+	if now.Sub(r.heard.at) > 4*r.heard.Interval {
 		mismatch = ""
 	}
 	// The sender may use a longer interval than this router: one second is usual.

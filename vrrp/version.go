@@ -1,6 +1,7 @@
 package vrrp
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -20,12 +21,7 @@ const (
 )
 
 // version returns the effective version of the router.
-func (c *RouterConfig) version() uint8 {
-	if c.Version == 0 {
-		return 3
-	}
-	return c.Version
-}
+func (c *RouterConfig) version() uint8 { return cmp.Or(c.Version, 3) }
 
 // effectiveVersion replaces the default 0 by 3, and rejects unsupported versions.
 func effectiveVersion(version uint8, family Family) (uint8, error) {

@@ -37,21 +37,18 @@ func (p *port) Send(source netip.Addr, messages [][]byte) (int, error) {
 func (p *port) SendTo(source netip.Addr, messages []vrrp.Outgoing) (int, error) {
 	for sent := 0; sent < len(messages); {
 		rest := messages[sent:]
-		if rest[0].Via == "" {
-			n, err := p.sendTo(source, rest[:sameWay(rest)])
-			if sent += n; err != nil || n == 0 {
-				return sent, err
+		run := rest[:sameWay(rest)]
+		if run[0].Via != "" {
+			if n := p.frames.send(source, run); n > 0 {
+				sent += n
+				continue
 			}
-			continue
+			run = run[:1]
 		}
-		n := p.frames.send(source, rest[:sameWay(rest)])
-		if n == 0 {
-			if n, err := p.sendTo(source, rest[:1]); err != nil || n == 0 {
-				return sent, err
-			}
-			n = 1
+		n, err := p.sendTo(source, run)
+		if sent += n; err != nil || n == 0 {
+			return sent, err
 		}
-		sent += n
 	}
 	return len(messages), nil
 }

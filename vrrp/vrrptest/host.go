@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/wake"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -79,27 +80,21 @@ func (h *Host) changeWait(change func()) {
 	defer h.lan.mu.Unlock()
 	change()
 	for _, p := range h.ports {
-		p.signal()
+		wake.Up(p.ready)
 	}
 }
 
 // OpenPorts returns the number of open ports.
-func (h *Host) OpenPorts() int {
-	h.lan.mu.Lock()
-	defer h.lan.mu.Unlock()
-	return len(h.ports)
+func (h *Host) OpenPorts() (n int) {
+	h.lan.locked(func() { n = len(h.ports) })
+	return n
 }
 
 // Listening returns the number of open ports that receive a VRID.
-func (h *Host) Listening(vrid uint8) (n int) {
+func (h *Host) Listening(vrid uint8) int {
 	h.lan.mu.Lock()
 	defer h.lan.mu.Unlock()
-	for _, p := range h.ports {
-		if p.vrids.Has(vrid) {
-			n++
-		}
-	}
-	return n
+	return len(lists.Filter(h.ports, func(p *port) bool { return p.vrids.Has(vrid) }))
 }
 
 // Open implements vrrp.Network.
@@ -277,11 +272,8 @@ func (p *port) enqueue(d *vrrp.Datagram) {
 	*slot = *d
 	slot.Buffer, slot.Payload = buffer, buffer
 	p.used++
-	p.signal()
+	wake.Up(p.ready)
 }
-
-// signal wakes Wait.
-func (p *port) signal() { wake.Up(p.ready) }
 
 // Receive copies the queued datagrams into the given ones, as many as fit.
 func (p *port) Receive(into []vrrp.Datagram) (int, error) {

@@ -117,11 +117,7 @@ func (l *LAN) transmit(to *Host, d vrrp.Datagram) {
 	}
 	later := d
 	later.Payload = slices.Clone(d.Payload)
-	time.AfterFunc(l.delay, func() {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		to.deliver(&later)
-	})
+	time.AfterFunc(l.delay, func() { l.locked(func() { to.deliver(&later) }) })
 }
 
 // together reports whether no partition separates the two hosts.
