@@ -1,6 +1,7 @@
 package arp
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -25,9 +26,7 @@ func announcement(form Form, mac net.HardwareAddr, addr netip.Addr) ([]byte, err
 // request returns the ARP request for addr. If from is zero, it is a probe with sender address
 // 0.0.0.0, from which neighbours learn nothing (RFC 5227 section 2.1.1).
 func request(mac net.HardwareAddr, from, addr netip.Addr) ([]byte, error) {
-	if !from.IsValid() {
-		from = netip.IPv4Unspecified()
-	}
+	from = cmp.Or(from, netip.IPv4Unspecified())
 	return encode(arp.OperationRequest, mac, from, make(net.HardwareAddr, len(mac)), addr)
 }
 

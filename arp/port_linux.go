@@ -13,6 +13,8 @@ import (
 	"github.com/mdlayher/packet"
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/rawip"
 )
 
 const (
@@ -65,11 +67,7 @@ func listen(ifname string, etherType int, filter []bpf.Instruction) (*packet.Con
 	if len(ifi.HardwareAddr) != 6 || ifi.Flags&net.FlagLoopback != 0 {
 		return nil, nil, ErrNoARP
 	}
-	raw, err := bpf.Assemble(append(ofThisLink(ifi.Index), filter...))
-	if err != nil {
-		return nil, nil, fmt.Errorf("assembling the filter: %w", err)
-	}
-	conn, err := packet.Listen(ifi, packet.Datagram, etherType, &packet.Config{Filter: raw})
+	conn, err := rawip.Listen(ifi, packet.Datagram, etherType, append(ofThisLink(ifi.Index), filter...))
 	if errors.Is(err, fs.ErrPermission) {
 		return nil, nil, fmt.Errorf("%w (needs root or the capability CAP_NET_RAW)", err)
 	}
