@@ -4,7 +4,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -63,6 +67,24 @@ address = "127.0.0.2" # where no server listens
 	}
 	if c := report.Pools[1]; c.Health != healthcheck.Down || c.Checks[0].Reason != "connection refused" || c.Real.String() != "192.0.2.12:80" {
 		t.Errorf("the second candidate is %+v", c)
+	}
+}
+
+func TestCheckProbeRunsChecksWithSecrets(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("X-Token") != "S3CR3T" {
+			http.NotFound(w, r)
+		}
+	}))
+	defer server.Close()
+	file := filepath.Join(t.TempDir(), "token")
+	if err := os.WriteFile(file, []byte("S3CR3T"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	path := probed(t, server.Listener.Addr().(*net.TCPAddr).Port, fmt.Sprintf("type = \"http\"\nheaders = { X-Token = { file = %q } }\n", file))
+	status, stdout, stderr := haldir("check", "--probe", "-c", path, "--node", "lvs1")
+	if status != exitDone || !strings.Contains(stdout, "192.0.2.11:80  in  weight 3") {
+		t.Errorf("status %d, output:\n%s%s", status, stdout, stderr)
 	}
 }
 

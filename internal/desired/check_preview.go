@@ -3,7 +3,6 @@ package desired
 import (
 	"cmp"
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
@@ -38,10 +37,8 @@ type CandidateCheck struct {
 // a running director can check because they go through its IPVS table.
 func (p *Probes) Here() (here, elsewhere []healthcheck.Target) {
 	for _, t := range p.Targets {
-		unnamed := t
-		unnamed.ID = ""
 		switch {
-		case p.ids[unnamed] == "": // a tracker, not a service
+		case p.Tracked[t.ID]: // a tracker, not a service
 		case t.Mark != 0:
 			elsewhere = append(elsewhere, t)
 		default:
@@ -91,5 +88,5 @@ func Preview(cfg *config.Config, p *Probes, health map[string]healthcheck.Verdic
 			out = append(out, c)
 		}
 	}
-	return slices.Clip(out)
+	return out
 }
