@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/mark"
 	"github.com/haldir-lb/haldir/internal/plain"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -38,15 +39,12 @@ func skipDrained(s *ipvsctl.Service) {
 
 // marks returns the rules that mark the packets of a firewall-mark service at one listener.
 func marks(s config.Service, listen netip.AddrPort) []mark.Rule {
-	ranges := s.MarkedAt(listen)
-	rules := make([]mark.Rule, len(ranges))
-	for i, r := range ranges {
-		rules[i] = mark.Rule{
+	return lists.Map(s.MarkedAt(listen), func(r config.Range) mark.Rule {
+		return mark.Rule{
 			Mark: s.FWMark, Protocol: uint8(protocolOf(s)), FromPort: r.FromPort, ToPort: r.ToPort,
 			Addresses: []mark.Span{{From: r.From, To: r.To}},
 		}
-	}
-	return rules
+	})
 }
 
 // persistencePrefix returns the length of the prefix by which persistence groups clients.
@@ -63,10 +61,6 @@ func ListenerName(s config.Service, listen netip.AddrPort) string {
 	if s.FWMark == 0 {
 		return listen.String()
 	}
-	ranges := s.MarkedAt(listen)
-	words := make([]string, len(ranges))
-	for i, r := range ranges {
-		words[i] = r.String()
-	}
+	words := lists.Map(s.MarkedAt(listen), config.Range.String)
 	return fmt.Sprintf("fwmark %d: %s", s.FWMark, plain.List(words))
 }

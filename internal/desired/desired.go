@@ -13,6 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/mark"
 	"github.com/haldir-lb/haldir/internal/netif"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -107,13 +108,11 @@ func Compute(in Inputs) State {
 		d.Routing.Routes = append(d.Routing.Routes, moving.Routes...)
 		d.Routing.Rules = append(d.Routing.Rules, moving.Rules...)
 	}
-	var pooled []member
 	for listen, s := range config.Listeners(in.Config.Services) {
 		s := s.At(listen)
 		router, key := s.Router(listen), ServiceKey(s, listen)
-		role, members := in.Roles[router], members(&s, listen, &in, pooled[:0])
-		pooled = members
-		pool := decidePool(s.Pool, members, in.Pools[key].Quorum, in.Now)
+		role := in.Roles[router]
+		pool := decidePool(s.Pool, members(&s, listen, &in), in.Pools[key].Quorum, in.Now)
 		if pool.Unreached && in.Served[key] {
 			pool.State = PoolOK
 		}
@@ -198,12 +197,11 @@ func DestKey(real config.Real, listen netip.AddrPort) ipvsctl.DestKey {
 	return ipvsctl.DestKey{Address: real.Address, Port: cmp.Or(real.Port, listen.Port())}
 }
 
-// members returns the real servers of a service with their health. It appends them to out, which must
-// be empty, to reuse its memory.
-func members(s *config.Service, listen netip.AddrPort, in *Inputs, out []member) []member {
-	checked := s.Checked()
+// members returns the real servers of a service with their health.
+func members(s *config.Service, listen netip.AddrPort, in *Inputs) []member {
+	out, checked := make([]member, len(s.Real)), s.Checked()
 	for i := range s.Real {
-		out = append(out, member{weight: s.Real[i].Weight, health: healthcheck.Up})
+		out[i] = member{weight: s.Real[i].Weight, health: healthcheck.Up}
 		if len(in.Overrides) > 0 {
 			out[i].apply(in.Overrides.Of(s.Name, s.Real[i]))
 		}
@@ -274,9 +272,7 @@ func Routers(cfg *config.Config) []vrrp.RouterConfig {
 		if v.HMAC != "" {
 			r.HMAC = &vrrp.HMAC{Mode: vrrp.HMACMode(v.HMAC)} // the director adds the keys
 		}
-		for _, prefix := range v.Addresses {
-			r.Addresses = append(r.Addresses, prefix.Addr())
-		}
+		r.Addresses = lists.Map(v.Addresses, netip.Prefix.Addr)
 		if len(v.Addresses) == 0 {
 			r.Addresses = []netip.Addr{dummyAddress}
 		}
@@ -290,9 +286,5 @@ func Routers(cfg *config.Config) []vrrp.RouterConfig {
 
 // ServiceKeys returns the keys of a service at all of its listeners.
 func ServiceKeys(s config.Service) []ipvsctl.ServiceKey {
-	keys := make([]ipvsctl.ServiceKey, len(s.Listen))
-	for i, listen := range s.Listen {
-		keys[i] = ServiceKey(s, listen)
-	}
-	return keys
+	return lists.Map(s.Listen, func(listen netip.AddrPort) ipvsctl.ServiceKey { return ServiceKey(s, listen) })
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/plain"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -34,15 +35,12 @@ func (all Overrides) Of(service string, real config.Real) []control.Override {
 
 // PeerOrders returns the overrides in the form in which the other directors receive them.
 func (all Overrides) PeerOrders() []peer.Order {
-	var list []peer.Order
-	for _, o := range all {
-		what := o.What
-		if what == control.OverrideWeight {
-			what = fmt.Sprintf("weight %d", o.Weight)
+	return lists.Map(all, func(o Override) peer.Order {
+		if o.What == control.OverrideWeight {
+			o.What = o.String()
 		}
-		list = append(list, peer.Order{Service: o.Service, Real: o.Real, What: what})
-	}
-	return list
+		return peer.Order{Service: o.Service, Real: o.Real, What: o.What}
+	})
 }
 
 func (m *member) apply(list []control.Override) {
@@ -61,31 +59,21 @@ func (m *member) apply(list []control.Override) {
 // FindReal returns the real server with a name as an operator types it: its address, with a port if
 // the service has several real servers at that address.
 func FindReal(c *config.Config, service, name string) (config.Service, config.Real, error) {
-	i := slices.IndexFunc(c.Services, func(s config.Service) bool { return s.Name == service })
-	if i < 0 {
-		var names []string
-		for _, s := range c.Services {
-			names = append(names, s.Name)
-		}
-		return config.Service{}, config.Real{}, control.Invalid("there is no service %q; there are: %s", service, plain.List(names))
+	s, exists := lists.Find(c.Services, func(s config.Service) bool { return s.Name == service })
+	if !exists {
+		names := lists.Map(c.Services, func(s config.Service) string { return s.Name })
+		return s, config.Real{}, control.Invalid("there is no service %q; there are: %s", service, plain.List(names))
 	}
-	s := c.Services[i]
 	if addr, err := netip.ParseAddr(strings.Trim(name, "[]")); err == nil {
 		name = addr.String()
 	} else if at, err := netip.ParseAddrPort(name); err == nil {
 		name = at.String()
 	}
-	var found []config.Real
-	var names []string
-	for _, r := range s.Real {
-		names = append(names, r.String())
-		if r.String() == name {
-			return s, r, nil
-		}
-		if r.Address.String() == name || withListenersPort(s, r, name) {
-			found = append(found, r)
-		}
+	names := lists.Map(s.Real, config.Real.String)
+	if i := slices.Index(names, name); i >= 0 {
+		return s, s.Real[i], nil
 	}
+	found := lists.Filter(s.Real, func(r config.Real) bool { return r.Address.String() == name || withListenersPort(s, r, name) })
 	switch len(found) {
 	case 1:
 		return s, found[0], nil
@@ -150,8 +138,7 @@ func (all Overrides) Obey(c *config.Config, order control.Order, by string, now 
 // DropUnconfigured returns the overrides of configured real servers, and a message for each removed one.
 func (all Overrides) DropUnconfigured(c *config.Config) (kept Overrides, dropped []string) {
 	for _, o := range all {
-		_, real, err := FindReal(c, o.Service, o.Real)
-		if err != nil || real.String() != o.Real {
+		if _, real, err := FindReal(c, o.Service, o.Real); err != nil || real.String() != o.Real {
 			dropped = append(dropped, fmt.Sprintf("removed the override %q of real server %s of service %q, set by %s: this real server is no longer configured", o.String(), o.Real, o.Service, o.By))
 			continue
 		}

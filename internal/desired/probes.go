@@ -8,6 +8,7 @@ import (
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/secret"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -139,14 +140,11 @@ func (p *Probes) TargetsAt(s *config.Service, i int, listen netip.AddrPort) []he
 
 // TargetsOf returns the targets of a real server at a listener.
 func (p *Probes) TargetsOf(s config.Service, real config.Real, listen netip.AddrPort) []healthcheck.Target {
-	checks := s.ChecksOf(real)
-	targets := make([]healthcheck.Target, len(checks))
-	for i, c := range checks {
+	return lists.Map(s.ChecksOf(real), func(c config.Check) healthcheck.Target {
 		t := p.probe(s, c, real, listen)
 		t.ID = p.ids[t]
-		targets[i] = t
-	}
-	return targets
+		return t
+	})
 }
 
 // Has reports whether there is a target with that ID.
@@ -158,10 +156,7 @@ func JudgeReal(s *config.Service, targets []healthcheck.Target, health map[strin
 	if len(targets) == 1 {
 		return health[targets[0].ID]
 	}
-	verdicts := make([]healthcheck.Verdict, len(targets))
-	for i, t := range targets {
-		verdicts[i] = health[t.ID]
-	}
+	verdicts := lists.Map(targets, func(t healthcheck.Target) healthcheck.Verdict { return health[t.ID] })
 	if s.HealthyWhen == "any" {
 		return healthcheck.Any(verdicts)
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -58,7 +59,7 @@ func Losses(old, next *config.Config, roles map[string]Role, others map[string]O
 	}
 	was, now := config.Different(old, next)
 	for _, s := range was {
-		i := slices.IndexFunc(now, func(n config.Service) bool { return n.Name == s.Name })
+		kept, stays := lists.Find(now, func(n config.Service) bool { return n.Name == s.Name })
 		ends := "open connections are cut"
 		if s.Pool.Drain > 0 {
 			ends = fmt.Sprintf("open connections have %v to end", s.Pool.Drain)
@@ -66,17 +67,17 @@ func Losses(old, next *config.Config, roles map[string]Role, others map[string]O
 		if !slices.ContainsFunc(s.Listen, func(l netip.AddrPort) bool { return roles[s.Router(l)].Holds() }) {
 			continue
 		}
-		if i < 0 {
+		if !stays {
 			addf("service %q is removed: %s", s.Name, ends)
 			continue
 		}
 		for _, l := range s.Listen {
-			if !slices.Contains(now[i].Listen, l) {
+			if !slices.Contains(kept.Listen, l) {
 				addf("service %q no longer listens on %s: %s", s.Name, l, ends)
 			}
 		}
 		for _, r := range s.Real {
-			if !slices.ContainsFunc(now[i].Real, func(n config.Real) bool { return n.String() == r.String() }) {
+			if !slices.ContainsFunc(kept.Real, func(n config.Real) bool { return n.String() == r.String() }) {
 				addf("real server %s of service %q is removed: %s", r, s.Name, ends)
 			}
 		}

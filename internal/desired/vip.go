@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/netif"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -50,15 +51,10 @@ func attributes(v config.VRRP) map[netif.Address]netif.Attributes {
 
 // Routing returns the routes and rules that move with a virtual router.
 func Routing(v config.VRRP) netif.Routing {
-	var r netif.Routing
-	for _, route := range v.Routes {
-		r.Routes = append(r.Routes, netif.VirtualRoute(route))
-
+	return netif.Routing{
+		Routes: lists.Map(v.Routes, func(r config.Route) netif.VirtualRoute { return netif.VirtualRoute(r) }),
+		Rules:  lists.Map(v.Rules, func(r config.Rule) netif.VirtualRule { return netif.VirtualRule(r) }),
 	}
-	for _, rule := range v.Rules {
-		r.Rules = append(r.Rules, netif.VirtualRule(rule))
-	}
-	return r
 }
 
 // VirtualLink returns the interface with the MAC address of a virtual router, and false if the router
