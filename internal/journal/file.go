@@ -2,6 +2,7 @@ package journal
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,15 +17,8 @@ import (
 // maxFile bounds the size of a file, in octets.
 const maxFile = 4 << 20
 
-// file is two files: path, and its predecessor. Each line is an Event as JSON. Other lines are
+// predecessor returns the older of the two files of a journal. Each line of them is an Event as JSON. Other lines are
 // skipped, such as one that a crash cut off.
-type file struct {
-	path string
-	open *os.File
-	size int64
-	torn bool // the last line may be incomplete
-}
-
 func predecessor(path string) string { return path + ".1" }
 
 // Path returns the newest file of the journal in a state directory.
@@ -36,14 +30,12 @@ func Read(path string) ([]Event, error) {
 	return read(path, func(err error) error { return err })
 }
 
-// read returns the events on disk, and sets damaged files aside.
-func (f *file) read() ([]Event, error) {
-	return read(f.path, func(err error) error {
-		if damaged, ok := errors.AsType[*statefile.Damaged](err); ok && !errors.Is(err, statefile.ErrStuck) {
-			return damaged.SetAside()
-		}
-		return err
-	})
+// setAside renames a damaged file, unless its disk is stuck.
+func setAside(err error) error {
+	if damaged, ok := errors.AsType[*statefile.Damaged](err); ok && !errors.Is(err, statefile.ErrStuck) {
+		return damaged.SetAside()
+	}
+	return err
 }
 
 // read reads both files. It calls failed with the error of each existing file that cannot be read, and
@@ -70,8 +62,8 @@ func read(path string, failed func(error) error) ([]Event, error) {
 	return events, errors.Join(errs...)
 }
 
-// append writes events and returns when they are on disk.
-func (f *file) append(events []Event) error {
+// store appends events to the newest file, and returns when they are on disk.
+func store(path string, events []Event) error {
 	var lines bytes.Buffer
 	encoder := json.NewEncoder(&lines) // ends each value with a newline
 	for i := range events {
@@ -79,66 +71,41 @@ func (f *file) append(events []Event) error {
 			return err
 		}
 	}
-	if err := f.prepare(int64(lines.Len())); err != nil {
+	f, err := open(path, int64(lines.Len()))
+	if err != nil {
 		return err
 	}
-	data := lines.Bytes()
-	if f.torn {
-		data = append([]byte("\n"), data...)
+	defer f.Close()
+	if err = endLine(f); err == nil {
+		_, err = lines.WriteTo(f)
 	}
-	n, err := f.open.Write(data)
-	f.size += int64(n)
-	f.torn = n > 0 && n < len(data) || n == 0 && f.torn
-	if err == nil {
-		err = f.open.Sync()
-	}
-	if err != nil {
-		return errors.Join(fmt.Errorf("writing events: %w", err), f.close())
+	if err = cmp.Or(err, f.Sync()); err != nil {
+		return fmt.Errorf("writing events: %w", err)
 	}
 	return nil
 }
 
-// prepare opens the file, and starts a new one if more octets would not fit.
-func (f *file) prepare(more int64) error {
-	if err := f.reopen(); err != nil || f.size == 0 || f.size+more <= maxFile {
-		return err
-	}
-	if err := f.close(); err != nil {
-		return err
-	}
-	if err := os.Rename(f.path, predecessor(f.path)); err != nil {
-		return err
-	}
-	return f.reopen()
-}
-
-// reopen opens the file unless it is open.
-func (f *file) reopen() (err error) {
-	if f.open != nil {
-		return nil
-	}
-	if err := os.MkdirAll(filepath.Dir(f.path), 0o755); err != nil {
-		return err
-	}
-	if f.open, err = os.OpenFile(f.path, os.O_CREATE|os.O_RDWR|os.O_APPEND, 0o640); err != nil {
-		return err
-	}
-	end := []byte{'\n'}
-	if f.size, err = f.open.Seek(0, io.SeekEnd); err == nil && f.size > 0 {
-		_, err = f.open.ReadAt(end, f.size-1)
+// open opens the newest file, and starts a new one if more octets would not fit.
+func open(path string, more int64) (*os.File, error) {
+	err := os.MkdirAll(filepath.Dir(path), 0o755)
+	if info, missing := os.Stat(path); missing == nil && info.Size() > 0 && info.Size()+more > maxFile {
+		err = os.Rename(path, predecessor(path))
 	}
 	if err != nil {
-		return errors.Join(err, f.close())
+		return nil, err
 	}
-	f.torn = end[0] != '\n'
-	return nil
+	return os.OpenFile(path, os.O_CREATE|os.O_RDWR|os.O_APPEND, 0o640)
 }
 
-func (f *file) close() error {
-	if f.open == nil {
-		return nil
+// endLine ends the last line of a file if a crash or a full disk has cut it off.
+func endLine(f *os.File) error {
+	size, err := f.Seek(0, io.SeekEnd)
+	if err != nil || size == 0 {
+		return err
 	}
-	err := f.open.Close()
-	f.open = nil
+	last := make([]byte, 1)
+	if _, err = f.ReadAt(last, size-1); err == nil && last[0] != '\n' {
+		_, err = f.WriteString("\n")
+	}
 	return err
 }

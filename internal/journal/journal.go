@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/wake"
 )
 
@@ -14,7 +15,7 @@ const keep = 4096
 
 // Journal is safe for concurrent use.
 type Journal struct {
-	file file
+	path string // of the newest file
 
 	mu      sync.Mutex
 	events  []Event       // guarded by mu; at most keep, by ID
@@ -35,7 +36,7 @@ type Journal struct {
 // New returns a journal whose newest file is path. It does not access the disk before Start.
 func New(path string) *Journal {
 	return &Journal{
-		file: file{path: path}, changed: make(chan struct{}), wake: make(chan struct{}, 1),
+		path: path, changed: make(chan struct{}), wake: make(chan struct{}, 1),
 		recalled: make(chan struct{}), stop: make(chan struct{}), stopped: make(chan struct{}),
 	}
 }
@@ -69,13 +70,7 @@ func (j *Journal) Add(e Event) {
 func (j *Journal) After(id uint64, since time.Time) ([]Event, <-chan struct{}) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	var found []Event
-	for _, e := range j.events {
-		if e.ID > id && !e.At.Before(since) {
-			found = append(found, e)
-		}
-	}
-	return found, j.changed
+	return lists.Filter(j.events, func(e Event) bool { return e.ID > id && !e.At.Before(since) }), j.changed
 }
 
 // Recalled returns a channel that is closed when the events of earlier runs are in memory, or cannot
@@ -135,7 +130,7 @@ const (
 // run owns the files.
 func (j *Journal) run() {
 	defer close(j.stopped)
-	earlier, err := j.file.read()
+	earlier, err := read(j.path, setAside)
 	if err != nil {
 		j.mu.Lock()
 		j.damage = "earlier events are missing: " + err.Error()
@@ -150,7 +145,6 @@ func (j *Journal) run() {
 		select {
 		case <-j.stop:
 			j.write()
-			_ = j.file.close()
 			return
 		case <-j.wake:
 			if waiting {
@@ -173,7 +167,7 @@ func (j *Journal) write() bool {
 	if len(events) == 0 {
 		return true
 	}
-	err := j.file.append(events)
+	err := store(j.path, events)
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if err != nil {
