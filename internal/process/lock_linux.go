@@ -44,7 +44,7 @@ func LockAs(dir, name string) (*os.File, error) {
 // no lock itself.
 func Locked(dir, name string) (bool, error) {
 	path := filepath.Join(dir, name)
-	if info, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) || err == nil && !info.Mode().IsRegular() {
+	if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
 		return false, nil
 	}
 	f, err := os.Open(path)

@@ -5,8 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"sync"
-
-	"github.com/haldir-lb/haldir/internal/wake"
 )
 
 // outbox is a queue in which a message replaces an older one of the same kind and key. Any number
@@ -16,7 +14,7 @@ type outbox struct {
 	queue   *list.List             // of queued, in order of delivery; guarded by mu
 	waiting map[name]*list.Element // the elements of queue; guarded by mu
 	closed  bool                   // guarded by mu
-	wake    chan struct{}          // closed with the outbox
+	changed sync.Cond              // of mu: a message was put, or the outbox was closed
 }
 
 // name identifies the messages that replace one another.
@@ -34,7 +32,9 @@ type outgoing struct {
 }
 
 func newOutbox() *outbox {
-	return &outbox{queue: list.New(), waiting: make(map[name]*list.Element), wake: make(chan struct{}, 1)}
+	o := &outbox{queue: list.New(), waiting: make(map[name]*list.Element)}
+	o.changed.L = &o.mu
+	return o
 }
 
 func (o *outbox) put(kind, key string, body any) error {
@@ -52,30 +52,21 @@ func (o *outbox) put(kind, key string, body any) error {
 		o.queue.Remove(older)
 	}
 	o.waiting[n] = o.queue.PushBack(queued{n, data})
-	wake.Up(o.wake)
+	o.changed.Signal()
 	return nil
 }
 
 // take waits for the next message. It returns false if the outbox was closed.
 func (o *outbox) take() ([]byte, bool) {
-	for {
-		if data, ok := o.next(); ok {
-			return data, true
-		}
-		if _, open := <-o.wake; !open {
-			return nil, false
-		}
-	}
-}
-
-func (o *outbox) next() ([]byte, bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	first := o.queue.Front()
-	if first == nil || o.closed {
+	for o.queue.Len() == 0 && !o.closed {
+		o.changed.Wait()
+	}
+	if o.closed {
 		return nil, false
 	}
-	q := o.queue.Remove(first).(queued)
+	q := o.queue.Remove(o.queue.Front()).(queued)
 	delete(o.waiting, q.name)
 	return q.data, true
 }
@@ -83,8 +74,6 @@ func (o *outbox) next() ([]byte, bool) {
 func (o *outbox) close() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if !o.closed {
-		o.closed = true
-		close(o.wake)
-	}
+	o.closed = true
+	o.changed.Signal()
 }

@@ -12,17 +12,15 @@ import (
 func drained(t *testing.T, o *outbox) []string {
 	t.Helper()
 	var got []string
-	for {
-		data, ok := o.next()
-		if !ok {
-			return got
-		}
+	for o.queue.Len() > 0 {
+		data, _ := o.take()
 		var m Message
 		if err := json.Unmarshal(data, &m); err != nil {
 			t.Fatalf("the outbox holds %q: %v", data, err)
 		}
 		got = append(got, m.Kind+":"+string(m.Body))
 	}
+	return got
 }
 
 func TestOutboxKeepsTheNewestOfAKindAndKey(t *testing.T) {

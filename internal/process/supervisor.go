@@ -10,6 +10,8 @@ import (
 	"os/signal"
 	"syscall"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // ErrCrashLoop is returned by Run if the speaker or the director kept dying.
@@ -118,8 +120,7 @@ func (s *supervisor) run() error {
 	return errors.Join(err, s.stop())
 }
 
-func (s *supervisor) open() error {
-	var err error
+func (s *supervisor) open() (err error) {
 	if s.lock, err = Lock(s.RunDir); err != nil {
 		return err
 	}
@@ -161,10 +162,9 @@ func (s *supervisor) openMemory() descriptor {
 }
 
 // connect opens the supervisor's own link to the director.
-func (s *supervisor) connect() error {
+func (s *supervisor) connect() (err error) {
 	own := os.NewFile(uintptr(s.ends[Supervisor][Director]), "director")
 	delete(s.ends[Supervisor], Director)
-	var err error
 	s.director, err = NewConn(own, s.Log)
 	return err
 }
@@ -187,11 +187,8 @@ func (s *supervisor) close() {
 	}
 }
 
-func (s *supervisor) childStates() (all []Child) {
-	for _, role := range childRoles {
-		all = append(all, s.children[role].Child)
-	}
-	return all
+func (s *supervisor) childStates() []Child {
+	return lists.Map(childRoles, func(role Role) Child { return s.children[role].Child })
 }
 
 // sendChildren sends the state of all children to the director.
