@@ -18,13 +18,8 @@ type announcements struct {
 
 // silence stops the announcements that are no longer desired. It starts none.
 func (n *announcements) silence(d desired.State) {
-	stops := n.epochs == nil
-	for target := range n.epochs {
-		_, stays := d.Announce[target]
-		stops = stops || !stays
-	}
-	if stops {
-		n.host.Announce(n.continuing(d), false)
+	if kept := n.continuing(d); n.epochs == nil || len(kept) < len(n.epochs) {
+		n.host.Announce(kept, false)
 	}
 }
 

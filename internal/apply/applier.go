@@ -43,10 +43,11 @@ type Applier struct {
 	log    *slog.Logger
 	record func(journal.Event) // adds an event to the journal
 
-	wake      chan struct{}             // starts an application
-	linkUp    atomic.Bool               // an interface came up, perhaps a new one without our kernel parameters
-	staleSync atomic.Bool               // the synchronisation daemons have to be restarted
-	began     atomic.Pointer[time.Time] // when the current application began; nil if there is none
+	wake         chan struct{}             // starts an application
+	rulesChanged chan struct{}             // nftables has changed
+	linkUp       atomic.Bool               // an interface came up, perhaps a new one without our kernel parameters
+	staleSync    atomic.Bool               // the synchronisation daemons have to be restarted
+	began        atomic.Pointer[time.Time] // when the current application began; nil if there is none
 
 	mu      sync.Mutex                    // guards the fields of this block
 	work    Work                          // the latest desired state
@@ -72,8 +73,8 @@ type Applier struct {
 	routeConflicts conflicts[string]
 	schedulers     map[string]bool // those that the kernel has, as far as is known
 	services       *serviceRecord
-	syncs          *syncRecord
-	rules          ruleWatch
+	syncs          []ipvsctl.SyncDaemon // the content of syncsPath
+	watchesRules   bool                 // see watchRules
 }
 
 // New returns an Applier that starts with the records of a previous process in the run directory.
@@ -84,8 +85,8 @@ func New(host Host, runDir string, log *slog.Logger, record func(journal.Event),
 	if err != nil {
 		damaged("IPVS services that are no longer configured will not be removed", err)
 	}
-	syncs, err := openSyncRecord(runDir)
-	if err != nil {
+	var syncs []ipvsctl.SyncDaemon
+	if err := statefile.Load(syncsPath(runDir), &syncs); err != nil {
 		damaged("synchronisation daemons that are no longer configured will not be stopped", err)
 	}
 	if err := statefile.Load(timeoutsPath(runDir), new(ipvsctl.HeldTimeouts)); err != nil {
@@ -94,7 +95,7 @@ func New(host Host, runDir string, log *slog.Logger, record func(journal.Event),
 	a := &Applier{
 		host: host, runDir: runDir, log: log, record: record,
 		wake: make(chan struct{}, 1), changed: make(chan struct{}), trouble: make(chan struct{}, 1),
-		announcements: announcements{host: host}, services: services, syncs: syncs, rules: ruleWatch{changed: make(chan struct{}, 1)},
+		announcements: announcements{host: host}, services: services, syncs: syncs, rulesChanged: make(chan struct{}, 1),
 	}
 	a.mayExist.links, a.mayExist.routes, a.schedulers = true, true, make(map[string]bool)
 	return a
@@ -182,7 +183,7 @@ func (a *Applier) Run(ctx context.Context) error {
 			if !a.table.suspicious(f) {
 				continue
 			}
-		case <-a.rules.changed:
+		case <-a.rulesChanged:
 			if a.repairMarks(ctx) != nil {
 				timer.Reset(retryAfter)
 			}

@@ -50,17 +50,14 @@ func Cleanup(ctx context.Context, runDir string, host Host, network vrrp.Network
 	if err != nil {
 		return fmt.Errorf("reading the addresses of the host: %w", err)
 	}
-	left := make(map[netip.Addr]bool)
-	for _, p := range present {
-		if p.Ours {
-			left[p.Prefix.Addr()] = true
-		}
+	left := func(a netip.Addr) bool {
+		return slices.ContainsFunc(present, func(p netif.PresentAddress) bool { return p.Ours && p.Prefix.Addr() == a })
 	}
 	var last CleanupPlan
 	errs := []error{statefile.Load(planPath(runDir), &last)}
 	var wait sync.WaitGroup
 	for _, router := range last.Routers {
-		if slices.ContainsFunc(router.Addresses, func(a netip.Addr) bool { return left[a] }) {
+		if slices.ContainsFunc(router.Addresses, left) {
 			wait.Go(func() {
 				if err := resign(ctx, router, network, log); err != nil {
 					log.Warn("cannot resign for a crashed node", "router", router.Name, "error", err)

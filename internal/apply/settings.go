@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/mark"
 	"github.com/haldir-lb/haldir/internal/statefile"
 	"github.com/haldir-lb/haldir/internal/wake"
@@ -61,13 +62,6 @@ func setTimeouts(ctx context.Context, runDir string, host ipvsctl.TimeoutHandle,
 	})
 }
 
-// ruleWatch reports changes of nftables. Other programs flush all tables when they load theirs, and
-// firewall-mark services get no packets until our rules are restored.
-type ruleWatch struct {
-	changed chan struct{}
-	started bool
-}
-
 // setMarks sets the rules that mark packets. The kernel need not have nftables unless a service is
 // or was matched by firewall mark.
 func (a *Applier) setMarks(ctx context.Context, rules []mark.Rule) error {
@@ -82,14 +76,15 @@ func (a *Applier) setMarks(ctx context.Context, rules []mark.Rule) error {
 	return err
 }
 
-// watchRules starts to watch nftables as soon as we have rules there.
+// watchRules starts to watch nftables as soon as we have rules there. Other programs flush all tables when they load
+// theirs, and firewall-mark services get no packets until our rules are restored.
 func (a *Applier) watchRules(ctx context.Context) {
-	if !a.mayExist.marks || a.rules.started {
+	if !a.mayExist.marks || a.watchesRules {
 		return
 	}
-	a.rules.started = true
+	a.watchesRules = true
 	go wake.Retry(ctx, a.log, "watching nftables", func(ctx context.Context) error {
-		return a.host.WatchRules(ctx, func() { wake.Up(a.rules.changed) })
+		return a.host.WatchRules(ctx, func() { wake.Up(a.rulesChanged) })
 	})
 }
 
@@ -106,34 +101,23 @@ func (a *Applier) repairMarks(ctx context.Context) error {
 	return err
 }
 
-// syncRecord is the record of our synchronisation daemons, including those that are no longer
-// configured.
-type syncRecord struct {
-	path    string
-	current []ipvsctl.SyncDaemon
-}
+// syncsPath returns the record of our synchronisation daemons, including those that are no longer configured.
+func syncsPath(runDir string) string { return filepath.Join(runDir, "connection-sync.json") }
 
-func openSyncRecord(runDir string) (*syncRecord, error) {
-	r := &syncRecord{path: filepath.Join(runDir, "connection-sync.json")}
-	return r, statefile.Load(r.path, &r.current)
-}
+// ownsSync reports whether a running daemon is in the record.
+func (a *Applier) ownsSync(d ipvsctl.SyncDaemon) bool { return slices.ContainsFunc(a.syncs, d.Same) }
 
-// owns reports whether a running daemon is in the record.
-func (r *syncRecord) owns(d ipvsctl.SyncDaemon) bool {
-	return slices.ContainsFunc(r.current, d.Same)
-}
-
-// keep replaces the record.
-func (r *syncRecord) keep(daemons []ipvsctl.SyncDaemon) error {
-	if slices.Equal(daemons, r.current) {
+// recordSyncs replaces the record.
+func (a *Applier) recordSyncs(daemons []ipvsctl.SyncDaemon) error {
+	if slices.Equal(daemons, a.syncs) {
 		return nil
 	}
-	err := statefile.Remove(r.path)
+	err := statefile.Remove(syncsPath(a.runDir))
 	if len(daemons) > 0 {
-		err = statefile.Save(r.path, daemons)
+		err = statefile.Save(syncsPath(a.runDir), daemons)
 	}
 	if err == nil {
-		r.current = daemons
+		a.syncs = daemons
 	}
 	return err
 }
@@ -148,32 +132,27 @@ func (a *Applier) RestartSync() {
 
 // setSync starts and stops the synchronisation daemons. It records them before it starts them.
 func (a *Applier) setSync(ctx context.Context, desired []ipvsctl.SyncDaemon) (ipvsctl.SyncResult, error) {
-	if len(desired) == 0 && len(a.syncs.current) == 0 {
+	if len(desired) == 0 && len(a.syncs) == 0 {
 		return ipvsctl.SyncResult{}, nil
 	}
-	both := slices.Clone(a.syncs.current)
-	for _, d := range desired {
-		if !slices.ContainsFunc(both, d.Same) {
-			both = append(both, d)
-		}
-	}
-	unrecorded := a.syncs.keep(both)
+	added := lists.Filter(desired, func(d ipvsctl.SyncDaemon) bool { return !a.ownsSync(d) })
+	unrecorded := a.recordSyncs(slices.Concat(a.syncs, added))
 	var stopped []string
 	if a.staleSync.Swap(false) {
-		result, err := ipvsctl.ReconcileSync(ctx, a.host.IPVS(), nil, a.syncs.owns)
+		result, err := ipvsctl.ReconcileSync(ctx, a.host.IPVS(), nil, a.ownsSync)
 		if err != nil || len(result.Failed) > 0 {
 			a.staleSync.Store(true)
 			return result, errors.Join(unrecorded, err)
 		}
 		stopped = result.Changes
 	}
-	result, err := ipvsctl.ReconcileSync(ctx, a.host.IPVS(), desired, a.syncs.owns)
+	result, err := ipvsctl.ReconcileSync(ctx, a.host.IPVS(), desired, a.ownsSync)
 	result.Changes = append(stopped, result.Changes...)
 	for _, change := range result.Changes {
 		a.log.Info("connection sync", "op", change)
 	}
 	if err == nil && unrecorded == nil && len(result.Failed) == 0 {
-		err = a.syncs.keep(desired)
+		err = a.recordSyncs(desired)
 	}
 	return result, errors.Join(unrecorded, err)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/journal"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/netif"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -128,9 +129,7 @@ func (a *Applier) noteDrift(ops []ipvsctl.Op) {
 	t, now := &a.table, time.Now()
 	t.suspect = true
 	t.drift = Drift{At: now, Times: t.drift.Times + 1, Operations: len(ops)}
-	for _, op := range ops[:min(driftShown, len(ops))] {
-		t.drift.Repairs = append(t.drift.Repairs, op.String())
-	}
+	t.drift.Repairs = lists.Map(ops[:min(driftShown, len(ops))], ipvsctl.Op.String)
 	a.record(journal.Event{At: now, Kind: journal.KindDrift, Subject: "ipvs", To: "undone", Detail: summary(ops)})
 	a.log.Warn("undid another program's changes to the IPVS table", "operations", len(ops), "first", ops[0].String())
 }

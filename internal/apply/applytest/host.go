@@ -471,7 +471,7 @@ func (h *Host) Claimants(_ context.Context, ifname string, addresses []netip.Add
 	h.AskedOn[ifname] = true
 	h.Mu.Unlock()
 	claimants := make(map[netip.Addr]string)
-	for _, other := range h.Segment.others(h) {
+	for other := range h.Segment.others(h) {
 		all, _ := other.Addresses(context.Background())
 		for _, p := range all {
 			if slices.Contains(addresses, p.Prefix.Addr()) {
@@ -498,28 +498,21 @@ func (s *Segment) listen(h *Host) <-chan arp.Claim {
 	return s.listeners[h]
 }
 
-func (s *Segment) others(but *Host) []*Host {
+// others returns the listeners of all hosts but one.
+func (s *Segment) others(but *Host) map[*Host]chan arp.Claim {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var others []*Host
-	for h := range s.listeners {
-		if h != but {
-			others = append(others, h)
-		}
-	}
+	others := maps.Clone(s.listeners)
+	delete(others, but)
 	return others
 }
 
 // Announce sends a claim to all other hosts.
 func (s *Segment) Announce(from *Host, c arp.Claim) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for h, ch := range s.listeners {
-		if h != from {
-			select {
-			case ch <- c:
-			default: // the listener has ended
-			}
+	for _, heard := range s.others(from) {
+		select {
+		case heard <- c:
+		default: // the listener has ended
 		}
 	}
 }
