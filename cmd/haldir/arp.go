@@ -17,6 +17,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/facts"
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 type arpFlags struct {
@@ -71,12 +72,7 @@ type station struct {
 
 // count returns how many hosts have the address.
 func (o owners) count() int {
-	others := 0
-	for _, a := range o.Answers {
-		if !a.Own {
-			others++
-		}
-	}
+	others := len(lists.Filter(o.Answers, func(a station) bool { return !a.Own }))
 	if o.Here || others < len(o.Answers) {
 		return others + 1
 	}
@@ -85,12 +81,9 @@ func (o owners) count() int {
 
 // names lists the stations that have the address. It changes when the address moves.
 func (o owners) names() string {
-	list := []string{}
+	list := lists.Map(o.Answers, station.named)
 	if o.Here {
-		list = append(list, "this host")
-	}
-	for _, a := range o.Answers {
-		list = append(list, a.named())
+		list = slices.Insert(list, 0, "this host")
 	}
 	return cmp.Or(strings.Join(list, " and "), "no station")
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/desired"
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/facts"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/netif"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -125,17 +126,17 @@ func warnSegment(ctx context.Context, cfg *config.Config) config.Diagnostics {
 // with different addresses.
 func usedRouterIDs(cfg *config.Config, heard []facts.Advert) (found config.Diagnostics) {
 	for _, v := range cfg.VRRP {
-		i := slices.IndexFunc(heard, func(a facts.Advert) bool {
+		rival, used := lists.Find(heard, func(a facts.Advert) bool {
 			return a.Interface == v.Interface && a.VRID == v.RouterID && !slices.Contains(v.Peers, a.Source) &&
 				slices.ContainsFunc(v.VIPs(), func(own netip.Addr) bool { return own.Is4() == a.Source.Is4() }) &&
 				!slices.ContainsFunc(a.Addresses, func(address netip.Addr) bool { return slices.Contains(v.VIPs(), address) })
 		})
-		if v.Priority == 0 || i < 0 {
+		if v.Priority == 0 || !used {
 			continue
 		}
 		found = append(found, config.Diagnostic{
 			File: cfg.Files[0], Path: fmt.Sprintf("vrrp %q router_id", v.Name), Value: strconv.Itoa(int(v.RouterID)),
-			Message:    fmt.Sprintf("%s uses the same number for other addresses", heard[i].Source),
+			Message:    fmt.Sprintf("%s uses the same number for other addresses", rival.Source),
 			Suggestion: fmt.Sprintf("router_id = %d", freeRouterID(cfg, v, heard)),
 		})
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/desired"
 	"github.com/haldir-lb/haldir/internal/facts"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -88,12 +89,8 @@ func explainFailure(t config.Tracker, r healthcheck.Result, servers []facts.Serv
 	case t.Kind == config.TrackProcess && strings.Contains(r.Detail, track.OnlyContainer):
 		remedy = track.OnlyContainer
 	case t.Kind == config.TrackProcess:
-		var names []string
-		for _, s := range servers {
-			if s.Program != "" {
-				names = append(names, s.Program)
-			}
-		}
+		programs := lists.Map(servers, func(s facts.Server) string { return s.Program })
+		names := lists.Filter(programs, func(name string) bool { return name != "" })
 		slices.Sort(names)
 		if near := config.Nearest(t.Subject, slices.Compact(names)); near != t.Subject {
 			remedy = ifSet("did you mean %q?", near)
@@ -131,13 +128,9 @@ func findServer(t config.Tracker, servers []facts.Server) (where, how string) {
 
 // listenEverywhere returns the setting that makes a server listen on all addresses.
 func listenEverywhere(program string, port uint16) string {
-	switch program {
-	case "haproxy":
-		return fmt.Sprintf("use bind *:%d", port)
-	case "nginx":
-		return fmt.Sprintf("use listen %d", port)
-	case "apache2", "httpd":
-		return fmt.Sprintf("use Listen %d", port)
+	settings := map[string]string{"haproxy": "bind *:", "nginx": "listen ", "apache2": "Listen ", "httpd": "Listen "}
+	if setting, known := settings[program]; known {
+		return fmt.Sprintf("use %s%d", setting, port)
 	}
 	return "have it listen on all addresses"
 }
@@ -163,14 +156,13 @@ func proposeTrackers(cfg *config.Config, servers []facts.Server) (found config.D
 			})
 		}
 		serves := func(s facts.Server) bool { return slices.ContainsFunc(v.VIPs(), s.Accepts) }
-		i := slices.IndexFunc(servers, func(s facts.Server) bool { return usualServers[s.Program] && serves(s) })
-		if i < 0 { // a tracked program that clients do not reach
-			i = slices.IndexFunc(servers, func(s facts.Server) bool { return tracked(s) && !s.At.Addr().IsLoopback() })
+		s, runs := lists.Find(servers, func(s facts.Server) bool { return usualServers[s.Program] && serves(s) })
+		if !runs { // a tracked program that clients do not reach
+			s, runs = lists.Find(servers, func(s facts.Server) bool { return tracked(s) && !s.At.Addr().IsLoopback() })
 		}
-		if i < 0 {
+		if !runs {
 			continue
 		}
-		s := servers[i]
 		text := fmt.Sprintf("%s listens on port %d here, but nothing tells haldir whether it answers: ", s.Program, s.At.Port())
 		if !s.Accepts(loopback) {
 			if serves(s) && tracked(s) { // with net.ipv4.ip_nonlocal_bind, only its process can be tracked

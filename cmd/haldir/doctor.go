@@ -97,8 +97,7 @@ func (s *settings) readHost(ctx context.Context, required bool, waysTo ...netip.
 }
 
 // realServers lists the addresses of all real servers, except for the director itself.
-func realServers(cfg *config.Config) []netip.Addr {
-	var list []netip.Addr
+func realServers(cfg *config.Config) (list []netip.Addr) {
 	if cfg == nil {
 		return nil
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -96,12 +97,9 @@ func (f probeFlags) readKey() (probe.Key, error) {
 
 // visitDrill measures a drill that runs on another machine.
 func (s *settings) visitDrill(ctx context.Context, where string, f probeFlags) error {
-	key, err := f.readKey()
-	if err != nil {
-		return usage(err)
-	}
-	at, err := drillAddress(where)
-	if err != nil {
+	key, badKey := f.readKey()
+	at, badAddress := drillAddress(where)
+	if err := cmp.Or(badKey, badAddress); err != nil {
 		return usage(err)
 	}
 	visit := probe.Visit{Drill: at, Key: key, Standby: s.standby(ctx), Say: s.say}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/desired"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/simulate"
 )
 
@@ -16,9 +17,7 @@ import (
 func elect(cfg *config.Config) (outcomes []simulate.Outcome, wrong, doubts config.Diagnostics) {
 	var own []netip.Addr
 	if addresses, err := config.HostAddresses(); err == nil && cfg.Directs() {
-		for _, a := range addresses {
-			own = append(own, a.Prefix.Addr())
-		}
+		own = lists.Map(addresses, func(a config.HostAddress) netip.Addr { return a.Prefix.Addr() })
 	}
 	wrong = slices.Clone(cfg.Faults)
 	outcomes, problems := simulate.Elections(cfg, own, desired.Routers)

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/process"
 	"github.com/haldir-lb/haldir/realserver"
 )
@@ -162,14 +163,8 @@ func (s *settings) realserverStatus(ctx context.Context) error {
 
 // judge fills in the problems.
 func (s *serverStatus) judge() {
-	wrong := 0
-	for _, f := range s.Findings {
-		if !f.OK {
-			wrong++
-		}
-	}
-	if wrong > 0 {
-		s.Problems = append(s.Problems, count(wrong, "item")+" not as desired")
+	if wrong := lists.Filter(s.Findings, func(f realserver.Finding) bool { return !f.OK }); len(wrong) > 0 {
+		s.Problems = append(s.Problems, count(len(wrong), "item")+" not as desired")
 	}
 	if s.Running == nil || s.Keeper == nil {
 		return

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/wake"
 )
 
@@ -82,10 +83,7 @@ func (s *settings) order(ctx context.Context, order control.Order) error {
 
 // describeServer returns the overrides of a server and its state in the kernel.
 func describeServer(server control.Server) string {
-	var parts []string
-	for _, o := range server.Overrides {
-		parts = append(parts, o.String())
-	}
+	parts := lists.Map(server.Overrides, control.Override.String)
 	text := fmt.Sprintf("%s %s: %s", server.Service, server.Real, cmp.Or(listed(parts...), "as configured"))
 	if !server.Changed {
 		text += ", unchanged"
@@ -215,16 +213,14 @@ type progress struct {
 
 func newProgress(w io.Writer) *progress {
 	if !terminal(w) {
-		w = nil
+		w = io.Discard
 	}
 	return &progress{w: w}
 }
 
 func (p *progress) show(line string) {
-	if p.w != nil {
-		fmt.Fprintf(p.w, "\r\x1b[K%s", line)
-		p.shown = true
-	}
+	fmt.Fprintf(p.w, "\r\x1b[K%s", line)
+	p.shown = true
 }
 
 func (p *progress) end() {

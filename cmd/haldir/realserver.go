@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/process"
 	"github.com/haldir-lb/haldir/realserver"
 )
@@ -73,14 +74,8 @@ func realserverCluster(cfg *config.Config) realserver.Cluster {
 		service := service.At(listen)
 		out := realserver.Service{Name: service.Name, Protocol: service.Protocol, Forward: service.Forward, Listen: listen,
 			Redirect: service.Redirect, Tunnel: realserver.Tunnel(service.Attributes.Tunnel)}
-		for _, vip := range service.Addresses() {
-			if vip.Is4() == listen.Addr().Is4() {
-				out.VIPs = append(out.VIPs, vip)
-			}
-		}
-		for _, server := range service.Real {
-			out.Real = append(out.Real, netip.AddrPortFrom(server.Address, server.Port))
-		}
+		out.VIPs = lists.Filter(service.Addresses(), func(vip netip.Addr) bool { return vip.Is4() == listen.Addr().Is4() })
+		out.Real = lists.Map(service.Real, func(r config.Real) netip.AddrPort { return netip.AddrPortFrom(r.Address, r.Port) })
 		cluster.Services = append(cluster.Services, out)
 	}
 	return cluster

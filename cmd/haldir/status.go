@@ -15,6 +15,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/apply"
 	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/plain"
 	"github.com/haldir-lb/haldir/internal/verdict"
 	"github.com/haldir-lb/haldir/internal/wake"
@@ -385,10 +386,7 @@ func renderReal(b *strings.Builder, r control.RealStatus, now time.Time, p paint
 		weight = fmt.Sprint(*r.Weight)
 	}
 	fmt.Fprintf(b, "  %-21s %s weight %-5s active %-6d inactive ", r.Address, p.health(r.Health, fmt.Sprintf("%-9s", r.Health)), weight, r.Active)
-	var notes []string
-	for _, o := range r.Overrides {
-		notes = append(notes, renderOverride(o, now))
-	}
+	notes := lists.Map(r.Overrides, func(o control.Override) string { return renderOverride(o, now) })
 	notes = append(notes, ifSet("rising to weight %d", r.Rising), describeChecked(r.Checked))
 	if r.Health == "down" {
 		notes = append(notes, r.Reason, r.Detail, "since "+age(r.HealthSince, now))

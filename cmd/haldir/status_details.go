@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // renderDirector shows the last report of another director.
@@ -21,10 +22,9 @@ func renderDirector(b *strings.Builder, d control.DirectorStatus, p paint) {
 		config = p.bad(fmt.Sprintf("different configuration, %.8s", d.Digest))
 	}
 	fmt.Fprintf(b, "\ndirector %s at %s %s, %s  %s\n", p.head(d.Node), d.Address, heard, config, p.faint("haldir "+d.Release))
-	var routers []string
-	for _, r := range d.Routers {
-		routers = append(routers, fmt.Sprintf("%s %s (priority %d)", r.Name, r.State, r.Priority))
-	}
+	routers := lists.Map(d.Routers, func(r control.PeerRouter) string {
+		return fmt.Sprintf("%s %s (priority %d)", r.Name, r.State, r.Priority)
+	})
 	printLines(b, "  ", listed(routers...))
 	for _, j := range d.Judgements {
 		fmt.Fprintf(b, "  %s\n", p.middle(fmt.Sprintf("finds %s %s, here it is %s", j.Target, j.Theirs, j.Ours)))
@@ -50,10 +50,7 @@ func renderInterface(b *strings.Builder, i control.InterfaceStatus, p paint) {
 	if len(i.Dropped) == 0 {
 		return
 	}
-	var counts []string
-	for _, reason := range slices.Sorted(maps.Keys(i.Dropped)) {
-		counts = append(counts, fmt.Sprintf("%s %d", reason, i.Dropped[reason]))
-	}
+	counts := lists.Map(slices.Sorted(maps.Keys(i.Dropped)), func(reason string) string { return fmt.Sprint(reason, " ", i.Dropped[reason]) })
 	fmt.Fprintf(b, "\n%s over %s dropped VRRP packets: %s\n", p.head(i.Interface), i.Family, strings.Join(counts, ", "))
 	shown := min(len(i.Strangers), strangersShown)
 	for _, s := range i.Strangers[:shown] {

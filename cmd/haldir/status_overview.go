@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // cell is one field of a table.
@@ -19,12 +20,9 @@ type cell struct {
 
 // columns writes rows with aligned columns. The last column is not padded.
 func columns(b *strings.Builder, rows [][]cell) {
-	var widths []int
+	widths := make(map[int]int)
 	for _, row := range rows {
 		for i, c := range row {
-			if i == len(widths) {
-				widths = append(widths, 0)
-			}
 			widths[i] = max(widths[i], utf8.RuneCountInString(c.text))
 		}
 	}
@@ -50,11 +48,8 @@ func renderOverview(s control.Status, p paint) string {
 	if m := s.Maintenance; m != nil {
 		fmt.Fprintf(&b, "%s of %s %s\n\n", p.middle("MAINTENANCE"), s.Node, describeMaintenance(*m, s.At))
 	}
-	heading := func(names ...string) (row []cell) {
-		for _, name := range names {
-			row = append(row, cell{name, p.faint})
-		}
-		return row
+	heading := func(names ...string) []cell {
+		return lists.Map(names, func(name string) cell { return cell{name, p.faint} })
 	}
 	routers := [][]cell{heading("ROUTER", "STATE", "FOR", "PRIORITY", "ADDRESSES")}
 	units := [][]cell{heading("UNIT", "ROUTER", "STATE")}
@@ -175,10 +170,10 @@ func only(s control.Status, names []string) (control.Status, []string) {
 		}
 		return false
 	}
-	s.Routers = slices.DeleteFunc(slices.Clone(s.Routers), func(r control.RouterStatus) bool { return !wanted(r.Name) })
-	s.Services = slices.DeleteFunc(slices.Clone(s.Services), func(v control.ServiceStatus) bool { return !wanted(v.Name) })
-	s.Directors = slices.DeleteFunc(slices.Clone(s.Directors), func(d control.DirectorStatus) bool { return !wanted(d.Node) })
-	s.Groups = slices.DeleteFunc(slices.Clone(s.Groups), func(g control.GroupStatus) bool { return !wanted(g.Name) })
+	s.Routers = lists.Filter(s.Routers, func(r control.RouterStatus) bool { return wanted(r.Name) })
+	s.Services = lists.Filter(s.Services, func(v control.ServiceStatus) bool { return wanted(v.Name) })
+	s.Directors = lists.Filter(s.Directors, func(d control.DirectorStatus) bool { return wanted(d.Node) })
+	s.Groups = lists.Filter(s.Groups, func(g control.GroupStatus) bool { return wanted(g.Name) })
 	s.Interfaces, s.Processes, s.Removed, s.Foreign, s.Sync, s.Drift = nil, nil, nil, nil, nil, nil
 	return s, slices.DeleteFunc(slices.Clone(names), func(n string) bool { return found[n] })
 }

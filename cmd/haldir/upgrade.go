@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/process"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -68,16 +69,13 @@ func (s *settings) upgrade(ctx context.Context) error {
 // compare reports what an upgrade changed, from the status before and after it.
 func compare(before, after control.Status) upgradeReport {
 	r := upgradeReport{From: before.Release, To: after.Release, Silent: after.Process(process.Speaker).Down, Changed: []string{}}
-	roles := make(map[string]control.RouterStatus)
-	for _, v := range after.Routers {
-		roles[v.Name] = v
-	}
 	for _, was := range before.Routers {
 		if was.State == "unknown" { // the speaker had just started
 			continue
 		}
+		is, _ := lists.Find(after.Routers, func(v control.RouterStatus) bool { return v.Name == was.Name })
 		// Only a master has something to lose. A backup may have started again.
-		if is := roles[was.Name]; is.State != was.State || is.State == vrrp.Master.String() && !is.Since.Equal(was.Since) {
+		if is.State != was.State || is.State == vrrp.Master.String() && !is.Since.Equal(was.Since) {
 			r.Changed = append(r.Changed, fmt.Sprintf("%s was %s and is %s (%s)", was.Name, was.State, is.State, is.Reason))
 		}
 	}

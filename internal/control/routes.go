@@ -49,29 +49,28 @@ var OpenAPI []byte
 // routes returns the handler of all requests.
 func routes(backend Backend, log *slog.Logger) http.Handler {
 	a := newAPI(log)
-	bounded := a.bounded
-	bounded("GET /"+Version+"/status", requestBound, withoutBody(backend.Status))
-	bounded("POST /"+Version+"/reload", requestBound, withoutBody(backend.Reload))
-	bounded("POST /"+Version+"/reconfigure", HandoverBound, withBody(maxExchange, backend.Reconfigure))
-	bounded("POST /"+Version+"/confirm", requestBound, withoutBody(backend.Confirm))
-	bounded("POST /"+Version+"/failover", HandoverBound, withBody(maxRequest, backend.Failover))
-	bounded("POST /"+Version+"/failback", HandoverBound, withoutBody(backend.Failback))
-	bounded("POST /"+Version+"/maintenance", HandoverBound, withBody(maxRequest, backend.Maintenance))
-	bounded("POST /"+Version+"/order", requestBound, withBody(maxRequest, backend.Order))
-	bounded("POST /"+Version+"/zero", requestBound, withBody(maxRequest, backend.Zero))
-	bounded("POST /"+Version+"/drill", requestBound, withBody(maxRequest, backend.NoteDrill))
-	bounded("POST /"+Version+"/upgrade", requestBound, withoutBody(backend.Upgrade))
-	bounded("GET /"+Version+"/server", requestBound, func(ctx context.Context, r *http.Request) (any, error) {
+	a.bounded("GET /"+Version+"/status", requestBound, withoutBody(backend.Status))
+	a.bounded("POST /"+Version+"/reload", requestBound, withoutBody(backend.Reload))
+	a.bounded("POST /"+Version+"/reconfigure", HandoverBound, withBody(maxExchange, backend.Reconfigure))
+	a.bounded("POST /"+Version+"/confirm", requestBound, withoutBody(backend.Confirm))
+	a.bounded("POST /"+Version+"/failover", HandoverBound, withBody(maxRequest, backend.Failover))
+	a.bounded("POST /"+Version+"/failback", HandoverBound, withoutBody(backend.Failback))
+	a.bounded("POST /"+Version+"/maintenance", HandoverBound, withBody(maxRequest, backend.Maintenance))
+	a.bounded("POST /"+Version+"/order", requestBound, withBody(maxRequest, backend.Order))
+	a.bounded("POST /"+Version+"/zero", requestBound, withBody(maxRequest, backend.Zero))
+	a.bounded("POST /"+Version+"/drill", requestBound, withBody(maxRequest, backend.NoteDrill))
+	a.bounded("POST /"+Version+"/upgrade", requestBound, withoutBody(backend.Upgrade))
+	a.bounded("GET /"+Version+"/server", requestBound, func(ctx context.Context, r *http.Request) (any, error) {
 		return backend.Server(ctx, r.FormValue("service"), r.FormValue("real"))
 	})
-	bounded("GET /"+Version+"/events", requestBound, func(ctx context.Context, r *http.Request) (any, error) {
+	a.bounded("GET /"+Version+"/events", requestBound, func(ctx context.Context, r *http.Request) (any, error) {
 		request, err := ParseEventsRequest(r.URL.Query())
 		if err != nil {
 			return nil, err
 		}
 		return backend.Events(ctx, request)
 	})
-	bounded("GET /"+Version+"/checks", requestBound, func(ctx context.Context, r *http.Request) (any, error) {
+	a.bounded("GET /"+Version+"/checks", requestBound, func(ctx context.Context, r *http.Request) (any, error) {
 		return backend.Checks(ctx, r.FormValue("real"))
 	})
 	a.HandleFunc("GET /"+Version+"/openapi.json", func(w http.ResponseWriter, _ *http.Request) { write(w, http.StatusOK, OpenAPI) })

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/script"
 	"github.com/haldir-lb/haldir/internal/statefile"
 	"github.com/haldir-lb/haldir/internal/wake"
@@ -127,7 +128,7 @@ func (n *Notifier) Set(hooks map[Subject]Hooks) {
 
 // configured returns the hooks of an event that the configuration still has.
 func (n *Notifier) configured(t *task) []Hook {
-	return slices.DeleteFunc(slices.Clone(t.hooks), func(h Hook) bool { return !slices.ContainsFunc(n.hooks[t.Subject][t.State], h.same) })
+	return lists.Filter(t.hooks, func(h Hook) bool { return slices.ContainsFunc(n.hooks[t.Subject][t.State], h.same) })
 }
 
 // Tell queues an event. It replaces a waiting event of the same subject. ready, which may be nil, is
