@@ -107,7 +107,7 @@ func (s *settings) maintenance(ctx context.Context, request control.MaintenanceR
 	case result.Later != "":
 		return fmt.Errorf("%s will follow when it can be reached: %s; %s replaces this order", node, result.Later, control.MaintenanceCommand(!request.On, node))
 	case result.Refused != "" && request.Node != "":
-		return fmt.Errorf("%s refuses: %s", node, result.Refused)
+		return fmt.Errorf("%s refuses: %s", node, strings.Replace(result.Refused, "this node", "it", 1))
 	case result.Refused != "":
 		return fmt.Errorf("not in maintenance: %s (--force ignores that, and stops the service)", result.Refused)
 	case !result.Done:

@@ -61,7 +61,7 @@ func TestOperatorCommands(t *testing.T) {
 		{"another node that is away", "maintenance off lvs2", operated{maintenance: control.MaintenanceResult{Later: "it is silent"}}, exitProblem,
 			"", "haldir: lvs2 will follow when it can be reached: it is silent; haldir maintenance on lvs2 replaces this order\n", "{On:false Reason: Force:false For:0 Node:lvs2}"},
 		{"another node refuses", "maintenance on lvs2", operated{maintenance: control.MaintenanceResult{Refused: "this node is still needed"}}, exitProblem,
-			"", "haldir: lvs2 refuses: this node is still needed\n", "{On:true Reason: Force:false For:0 Node:lvs2}"},
+			"", "haldir: lvs2 refuses: it is still needed\n", "{On:true Reason: Force:false For:0 Node:lvs2}"},
 		{"still needed", "maintenance on", operated{maintenance: control.MaintenanceResult{Refused: "this node is still needed", Handovers: []control.Handover{stays}}}, exitProblem,
 			"edge: no other", "haldir: not in maintenance: this node is still needed (--force ignores that, and stops the service)\n", "{On:true Reason: Force:false For:0 Node:}"},
 		{"by force", "maintenance on --force", operated{maintenance: control.MaintenanceResult{Done: true}}, exitDone, "in maintenance", "", "{On:true Reason: Force:true For:0 Node:}"},

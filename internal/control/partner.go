@@ -27,6 +27,8 @@ type Partner interface {
 type Change struct {
 	From  string        `json:"from"`  // the node that has them
 	Files []config.Text `json:"files"` // haldir.toml first
+	// Digest is that of the configuration on From. It is set if that has values from other files, which may differ.
+	Digest string `json:"digest,omitempty"`
 	// Before has the files that they replace. A node that has the change already returns to these with the others.
 	Before []config.Text `json:"before,omitempty"`
 }

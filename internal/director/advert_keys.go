@@ -253,10 +253,12 @@ func (d *Director) otherKey(now time.Time) (node, remedy string) {
 	for _, p := range d.keyHolders(now) {
 		switch {
 		case p.Node == d.config.Node, p.Silent(now), len(p.Keys) == 0, slices.Contains(p.Keys, proofs(k.file[:1], p.Node)[0]):
-		case k.signsNew():
-			return p.Node, "copy pair.key from " + p.Node + " to this node"
-		default:
+		case !k.signsNew():
 			return p.Node, "copy pair.key to " + p.Node
+		case slices.Contains(proofs(k.used, p.Node), p.Signs): // it has our key, and is replacing it
+			return p.Node, "copy pair.key from " + p.Node + " to this node"
+		default: // nothing shows that it belongs to the pair
+			return p.Node, fmt.Sprintf("if %s is %s, give both nodes the same pair.key; otherwise stop haldir there", status.AddressText(p.From), p.Node)
 		}
 	}
 	return "", ""

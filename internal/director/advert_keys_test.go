@@ -472,7 +472,10 @@ func TestDifferentKeysAreNamed(t *testing.T) {
 		p.lines.setKeys("192.0.2.1", oldKey)
 		p.lines.setKeys("192.0.2.2", newKey)
 		p.enforce()
-		for name, want := range map[string]string{"lvs1": "copy pair.key from lvs2 to this node", "lvs2": "copy pair.key from lvs1 to this node"} {
+		for name, want := range map[string]string{
+			"lvs1": "if 192.0.2.2 is lvs2, give both nodes the same pair.key; otherwise stop haldir there",
+			"lvs2": "if 192.0.2.1 is lvs1, give both nodes the same pair.key; otherwise stop haldir there",
+		} {
 			if s, err := p.nodes[name].director.Status(t.Context()); err != nil || s.Pair.State != "two masters" || s.Pair.Remedy != want {
 				t.Errorf("%s: %s, remedy %q, %v; want %q", name, s.Pair.Text, s.Pair.Remedy, err, want)
 			}

@@ -58,8 +58,11 @@ func (d *Director) ignored(now time.Time) []peer.Peer {
 // ignoredProblems returns a problem for each address whose messages do not count.
 func (d *Director) ignoredProblems(now time.Time) []string {
 	return slices.Compact(lists.Map(d.ignored(now), func(p peer.Peer) string {
-		return fmt.Sprintf(
-			"messages from %s in the name of %s are ignored, because they do not prove the pair key (remedy: if that is a director, check its pair.key and hmac, and that it receives UDP port %d)",
-			status.AddressText(p.From), p.Node, peer.Port)
+		from := status.AddressText(p.From)
+		if slices.Contains(proofs(d.advertKeys.used, p.Node), p.Signs) {
+			return fmt.Sprintf("%s at %s does not receive the messages of this node, so its own may be recordings and are ignored (remedy: open UDP port %d there; haldir check --director shows how)",
+				p.Node, from, peer.Port)
+		}
+		return fmt.Sprintf("messages from %s in the name of %s are ignored, because they are not signed with the pair key (remedy: if that is a director, check its pair.key and hmac)", from, p.Node)
 	}))
 }

@@ -126,3 +126,19 @@ func TestRecordedMessagesDoNotReviveADeadBackup(t *testing.T) {
 		}
 	})
 }
+
+func TestBothNodesNameAPortThatIsClosedOnOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := startEnforcing(t)
+		defer p.end()
+		p.wire.setMute("192.0.2.1")
+		settle(20 * time.Second)
+		for name, want := range map[string]string{
+			"lvs1": "lvs2 at 192.0.2.2 does not receive the messages of this node", "lvs2": "the adverts of lvs1 arrive, but its messages do not",
+		} {
+			if got := p.nodes[name].problems(); !strings.Contains(got, want) {
+				t.Errorf("%s: problems %q, want %q", name, got, want)
+			}
+		}
+	})
+}

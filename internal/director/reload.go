@@ -96,8 +96,7 @@ func (d *Director) reconfigure(ctx context.Context, request control.ReconfigureR
 	d.Reloading()
 	defer d.Ready()
 	next, err := d.load(ctx, request)
-	// Nothing may prevent the return to the previous configuration.
-	if err == nil && len(next.splits) > 0 && alone && !request.Previous {
+	if err == nil && len(next.splits) > 0 && alone {
 		err = next.splits
 	}
 	if err != nil {
@@ -119,14 +118,15 @@ func (d *Director) reconfigure(ctx context.Context, request control.ReconfigureR
 // candidate is a valid configuration that can replace the running one.
 type candidate struct {
 	config  *config.Config
-	changes []string           // compared with the running one
-	before  *config.Config     // to return to, or nil if nothing has to be undone
-	losses  []string           // what clients lose by these changes
-	keys    []vrrp.HMACKey     // for its adverts
-	first   []string           // directors that must apply them first
-	splits  config.Diagnostics // virtual routers with a second master while only this node has the changes
-	live    ipvsctl.LiveTable  // the kernel's table, or nil if all real servers have a verdict
-	unfiled bool               // after a rollback, the files have a different configuration
+	changes []string                  // compared with the running one
+	before  *config.Config            // to return to, or nil if nothing has to be undone
+	losses  []string                  // what clients lose by these changes
+	keys    []vrrp.HMACKey            // for its adverts
+	first   []string                  // directors that must apply them first
+	splits  config.Diagnostics        // virtual routers with a second master while only this node has the changes
+	others  map[string]desired.Others // see Director.others
+	live    ipvsctl.LiveTable         // the kernel's table, or nil if all real servers have a verdict
+	unfiled bool                      // after a rollback, the files have a different configuration
 }
 
 // load reads the configuration that a request asks for, and finds out what it would change.
@@ -174,10 +174,11 @@ func (d *Director) load(ctx context.Context, request control.ReconfigureRequest)
 		digest = "" // a password has changed in its file, and no digest shows whether another node has the new one
 	}
 	var roles map[string]desired.Role
-	var others map[string]desired.Others
-	err = d.doUnlessStopping(ctx, func() error { roles, others = maps.Clone(d.roles.of), d.others(digest); return nil })
-	next.losses, next.first = desired.Losses(running, next.config, roles, others)
-	next.splits = desired.Splits(running, next.config, others)
+	err = d.doUnlessStopping(ctx, func() error { roles, next.others = maps.Clone(d.roles.of), d.others(digest); return nil })
+	next.losses, next.first = desired.Losses(running, next.config, roles, next.others)
+	if !request.Previous || back.Until.IsZero() { // nothing may prevent the end of an unconfirmed change
+		next.splits = desired.Splits(running, next.config, next.others)
+	}
 	return next, err
 }
 

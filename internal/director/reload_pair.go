@@ -78,6 +78,9 @@ func (d *Director) reloadPair(ctx context.Context, request control.ReconfigureRe
 		return control.ReloadResult{}, err
 	}
 	change := &control.Change{From: next.config.Node, Files: next.config.Texts}
+	if len(next.config.Secrets) > 0 {
+		change.Digest = next.config.Digest()
+	}
 	for i := range steps {
 		wrong, _ := steps[i].run(ctx, control.ReconfigureRequest{DryRun: true, Change: change})
 		result.Errors = append(result.Errors, wrong...)
@@ -252,10 +255,9 @@ func (d *Director) signature(ctx context.Context) string {
 // splits returns an error for each [[vrrp]] block that would have two masters while only some nodes have a change. An absent node
 // would return with the previous configuration.
 func (d *Director) splits(next candidate, absent bool) (wrong []string) {
-	others := d.others(next.config.Digest())
 	for _, deaf := range desired.Deaf(d.config, next.config) {
 		elects := slices.ContainsFunc(d.index().byBlock[deaf.Block], func(name string) bool { return d.roles.of[name].State != vrrp.Init })
-		able := slices.ContainsFunc(others[deaf.Block].Able, func(node string) bool { return !d.orders.maintenanceOf(node).Followed() })
+		able := slices.ContainsFunc(next.others[deaf.Block].Behind, func(node string) bool { return !d.orders.maintenanceOf(node).Followed() })
 		if elects && (absent || able) {
 			wrong = append(wrong, fmt.Sprintf("virtual router %q would have two masters until all nodes have this change (remedy: %s)",
 				deaf.Block, cmp.Or(deaf.Steps, "haldir maintenance on for one node, until the change is confirmed")))

@@ -509,3 +509,79 @@ func TestConfirmationDoesNotWaitForACrashedNode(t *testing.T) {
 		}
 	})
 }
+
+func TestRollbackOfAConfirmedChangeMakesNoSecondMaster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startWithFiles(t)
+		defer p.end()
+		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		two.maintain(control.MaintenanceRequest{On: true})
+		settle(shareEvery)
+		one.write(fileWith(52, 1))
+		one.reconfigure(control.ReconfigureRequest{Pair: true})
+		p.confirm("lvs1")
+		two.maintain(control.MaintenanceRequest{})
+		settle(3 * election)
+		if result := one.reconfigure(control.ReconfigureRequest{Previous: true}); result.Applied || !strings.Contains(strings.Join(result.Errors, "\n"), "would both be master") {
+			t.Errorf("rollback: %+v", result)
+		}
+	})
+}
+
+// Only lvs2 has the new router_id, so both are master. A reload of the pair ends that.
+func TestReloadOfBothNodesEndsASplitBrain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startWithFiles(t)
+		defer p.end()
+		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		two.maintain(control.MaintenanceRequest{On: true})
+		two.write(fileWith(52, 1))
+		two.reconfigure(control.ReconfigureRequest{})
+		two.maintain(control.MaintenanceRequest{})
+		settle(3 * election)
+		one.write(fileWith(52, 1))
+		if result := one.reconfigure(control.ReconfigureRequest{Pair: true}); !result.Applied {
+			t.Errorf("reload: %+v", result)
+		}
+		settle(3 * election)
+		if !one.holds() || two.holds() {
+			t.Errorf("afterwards lvs1 holds the address: %v, lvs2: %v", one.holds(), two.holds())
+		}
+	})
+}
+
+func TestReloadOfBothNodesRefusesAValueThatDiffersInItsFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startWithFiles(t)
+		defer p.end()
+		one, file := p.nodes["lvs1"], filepath.Join(t.TempDir(), "weight")
+		one.write(strings.Replace(fileWith(51, 7), "weight = 7", fmt.Sprintf("weight = { file = %q }", file), 1))
+		weigh := func(weight string) {
+			if err := os.WriteFile(file, []byte(weight), 0o600); err != nil {
+				t.Error(err)
+			}
+		}
+		weigh("7")
+		p.nodes["lvs2"].director.Reloading = func() { weigh("8") } // both nodes read the same path
+		result := one.reconfigure(control.ReconfigureRequest{Pair: true})
+		if want := "lvs2: a value differs from that on lvs1, and is not copied: it is in file " + file; result.Applied || len(result.Errors) != 1 || !strings.HasPrefix(result.Errors[0], want) {
+			t.Errorf("%+v, want the error %q", result, want)
+		}
+	})
+}
+
+// The backup listens for an address only after its reload, so the master announces it again.
+func TestNewAddressIsAnnouncedAfterTheReloadOfTheBackup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startWithFiles(t)
+		defer p.end()
+		for _, name := range []string{"lvs1", "lvs2"} {
+			p.nodes[name].write(strings.Replace(fileWith(51, 1), `/24"`, `/24", "192.0.2.101/24"`, 1))
+			p.nodes[name].reconfigure(control.ReconfigureRequest{})
+			settle(10 * time.Second)
+		}
+		if got := p.nodes["lvs1"].problems(); strings.Contains(got, "has not heard") {
+			t.Errorf("problems: %s", got)
+		}
+	})
+}

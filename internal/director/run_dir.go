@@ -10,7 +10,7 @@ import (
 )
 
 // socketRemoved is the problem of a node whose run directory another program may have emptied.
-const socketRemoved = "another program has removed the socket of the API: if it has emptied the run directory, the next stop will not restore kernel parameters"
+const socketRemoved = "another program has removed the socket of the API: if it has emptied the run directory, the next stop will not restore kernel parameters (haldir upgrade ends this report)"
 
 // restoreRunDir opens the API's socket and saves the running configuration again if they are gone, or could not be
 // saved. Without the socket, commands would report that haldir is not running.

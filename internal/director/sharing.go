@@ -232,6 +232,9 @@ func reason(err error) string {
 			err = errors.New("it has no usable pair key (remedy: copy pair.key there, with mode 600)")
 		}
 	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Sprintf("it does not answer on TCP port %d (remedy: haldir check --director on both nodes tests their firewalls)", peer.Port)
+	}
 	return cmp.Or(errors.Unwrap(err), err).Error()
 }
 

@@ -4,12 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/secret"
 	"github.com/haldir-lb/haldir/internal/wake"
 )
 
@@ -104,6 +108,10 @@ func (d *Director) loadChange(running *config.Config, change *control.Change) (*
 	next, err := d.Load(running, change.Files)
 	if err == nil && next.Node != running.Node {
 		err = errors.New(`the file has the name of one node: remove "name" from [node], and use haldir run --node or the host name`)
+	}
+	if err == nil && change.Digest != "" && change.Digest != next.Digest() {
+		places := lists.Map(slices.Sorted(maps.Keys(next.Secrets)), secret.Where)
+		err = fmt.Errorf("a value differs from that on %s, and is not copied: it is in %s (remedy: make it the same on both nodes)", change.From, strings.Join(places, ", or in "))
 	}
 	if err == nil && change.From != running.Node {
 		if err = d.wouldLose(change.From, running, next.Texts); err == nil && len(config.Changes(running, next)) == 0 {

@@ -32,11 +32,17 @@ func (d *Director) outlast(now time.Time) {
 	}
 }
 
-// welcome announces the addresses of this master again if a message ended the silence of another director. before has the
-// directors that were known before that message.
+// welcome announces the addresses of this master again if a message ended the silence of another director, or shows
+// that it has got the addresses of this one. before has the directors that were known before that message.
 func (d *Director) welcome(now time.Time, before []peer.Peer) {
 	back := func(p peer.Peer) bool { return p.At.Equal(now) && !heardIn(before, p, now) }
-	if slices.ContainsFunc(d.trusted(now), back) {
+	// A director that has just got an address did not listen for its announcement.
+	extended := func(p peer.Peer) bool {
+		return p.At.Equal(now) && p.Config == d.config.Digest() && slices.ContainsFunc(before, func(b peer.Peer) bool {
+			return b.Run == p.Run && b.Config != p.Config && len(b.Addresses) > 0 && !slices.Equal(b.Addresses, d.config.VIPs())
+		})
+	}
+	if others := d.trusted(now); slices.ContainsFunc(others, back) || slices.ContainsFunc(others, extended) {
 		// Forged messages must not cause endless announcements.
 		d.reannounce(now, func(r desired.Role) bool { return now.Sub(r.Epoch) > peer.Every })
 	}

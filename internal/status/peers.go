@@ -118,6 +118,10 @@ func (v *View) peerProblems(addf func(string, ...any), directors []control.Direc
 	trusted := Trusted(v.Config, v.Masters, v.Peers)
 	for i, d := range directors {
 		if d.Silent {
+			// Without a key this is no problem, because keepalived may have taken the place of haldir there.
+			if d.Sharing != nil && d.Age.Duration() > startTime && slices.ContainsFunc(slices.Collect(maps.Values(v.heard)), func(a netip.Addr) bool { return AddressText(a) == d.Address }) {
+				addf("the adverts of %s arrive, but its messages do not, so orders are not shared (remedy: open UDP port %d; haldir check --director shows how)", d.Node, peer.Port)
+			}
 			continue
 		}
 		if d.Node == v.Config.Node {

@@ -51,7 +51,7 @@ func (f Facts) remedy(state State, r Router) string {
 			if n.Maintenance {
 				start = append(start, fmt.Sprintf("when the work is done, start haldir on %s and run haldir maintenance off there", n.Name))
 			} else if !n.Heard.IsZero() || f.Now.Sub(f.Since) > f.Silence {
-				start = append(start, fmt.Sprintf("start %s, or haldir there; if it runs, check the network between the nodes", n.Name))
+				start = append(start, fmt.Sprintf("start %s, or haldir there; if it runs, check the network, and the firewalls by haldir check --director", n.Name))
 			}
 		case n.Maintenance:
 			ready = append(ready, fmt.Sprintf("run haldir maintenance off on %s when the work is done", n.Name))
