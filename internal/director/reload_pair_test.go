@@ -580,8 +580,9 @@ func TestNewAddressIsAnnouncedAfterTheReloadOfTheBackup(t *testing.T) {
 			p.nodes[name].reconfigure(control.ReconfigureRequest{})
 			settle(10 * time.Second)
 		}
-		if got := p.nodes["lvs1"].problems(); strings.Contains(got, "has not heard") {
-			t.Errorf("problems: %s", got)
+		s, err := p.nodes["lvs1"].director.Status(t.Context())
+		if err != nil || !slices.ContainsFunc(s.Directors[0].Heard, func(h control.AnnouncementEar) bool { return h.Address == "192.0.2.101" }) {
+			t.Errorf("the backup has heard %+v, %v", s.Directors, err)
 		}
 	})
 }
