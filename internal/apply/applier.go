@@ -58,9 +58,8 @@ type Applier struct {
 
 	// Run owns all fields from here on.
 
-	last  Work          // of the last application
-	took  time.Duration // duration of the last application
-	swept time.Time     // when the last sweep began
+	last  Work      // of the last application
+	swept time.Time // when the last sweep began
 
 	// mayExist is true for the kinds of our objects that the host may have. The Applier does not
 	// read the other kinds, because the kernel may lack support for them.
@@ -240,7 +239,7 @@ func (a *Applier) sweepEvery() time.Duration { return max(SweepEvery, costShare*
 // Without a sweep, the IPVS table, kernel parameters and timeouts are compared with the host only where
 // the desired state has changed or another program may have interfered.
 func (a *Applier) apply(ctx context.Context, w Work, sweep bool) Outcome {
-	began, out := time.Now(), Outcome{Generation: w.Generation}
+	out := Outcome{Generation: w.Generation}
 	a.announcements.silence(w.State)
 	a.setLinks(ctx, w, &out)
 	change := a.removeAddresses(ctx, w, &out)
@@ -259,8 +258,6 @@ func (a *Applier) apply(ctx context.Context, w Work, sweep bool) Outcome {
 		out.NoSchedulers = a.missingSchedulers(w)
 	}
 	out.At, out.Drift = time.Now(), a.table.drift
-	took := out.At.Sub(began)
-	out.Took, a.took = min(took, a.took), took
 	return out
 }
 

@@ -26,7 +26,6 @@ type Work struct {
 type Outcome struct {
 	Generation uint64
 	At         time.Time
-	Took       time.Duration // the shorter duration of the last two applications
 	Links      netif.VirtualLinkResult
 	Addresses  netif.AddressResult
 	// PutBack counts, for each address, how often it was restored within the last minute

@@ -120,7 +120,6 @@ type Director struct {
 
 	desired    desired.State // the latest one, as passed to the applier
 	generation uint64        // of desired
-	took       time.Duration // duration of the last update
 	due        schedule
 
 	reloads    chan struct{} // full during a reload

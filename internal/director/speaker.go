@@ -100,8 +100,6 @@ func (d *Director) handleSpeakerMessage(m process.Message) error {
 		return process.Handle(m, d.recordTransition)
 	case speaker.KindBlocked:
 		return process.Handle(m, d.recordBlocked)
-	case speaker.KindForeseen:
-		return process.Handle(m, d.warmUp)
 	case speaker.KindState:
 		return process.Handle(m, func(s speaker.State) {
 			d.adopt(s)
@@ -181,17 +179,6 @@ func (d *Director) applyTransitions() {
 			d.notifyRole(t.Router, t.Reason)
 		}
 	}
-}
-
-// warmUp computes and applies the present desired state shortly before an expected takeover. This changes
-// nothing on the host, but repeating the work soon afterwards takes only half the time that it takes after
-// a long sleep. warmUp does nothing if the takeover would have to wait for it.
-func (d *Director) warmUp(foreseen vrrp.Transition) {
-	if d.took+d.applier.Outcome().Took > time.Until(foreseen.At) {
-		return
-	}
-	d.Log.Debug("takeover expected", "router", foreseen.Router, "at", foreseen.At)
-	d.update()
 }
 
 // recordTransition changes the role of a router as the speaker reports. The host follows in applyTransitions.

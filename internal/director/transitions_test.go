@@ -1,7 +1,6 @@
 package director
 
 import (
-	"context"
 	"encoding/json"
 	"net/netip"
 	"slices"
@@ -9,9 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/configtest"
-	"github.com/haldir-lb/haldir/internal/netif"
 	"github.com/haldir-lb/haldir/internal/process"
 	"github.com/haldir-lb/haldir/internal/speaker"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -31,61 +28,6 @@ func (q queued) transition(t *testing.T, to vrrp.State) {
 		t.Fatal(err)
 	}
 	q <- process.Message{Kind: speaker.KindTransition, Body: body}
-}
-
-// Shortly before a takeover the same code runs once, without an effect. If that would delay the takeover, it does not run.
-func TestExpectedTakeoverWarmsUp(t *testing.T) {
-	for _, test := range []struct {
-		name         string
-		ahead, takes time.Duration
-		want         int
-	}{
-		{"in time", 5 * time.Millisecond, 4 * time.Millisecond, 1},
-		{"on a host that takes long", 5 * time.Millisecond, 6 * time.Millisecond, 0},
-		{"too late", 0, time.Microsecond, 0},
-	} {
-		t.Run(test.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { testWarmUp(t, test.ahead, test.takes, test.want) })
-		})
-	}
-}
-
-// slowHost takes a while for each change.
-type slowHost struct {
-	*applytest.Host
-	takes time.Duration
-}
-
-func (h slowHost) ChangeAddresses(ctx context.Context, desired []netif.Address, with map[netif.Address]netif.Attributes) (netif.AddressChange, error) {
-	time.Sleep(h.takes)
-	return h.Host.ChangeAddresses(ctx, desired, with)
-}
-
-func testWarmUp(t *testing.T, ahead, takes time.Duration, want int) {
-	d := stopped(t, configtest.Pair("lvs1"), Options{Speaker: make(queued), Host: slowHost{applytest.NewHost(), takes}})
-	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error)
-	go func() { ended <- d.applier.Run(ctx) }()
-	defer func() { cancel(); <-ended }()
-	for range 2 { // use the faster result
-		if _, err := d.applier.Wait(ctx, d.update()); err != nil {
-			t.Fatal(err)
-		}
-	}
-	before := d.generation
-	body, err := json.Marshal(vrrp.Transition{Router: "edge", To: vrrp.Master, Reason: vrrp.ReasonMasterDown, At: time.Now().Add(ahead)})
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	d.handleSpeakerMessages(process.Message{Kind: speaker.KindForeseen, Body: body})
-
-	if got := int(d.generation - before); got != want || len(d.desired.Addresses) != 0 {
-		t.Errorf("%d comparisons, addresses %v; want %d comparisons and no address", got, d.desired.Addresses, want)
-	}
-	if len(d.roles.of) != 0 {
-		t.Errorf("roles %v, want none", d.roles.of)
-	}
 }
 
 // With a separate update for each of a thousand routers, the last address would be seconds late.

@@ -13,7 +13,6 @@ import (
 // update computes the desired state and passes it to the applier. It returns the generation of that state.
 func (d *Director) update() uint64 {
 	now := time.Now()
-	defer func() { d.took = time.Since(now) }()
 	before := len(d.roles.removed)
 	effective := d.roles.effective(d.config)
 	if len(d.roles.removed) < before {

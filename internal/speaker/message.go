@@ -28,9 +28,6 @@ const (
 	KindStopped = "stopped"
 	// KindTransition reports a change of state: vrrp.Transition.
 	KindTransition = "transition"
-	// KindForeseen announces a takeover that comes in a few milliseconds unless a master is heard:
-	// vrrp.Transition.
-	KindForeseen = "foreseen"
 	// KindBlocked reports that the firewall of this host begins or ceases to drop adverts: Blocked.
 	KindBlocked = "blocked"
 	// KindStatusRequest requests a State with the same ID: StatusRequest. Director to speaker.

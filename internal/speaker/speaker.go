@@ -28,7 +28,6 @@ const orphanGrace = 5 * time.Second
 func Run(ctx context.Context, director process.Link, network vrrp.Network, booted bool, orphaned <-chan struct{}, pulse *process.Pulse, log *slog.Logger) error {
 	s := &server{director: director, log: log, every: slowestBeat}
 	s.speaker = vrrp.NewSpeaker(network, s.transition, log)
-	s.speaker.Foresee(func(t vrrp.Transition) { s.send(KindForeseen, "", t) })
 	s.speaker.Blocked(func(router string, now vrrp.Blocked) { s.send(KindBlocked, router, Blocked{router, now}) })
 	if booted {
 		s.speaker.Listen(vrrp.Listening{Since: time.Now(), Fresh: true})

@@ -143,9 +143,6 @@ func (r *rig) master() {
 	r.t.Helper()
 	r.send(KindConfigure, Configure{Routers: []vrrp.RouterConfig{router(200)}})
 	r.wantTransition(vrrp.Backup, vrrp.ReasonStart)
-	if foreseen := decode[vrrp.Transition](r, r.next(KindForeseen)); foreseen.To != vrrp.Master || !foreseen.At.After(time.Now()) {
-		r.t.Errorf("at %v it foresees %+v, want to be master soon", time.Now(), foreseen)
-	}
 	r.wantTransition(vrrp.Master, vrrp.ReasonMasterDown)
 	synctest.Wait()
 }
