@@ -5,8 +5,9 @@ import (
 	"net"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/testenv"
 	"github.com/vishvananda/netlink"
+
+	"github.com/haldir-lb/haldir/internal/testenv"
 )
 
 func TestDefaultInterface(t *testing.T) {

@@ -27,3 +27,15 @@ func parseUnit(name string) (string, problem) {
 	}
 	return name, problem{}
 }
+
+// warnTrackedUnits finds trackers of a process that runs only on the master.
+func (doc *document) warnTrackedUnits(b *vrrpBlock) {
+	for _, t := range b.Track {
+		if t.Kind == TrackProcess && slices.Contains(b.Units, t.Subject+".service") {
+			doc.report.warn(b.at("units"), problem{
+				message: t.Subject + " runs only on the master, so its trackers are down on every backup, and none can take over",
+				legal:   "either this unit or trackers for it; haldir watches its units itself",
+			})
+		}
+	}
+}

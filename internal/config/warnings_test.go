@@ -17,3 +17,22 @@ func TestSearchedProcess(t *testing.T) {
 		}
 	}
 }
+
+func TestTrackerOfAUnitIsWarnedOf(t *testing.T) {
+	for process, warned := range map[string]bool{"haproxy": true, "sshd": false} {
+		c, err := LoadTexts([]Text{{"a.toml", `[[vrrp]]
+name = "web"
+interface = "eth0"
+router_id = 100
+addresses = ["192.0.2.100/24"]
+units = ["haproxy.service"]
+track = [{ process = "` + process + `" }]
+`}}, testHost())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := c.Warnings.Error(); strings.Contains(got, "haproxy runs only on the master") != warned {
+			t.Errorf("with a tracker of %s: %s", process, got)
+		}
+	}
+}

@@ -264,6 +264,14 @@ func (d *Director) otherKey(now time.Time) (node, remedy string) {
 	return "", ""
 }
 
+// whereIsKey adds to a text about pair.key that the file does not count, if that is so.
+func (d *Director) whereIsKey(text string) string {
+	if d.KeyIsCredential {
+		return strings.Replace(text, "pair.key", "pair.key (here a credential, which haldir reads only at a restart)", 1)
+	}
+	return text
+}
+
 // advertKeyProblem returns what an operator has to do about the keys that sign adverts.
 func (d *Director) advertKeyProblem(now time.Time) string {
 	k := &d.advertKeys

@@ -99,7 +99,7 @@ func (d *Director) successorOf(block string, now time.Time) string {
 	best, priority := "", uint8(0)
 	for _, p := range d.alive(now) {
 		for _, r := range p.Routers {
-			able := r.State == vrrp.Backup.String() && r.Why == "" && r.Move.State != ""
+			able := r.State == vrrp.Backup.String() && r.Why == "" && (r.Move.State != "" || d.movers[block] == nil)
 			if config.Block(r.Name) == block && able && r.Priority > priority {
 				best, priority = p.Node, r.Priority
 			}
@@ -165,8 +165,8 @@ func (d *Director) prepareHandover(ctx context.Context, routers []config.VRRP) (
 // because a unit did not stop.
 const keptFor = 5 * time.Minute
 
-// offerRouters hands over a router if the cloud has refused its addresses to this master for MoveBound, and another
-// node can take over. It also hands over a router that a better node would have preempted if it had no units.
+// offerRouters hands over a router if the cloud has refused its addresses to this master for MoveBound, or if its units
+// have not started for so long, and another node can take over. It also hands over a router that a better node would have preempted if it had no units.
 func (d *Director) offerRouters(now time.Time) {
 	if d.stopping || len(d.operations) > 0 || len(d.movers)+len(d.units) == 0 {
 		return
@@ -180,6 +180,8 @@ func (d *Director) offerRouters(now time.Time) {
 			m.missing = now // wait for MoveBound before the next attempt
 		case u != nil && d.roles.moves[block].wanted && (u.offered.IsZero() || now.Sub(u.offered) >= keptFor):
 			u.offered = now
+		case u != nil && !u.gaveUp && !u.failing.IsZero() && now.Sub(u.failing) >= desired.MoveBound && d.successorOf(block, now) != "":
+			u.gaveUp = true
 		default:
 			continue
 		}

@@ -100,6 +100,8 @@ func (d *Director) handleSpeakerMessage(m process.Message) error {
 		return process.Handle(m, d.recordTransition)
 	case speaker.KindBlocked:
 		return process.Handle(m, d.recordBlocked)
+	case speaker.KindForeseen:
+		return nil
 	case speaker.KindState:
 		return process.Handle(m, func(s speaker.State) {
 			d.adopt(s)

@@ -53,7 +53,8 @@ func (d *Director) Status(ctx context.Context) (control.Status, error) {
 		v.Tracking = d.viewTracking(time.Now())
 		v.KeyProblem, v.Partners, v.Different = cmp.Or(d.advertKeyProblem(v.Pair.Now), string(d.sharing.problem)), d.sharing.results, make(map[string][]string)
 		v.Ignored = d.ignoredProblems(v.Pair.Now)
-		_, v.CopyKey = d.otherKey(v.Pair.Now)
+		_, remedy := d.otherKey(v.Pair.Now)
+		v.KeyProblem, v.CopyKey = d.whereIsKey(v.KeyProblem), d.whereIsKey(remedy)
 		for node, other := range d.sharing.different {
 			v.Different[node] = other.differences
 			v.OtherWaits = v.OtherWaits || other.waits

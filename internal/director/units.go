@@ -14,6 +14,9 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
+// unitsEvery is how often haldir asks systemd whether a unit has failed, or runs on a backup.
+const unitsEvery = 5 * time.Second
+
 // unitSet is the units of systemd that run only on the master of a [[vrrp]] block. They stop while the master has the
 // addresses: before a handover, and before a master resigns that is no longer eligible. So a better backup does not
 // preempt a master with units, but reports that it wants the role, and the master hands over.
@@ -32,6 +35,11 @@ type unitSet struct {
 	relieves time.Time
 	// wanted is set on a backup that would preempt the master now.
 	wanted bool
+	// failing is since when the units have not started on this master; zero if they have.
+	failing time.Time
+	// gaveUp is set when this node has offered its role for that reason. It stays set until the units start here, so
+	// that the role does not move back and forth if they start nowhere.
+	gaveUp bool
 }
 
 // stopped reports whether none of the units runs here.
@@ -60,7 +68,7 @@ func (d *Director) configureUnits() {
 		}
 		u := d.units[v.Name]
 		if u == nil || !slices.Equal(u.block.Units, v.Units) {
-			u = &unitSet{follower: follower{Task: follow.Task{Checks: true, Removes: true}}}
+			u = &unitSet{follower: follower{Task: follow.Task{Checks: true, Removes: true, Every: unitsEvery}}}
 		}
 		u.block = v
 		next[v.Name] = u
@@ -111,6 +119,8 @@ func (d *Director) followWithUnits(now time.Time) {
 		if u.Set(goal, now) {
 			u.stop()
 		}
+		u.failing = since(u.failing, goal == follow.Here && !u.Reached() && u.Problem != "", now)
+		u.gaveUp = u.gaveUp && !u.Reached()
 		names := u.block.Units
 		d.act(&u.follower, now, func(ctx context.Context, action follow.Action) (string, bool) {
 			return d.runUnits(ctx, names, action, goal)

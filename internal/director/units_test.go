@@ -28,6 +28,7 @@ type systemd struct {
 	runs    map[string]map[string]bool // by host and unit
 	fails   string                     // a unit that does not start
 	stuck   string                     // a unit that does not stop
+	broken  map[string]bool            // hosts on which the units have failed, and do not start
 	lacks   string                     // a host without units
 	gone    bool                       // nobody answers systemctl
 	most    int                        // on how many hosts the same unit ran at the same time
@@ -36,7 +37,7 @@ type systemd struct {
 }
 
 func newSystemd() *systemd {
-	return &systemd{runs: map[string]map[string]bool{"lvs1": {}, "lvs2": {}}}
+	return &systemd{runs: map[string]map[string]bool{"lvs1": {}, "lvs2": {}}, broken: map[string]bool{}}
 }
 
 // of returns the answers of the service manager of one node.
@@ -50,10 +51,12 @@ func (s *systemd) of(n *node) func(script.Command) script.Result {
 		case s.gone:
 			return script.Result{Exit: 1, Output: []byte("Failed to connect to bus\n")}
 		case strings.HasSuffix(c.Args[0], "journalctl"):
-			return script.Result{Output: []byte("cannot open /etc/dhcpd.conf\n")}
+			return script.Result{Output: []byte("version 4.4\ncannot open /etc/dhcpd.conf\nexiting\n")}
 		case host == s.lacks && (c.Args[1] == "start" || c.Args[1] == "stop"):
 			return script.Result{Exit: 5, Output: []byte("Unit " + unit + " not loaded.\n")}
-		case c.Args[1] == "start" && unit == s.fails, c.Args[1] == "stop" && unit == s.stuck:
+		case c.Args[1] == "show" && s.broken[host]:
+			return script.Result{Output: []byte("failed\n")}
+		case c.Args[1] == "start" && (unit == s.fails || s.broken[host]), c.Args[1] == "stop" && unit == s.stuck:
 			return script.Result{Exit: 1, Output: []byte("Job for " + unit + " failed.\n")}
 		case c.Args[1] == "start", c.Args[1] == "stop":
 			if start := c.Args[1] == "start"; start != s.runs[host][unit] {
@@ -534,6 +537,43 @@ func TestFailedUnitIsReported(t *testing.T) {
 		settle(time.Minute)
 		if got := p.verdicts(); got != "OK: lvs1 has the address, lvs2 can take over.true" {
 			t.Errorf("verdict %q after the repair", got)
+		}
+	})
+}
+
+// The unit dies on the master and does not start again. The master hands over, but only once: if the unit fails on the
+// other node too, the role must not move back and forth.
+func TestMasterWhoseUnitFailsHandsOverOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSystemd()
+		p := startPairWith(t, func(n *node) {
+			n.config.VRRP[0].Units, n.config.Services, n.answer = []string{"wg.service"}, nil, s.of(n)
+		})
+		defer p.end()
+		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		breakOn := func(host string) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.broken[host], s.runs[host]["wg.service"] = true, false
+		}
+		breakOn("lvs1")
+		if got := one.problems(); !strings.Contains(got, "wg.service has failed") {
+			t.Errorf("problems at once: %q", got)
+		}
+		settle(unitsEvery + time.Second)
+		if got := p.verdicts(); !strings.HasPrefix(got, "Not served: lvs1 has") {
+			t.Errorf("verdict %q", got)
+		}
+		settle(desired.MoveBound + 2*election)
+		s.want(t, "after the failure on lvs1", "", "wg.service")
+
+		breakOn("lvs2")
+		settle(10 * desired.MoveBound)
+		for _, n := range []*node{one, two} {
+			status, err := n.director.Status(t.Context())
+			if want := map[*node]uint64{one: 2, two: 1}[n]; err != nil || status.Routers[0].Transitions["master"] != want {
+				t.Errorf("%s: %v, %v; want to be master %d times", status.Node, status.Routers[0].Transitions, err, want)
+			}
 		}
 	})
 }

@@ -2,7 +2,10 @@
 // virtual router, such as an address of a cloud or a unit of systemd. It has no clock and runs nothing.
 package follow
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 const (
 	// The first and the longest pause between attempts.
@@ -39,8 +42,9 @@ const (
 
 // Task schedules the actions for one thing, such as the addresses of one block. It is not safe for concurrent use.
 type Task struct {
-	Checks  bool // there is a way to Check
-	Removes bool // the goal Away needs an action, such as stopping a unit
+	Checks  bool          // there is a way to Check
+	Removes bool          // the goal Away needs an action, such as stopping a unit
+	Every   time.Duration // between two Checks; zero means a minute
 
 	// Since is when the goal was reached; zero if it is not reached.
 	Since time.Time
@@ -146,7 +150,7 @@ func (t *Task) Done(problem string, lost bool, now time.Time) {
 		}
 		t.Due = time.Time{}
 		if t.Checks {
-			t.Due = now.Add(min(checkEvery<<min(t.losses, 6), rareCheck))
+			t.Due = now.Add(min(cmp.Or(t.Every, checkEvery)<<min(t.losses, 6), rareCheck))
 		}
 	}
 }

@@ -183,6 +183,11 @@ func (v *View) routerProblems(addf func(string, ...any), r control.RouterStatus)
 		addf("virtual router %q: "+what+", according to %s (since %s)", r.Name, second.With, second.Evidence, second.Since.Format(time.RFC3339))
 	}
 	holds := r.State == vrrp.Master.String() || r.State == vrrp.Leaving.String()
+	for _, u := range r.Units {
+		if holds && u.State == "failed" {
+			addf("virtual router %q: %s has failed (remedy: journalctl -u %[2]s shows why)", r.Name, u.Name)
+		}
+	}
 	for _, a := range r.Addresses {
 		switch {
 		case a.Error != "":

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/haldir-lb/haldir/internal/lazy"
 	"github.com/haldir-lb/haldir/internal/nft"
 	"github.com/haldir-lb/haldir/internal/script"
 )
@@ -42,15 +43,28 @@ func (s Systemd) Start(ctx context.Context, units []string) error {
 			return fmt.Errorf("starting %s: %w", unit, err)
 		}
 		if exit != 0 {
-			// The unit itself knows the reason better than systemd.
-			own, exit, _ := s.run(ctx, true, "/bin/journalctl", "--quiet", "--lines=1", "--output=cat", "--since=-1min", "_SYSTEMD_UNIT="+unit)
-			if exit != 0 {
-				own = ""
-			}
-			return fmt.Errorf("%s did not start: %s", unit, cmp.Or(own, line, "systemctl does not say why"))
+			return fmt.Errorf("%s did not start: %s", unit, cmp.Or(s.complaint(ctx, unit), line, "systemctl does not say why"))
 		}
 	}
 	return nil
+}
+
+// trouble matches lines of a log that report an error.
+var trouble = lazy.Regexp(`(?i)alert|emerg|fatal|error|fail|cannot`)
+
+// complaint returns the first error in the last lines of a unit's log, or else the last line. The unit itself knows
+// better than systemd why it did not start.
+func (s Systemd) complaint(ctx context.Context, unit string) string {
+	args := []string{"/bin/journalctl", "--quiet", "--lines=6", "--output=cat", "--since=-1min", "_SYSTEMD_UNIT=" + unit}
+	got, err := s.Run(ctx, script.Command{Args: args, User: "root", Env: s.env})
+	if err != nil || got.Exit != 0 {
+		return ""
+	}
+	lines := strings.Split(strings.TrimSpace(string(got.Output)), "\n")
+	if i := slices.IndexFunc(lines, trouble().MatchString); i >= 0 {
+		return lines[i]
+	}
+	return lines[len(lines)-1]
 }
 
 // Stop stops units in the reverse order, and waits until they are down. It tries all of them.
