@@ -406,7 +406,7 @@ func TestCleanupAfterTheDeathOfTheSupervisorWaitsForTheHandOver(t *testing.T) {
 
 func TestRunningNodeIsFoundAfterItsRunDirectoryWasRemoved(t *testing.T) {
 	m := newMachine(t)
-	m.start(nil, m.runArgs(m.config)...)
+	m.serves()
 	before := pids(m.master(whatever))
 	testenv.Await(t, "the removal of the run directory", func() bool { return os.RemoveAll(m.runDir) == nil })
 	testenv.Await(t, "a new lock", func() bool {
