@@ -57,7 +57,7 @@ func (s SMTP) begin(conn *session) (Result, *dialogue) {
 	conn.letServerClose()
 	r := s.greet(talk)
 	if r.Warning {
-		// Postfix's postscreen delays the next check again if this one does not wait until the end.
+		// Finish the dialogue, or Postfix's postscreen delays the next check too.
 		conn.last, conn.lastFor = talk.finish, smtpPatience
 	}
 	return r, talk
@@ -78,7 +78,7 @@ func (s SMTP) greet(talk *dialogue) Result {
 // smtpPatience is the longest delay of a server for unknown clients.
 const smtpPatience = 15 * time.Second
 
-// addressLiteral returns the name of a host without a name (RFC 5321, section 4.1.3).
+// addressLiteral formats an address for use in place of a host name (RFC 5321, section 4.1.3).
 func addressLiteral(own net.Addr) string {
 	address := own.(*net.TCPAddr).AddrPort().Addr().Unmap().WithZone("")
 	if address.Is4() {
@@ -124,8 +124,7 @@ type dialogue struct {
 	secure bool
 }
 
-// smtpLimit is the number of bytes that are read of a server's replies. It is small because the library joins
-// the lines of a reply one by one.
+// smtpLimit is the number of bytes that are read of a server's replies. It is small because net/textproto is slow with long replies.
 const smtpLimit = 8 << 10
 
 func newDialogue(conn io.ReadWriter, helo string) *dialogue {

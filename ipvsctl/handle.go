@@ -22,7 +22,7 @@ type Handle interface {
 	Close() error
 }
 
-// The errors of a Handle. Its methods wrap one of these if a caller may want to handle it.
+// The errors of a Handle. Its methods wrap these errors, so that callers can test for them with errors.Is.
 var (
 	// ErrUnavailable: the kernel has no IPVS, or its module is not loaded.
 	ErrUnavailable = errors.New("ipvs is not available in this kernel")

@@ -77,7 +77,7 @@ type demo struct {
 	acts    []act
 	// recorder collects the data for the page.
 	recorder *recorder
-	// The UDP requests since the last line about them, for tick.
+	// The counts of UDP requests since tick last printed a line.
 	ticks, failed int
 	answered      map[string]int
 }
@@ -239,7 +239,7 @@ type scene struct {
 	act
 	name   string
 	begins string
-	// At the end master is the master, and all requests are answered.
+	// When the scene ends, the node called master must be master, and answer all requests.
 	master string
 	ends   string
 }
@@ -308,7 +308,7 @@ func (d *demo) show(ctx context.Context, s scene) error {
 	return nil
 }
 
-// calm waits until all requests have been answered for some time, by all real servers or else only by the master.
+// calm waits until no request has failed for some time. Every real server must answer, or the master if there are none.
 func (d *demo) calm(ctx context.Context, master string) error {
 	by := []string{master}
 	if d.spec.balances() {

@@ -48,13 +48,13 @@ const (
 
 func (r *Runner) file(name string) string { return filepath.Join(r.StateDir, name) }
 
-// Apply sets up this host according to state, and undoes what an earlier Apply set and
-// state lacks. It returns nil only after it has verified every item. It can be repeated
+// Apply sets up this host according to state, and removes earlier settings that are no longer in state. It returns nil only
+// after it has verified every item. It can be repeated
 // at any time, even after a crash in the middle.
 //
-// If this host was no real server before, an address of state that another program added
-// is a *ForeignAddressError before any change, and any other failure undoes the changes
-// of this call. If it was one, a failure keeps what works.
+// If this host is not yet a real server and another program has added one of the addresses, Apply changes nothing and returns a
+// *ForeignAddressError. After any other failure on such a host, it undoes its changes. On a host that is a real server already,
+// it undoes nothing.
 func (r *Runner) Apply(ctx context.Context, state State) error {
 	if _, err := r.setAsideDamaged(func() error { return r.apply(ctx, state) }); err != nil {
 		return fmt.Errorf("setting up the real server: %w", err)
@@ -212,11 +212,11 @@ func (r *Runner) remove(ctx context.Context) error {
 	return err
 }
 
-// recordContents describes what each record is needed to restore.
+// recordContents names the settings that each record saves.
 var recordContents = map[string]string{sysctlRecord: "kernel parameters", tunnelRecord: "tunnels"}
 
 // setAsideDamaged calls do, sets a damaged record aside and tries again, because a
-// damaged file must not stop the service. The error lost lists what cannot be restored.
+// damaged file must not stop the service. The result lost lists what cannot be restored.
 func (r *Runner) setAsideDamaged(do func() error) (lost, err error) {
 	for range 3 { // there are two records
 		err = do()

@@ -183,7 +183,7 @@ func describeMaintenance(m control.Maintenance, now time.Time) string {
 	return fmt.Sprintf("for %s, by %s%s%s", age(m.Since, now), m.By, inParentheses(m.Reason), ifSet(", ends in %s", elapsed(now, m.Until)))
 }
 
-// describeDrills describes the running drill, or else the last one and when one last passed.
+// describeDrills describes the running drill. If there is none, it describes the latest one, and when a drill last passed.
 func describeDrills(d control.DrillStatus, now time.Time) string {
 	if u := d.Underway; u != nil {
 		return fmt.Sprintf("drill %s by %s, ends in %s", u.Fault, u.By, short(u.Until.Sub(now)))

@@ -165,7 +165,7 @@ const (
 	othersEvery = 50 * time.Millisecond
 )
 
-// sharedKinds are the kinds of events that other directors can request. Clients may notice these events.
+// sharedKinds are the kinds of events that other directors can request. These are the events that can affect clients.
 var sharedKinds = []journal.Kind{
 	journal.KindStart, journal.KindStop, journal.KindTransition, journal.KindHealth, journal.KindProcess, journal.KindPool,
 	journal.KindIPVS, journal.KindDrift, journal.KindAddress, journal.KindRouting, journal.KindNotify,

@@ -99,8 +99,8 @@ func (p *examination) firewall() {
 	}
 }
 
-// passage returns the way of a test packet. If real packets of this kind between directors were seen, it returns the
-// way of one of them, if possible of one that was dropped.
+// passage returns the way of a test packet. If real packets of this kind between directors were seen, it returns the path of
+// one of them instead, preferably of a dropped one.
 func (p *examination) passage(t test, number int) (way firewall.Passage, seen bool) {
 	in, _ := p.Host.Link(t.packet.In)
 	out, _ := p.Host.Link(t.packet.Out)
@@ -110,7 +110,7 @@ func (p *examination) passage(t test, number int) (way firewall.Passage, seen bo
 		// Adverts can also disappear because no program listens for them yet.
 		real := w.Test < 0 && (drops || w.Arrived()) && w.In == in.Index && w.Out == out.Index && p.standsFor(t, w)
 		switch preferred := seen && way.Test < 0; {
-		case real && (!preferred || !dropped), w.Test == number && !preferred: // the last of two ways on an interface of a VRF
+		case real && (!preferred || !dropped), w.Test == number && !preferred: // in a VRF a packet is traced twice; keep the second trace
 			way, seen = w, true
 		}
 	}

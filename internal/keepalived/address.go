@@ -20,7 +20,7 @@ func (t *translator) addresses(s *statement, r *router) (listed, excluded []stri
 	return listed, excluded
 }
 
-// address translates one line of such a list. It returns nothing if keepalived ignores it.
+// address translates one line of virtual_ipaddress or virtual_ipaddress_excluded. It returns nothing if keepalived ignores it.
 func (t *translator) address(a *statement, r *router) []string {
 	p, ok := prefix(a.name)
 	if !ok {

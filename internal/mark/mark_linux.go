@@ -111,7 +111,7 @@ func (f family) add(conn *nftables.Conn, table *nftables.Table, rules []Rule) er
 		Hooknum: nftables.ChainHookPrerouting, Priority: nftables.ChainPriorityMangle, Policy: &accept,
 	})
 	for i, r := range rules {
-		// Without an ID, the library counts the sets of all connections, which is a data race.
+		// Without an ID, the library takes one from a counter that all connections share, which is a data race.
 		set := &nftables.Set{ID: uint32(i + 1), Table: table, Name: r.set(), KeyType: f.key, Interval: true}
 		var elements []nftables.SetElement
 		for _, span := range r.Addresses {
@@ -172,7 +172,7 @@ func (f family) read(conn *nftables.Conn) ([]Rule, error) {
 	return rules, nil
 }
 
-// rule decodes a rule from its name, if its expressions match that.
+// rule decodes a rule from its name. It returns an empty Rule if the expressions do not match the name.
 func (f family) rule(conn *nftables.Conn, table *nftables.Table, live *nftables.Rule) (Rule, error) {
 	var r Rule
 	if _, err := fmt.Sscanf(string(live.UserData), "mark-%d-%d-%d-%d", &r.Mark, &r.Protocol, &r.FromPort, &r.ToPort); err != nil ||

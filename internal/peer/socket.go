@@ -70,7 +70,7 @@ func (s *socket) send(p Path, datagrams [][]byte) error {
 	return s.writeAll(datagrams, netip.Addr{}, s.ifi.Index, group4)
 }
 
-// sendToPeers sends datagrams to all peers but this host, from the address that is in their list.
+// sendToPeers sends datagrams to every peer except this host. The source is this host's own address in p.Peers.
 func (s *socket) sendToPeers(p Path, datagrams [][]byte) error {
 	own, err := listed(&s.ifi, p.Peers)
 	errs := []error{err}

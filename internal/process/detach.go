@@ -9,8 +9,7 @@ import (
 	"syscall"
 )
 
-// Detached is a program that survives the process that started it, the end of its terminal, and
-// Ctrl-C there.
+// Detached is a program that keeps running when its parent exits, the terminal closes, or the user presses Ctrl-C.
 type Detached struct {
 	// Hold is the other end of its standard input. The program reads EOF when this process dies.
 	Hold io.Closer

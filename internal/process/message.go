@@ -64,7 +64,7 @@ type Hello struct {
 	Replaced bool `json:"replaced,omitempty"`
 }
 
-// diedVariable holds, in a restarted process, when its predecessor died, in nanoseconds since 1970.
+// diedVariable gives a restarted process the time at which its predecessor died, in Unix nanoseconds.
 const diedVariable = "HALDIR_PREDECESSOR_DIED"
 
 // replacedVariable is set if an upgrade ended the predecessor.

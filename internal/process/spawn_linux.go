@@ -23,8 +23,8 @@ func socketPair() (a, b descriptor, err error) {
 	return descriptor(fds[0]), descriptor(fds[1]), nil
 }
 
-// startSpeaker starts cmd with few capabilities and, if the kernel permits it, under SCHED_RR;
-// otherwise refused is the error. Both are set on the thread that forks, so the child has them from
+// startSpeaker starts cmd with few capabilities and under SCHED_RR. If the kernel refuses SCHED_RR, cmd starts without it, and
+// refused is the kernel's error. Both are set on the thread that forks, so the child has them from
 // its first instruction. The thread ends with this function.
 func startSpeaker(cmd *exec.Cmd) (refused, err error) {
 	thread.Do(func() {
@@ -54,7 +54,7 @@ func scheduling(pid int) string {
 // confine restricts this thread and the processes that it starts, because the speaker parses
 // packets from anyone on the network. It keeps the capabilities to open raw sockets, to join
 // groups and to use real-time scheduling. No program that these processes execute can regain the
-// others. Errors are ignored: only a process without privileges may not drop capabilities.
+// others. Errors are ignored, because dropping capabilities fails only in a process that has no privileges.
 func confine() {
 	for capability := uintptr(0); capability <= unix.CAP_LAST_CAP; capability++ {
 		switch capability {

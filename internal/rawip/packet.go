@@ -33,7 +33,7 @@ type Packet struct {
 	Protocol            uint8
 	TTL                 uint8  // or the hop limit
 	Class               uint8  // the type of service, or the traffic class
-	ID                  uint16 // of IPv4, or of the flow; an IPv4 packet without one must not be fragmented
+	ID                  uint16 // the IPv4 identification or the IPv6 flow label; with 0, Encode forbids IPv4 fragments
 	Payload             []byte // as far as it was received; nil if the packet is a later fragment
 	Length              int    // of the whole packet in octets, according to its header; Encode ignores it
 }
@@ -56,7 +56,7 @@ func (p Packet) Encode() []byte {
 	return slices.Concat(b, p.Source.AsSlice(), p.Destination.AsSlice(), p.Payload)
 }
 
-// Parse decodes a packet, which padding may follow. The payload may be incomplete, but not the header.
+// Parse decodes a packet, and ignores any padding after it. The payload may be incomplete, but not the header.
 func Parse(b []byte) (p Packet, ok bool) {
 	switch {
 	case len(b) >= Header4 && b[0]>>4 == 4:
@@ -83,7 +83,7 @@ func Parse(b []byte) (p Packet, ok bool) {
 	return Packet{}, false
 }
 
-// Checksum returns the checksum of TCP, UDP or ICMPv6 in the payload, which also covers addresses and protocol. It is 0
+// Checksum computes the TCP, UDP or ICMPv6 checksum of the payload and the pseudo-header. It is 0
 // if the payload already contains the right one.
 func (p Packet) Checksum() uint16 {
 	return Checksum(p.Source.AsSlice(), p.Destination.AsSlice(), []byte{0, p.Protocol}, binary.BigEndian.AppendUint16(nil, uint16(len(p.Payload))), p.Payload)

@@ -15,7 +15,7 @@ import (
 	"strings"
 )
 
-// Key is one of the keys that two directors share. It gives control of both.
+// Key is one of the keys that two directors share. Anyone who has it can control both.
 type Key struct {
 	ID     uint8 // never 0
 	Secret Text  // 32 to 64 octets

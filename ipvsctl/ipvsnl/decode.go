@@ -279,8 +279,7 @@ func (r *rawDest) take(typ uint16, v value) error {
 	return nil
 }
 
-// forwardOf translates a forwarding method. Unknown ones keep their numbers, which are higher than those of
-// Forward.
+// forwardOf translates a forwarding method. An unknown method keeps the kernel's number, which is higher than every Forward constant.
 func forwardOf(n uint32) ipvsctl.Forward {
 	if f := slices.Index(forwardNumbers[:], n&fwdMask); f >= 0 {
 		return ipvsctl.Forward(f)

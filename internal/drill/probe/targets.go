@@ -16,8 +16,8 @@ import (
 // maxTargets is the maximum number of probed addresses.
 const maxTargets = 20
 
-// Targets returns a target for each service of a configuration, with requests like those of its health checks. rate is the number
-// of requests per second to all of them together, and lasting the number of connections to keep open to each TCP service.
+// Targets returns a target for each service of a configuration, with requests like those of its health checks. rate is the
+// total number of requests per second. It keeps as many connections open to each TCP service as lasting says.
 // untested has a sentence for each service that cannot be probed.
 func Targets(cfg *config.Config, rate, lasting int) (targets []Target, untested []string) {
 	for _, s := range cfg.Services {
