@@ -45,8 +45,10 @@ type Config struct {
 	// Secrets has the values of the placeholders for secrets in files, where these could be read.
 	Secrets secret.Values
 
-	digest func() string // nil unless Load returned c
-	heads  []Diagnostic  // the position of each [[vrrp]] block
+	// These cache their results. They are nil unless Load returned c.
+	digest func() string
+	nodes  func() []string
+	heads  []Diagnostic // the position of each [[vrrp]] block
 }
 
 // AboutVRRP returns a finding about a [[vrrp]] block as a whole.
@@ -295,6 +297,13 @@ func (r Real) String() string {
 
 // Nodes returns the names of all nodes that have a priority by name, sorted.
 func (c *Config) Nodes() []string {
+	if c.nodes != nil {
+		return slices.Clone(c.nodes())
+	}
+	return c.findNodes()
+}
+
+func (c *Config) findNodes() []string {
 	names := map[string]uint8{}
 	for _, v := range c.VRRP {
 		maps.Copy(names, v.Priorities.ByNode)

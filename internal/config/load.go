@@ -126,7 +126,7 @@ func (l *loader) load(sources []*source) (*Config, error) {
 	c := l.config
 	c.Faults, c.Warnings = found.diagnose(isFault), found.diagnose(isWarning)
 	c.HostValues = HostValues{c.Node, l.host.results, c.Secrets}
-	c.digest = sync.OnceValue(c.makeDigest)
+	c.digest, c.nodes = sync.OnceValue(c.makeDigest), sync.OnceValue(c.findNodes)
 	return &c, nil
 }
 

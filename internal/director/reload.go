@@ -125,7 +125,7 @@ type candidate struct {
 	first   []string                  // directors that must apply them first
 	splits  config.Diagnostics        // virtual routers with a second master while only this node has the changes
 	others  map[string]desired.Others // see Director.others
-	live    ipvsctl.LiveTable         // the kernel's table, or nil if all real servers have a verdict
+	live    ipvsctl.LiveTable         // the changed services in the kernel, or nil if all real servers have a verdict
 	unfiled bool                      // after a rollback, the files have a different configuration
 }
 
@@ -287,15 +287,16 @@ func (d *Director) changeSysctls(next *config.Config) error {
 	return err
 }
 
-// readUnjudged reads the IPVS table if real servers of the next configuration may have no verdict yet.
+// readUnjudged reads the changed services from the kernel, because their real servers may have no verdict yet.
 // This also refuses the first service on a kernel without ip_vs.
 func (d *Director) readUnjudged(ctx context.Context, running, next *config.Config) (ipvsctl.LiveTable, error) {
-	if _, changed := config.Different(running, next); len(changed) == 0 {
+	_, changed := config.Different(running, next)
+	if len(changed) == 0 {
 		return nil, nil
 	}
 	bounded, cancel := context.WithTimeout(ctx, kernelBound)
 	defer cancel()
-	return d.Host.IPVS().Read(bounded)
+	return d.Host.IPVS().ReadServices(bounded, slices.Concat(lists.Map(changed, desired.ServiceKeys)...))
 }
 
 // errorLines returns one line for each error of a configuration.

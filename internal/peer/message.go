@@ -9,6 +9,7 @@ package peer
 import (
 	"net/netip"
 	"reflect"
+	"slices"
 )
 
 // Version is the version of the messages. Other versions are ignored.
@@ -64,7 +65,11 @@ type Message struct {
 }
 
 // Equal reports whether two messages are equal.
-func (m *Message) Equal(n *Message) bool { return reflect.DeepEqual(m, n) }
+func (m *Message) Equal(n *Message) bool {
+	a, b := *m, *n
+	a.Routers, a.Heard, b.Routers, b.Heard = nil, nil, nil, nil // reflection is slow for a thousand of each
+	return slices.Equal(m.Routers, n.Routers) && slices.Equal(m.Heard, n.Heard) && reflect.DeepEqual(a, b)
+}
 
 // Event is an event of the sender, with the fields of its journal.
 type Event struct {
