@@ -95,7 +95,11 @@ func (p *pair) start(i int) {
 	if !p.Spec.Lab.Preempt {
 		mode = "  nopreempt\n"
 	}
-	text := fmt.Sprintf(`vrrp_instance lab {
+	// Without a router_id, keepalived waits for seconds for a lookup of the host name, and misses the first fault.
+	text := fmt.Sprintf(`global_defs {
+  router_id lab
+}
+vrrp_instance lab {
   version 3
   state BACKUP
   interface %s
