@@ -79,9 +79,9 @@ func bind(fd int, protocol uint16, index int) error {
 func earlyFilter(vrids vrrp.VRIDs, family vrrp.Family, index int) []bpf.Instruction {
 	// The most frequent packets are rejected first. All offsets are those of the IP header.
 	reject := bpf.RetConstant{Val: 0}
-	protocolAt, lengthAt, start := uint32(9), uint32(2), bpf.Instruction(bpf.LoadMemShift{Off: 0})
+	protocolAt, start := uint32(9), bpf.Instruction(bpf.LoadMemShift{Off: 0})
 	if family == vrrp.IPv6 {
-		protocolAt, lengthAt, start = 6, 4, bpf.LoadConstant{Dst: bpf.RegX, Val: rawip.Header6}
+		protocolAt, start = 6, bpf.LoadConstant{Dst: bpf.RegX, Val: rawip.Header6}
 	}
 	program := []bpf.Instruction{
 		bpf.LoadAbsolute{Off: protocolAt, Size: 1},
@@ -97,16 +97,5 @@ func earlyFilter(vrids vrrp.VRIDs, family vrrp.Family, index int) []bpf.Instruct
 		const fragment = 0x3fff // the offset, and the flag for more fragments
 		program = append(program, bpf.LoadAbsolute{Off: 6, Size: 2}, bpf.JumpIf{Cond: bpf.JumpBitsNotSet, Val: fragment, SkipTrue: 1}, reject)
 	}
-	// The raw socket counts malformed packets. A flood of them must not be read twice.
-	const advert2, advert3 = 0x21, 0x31 // version and type
-	program = append(program,
-		bpf.LoadAbsolute{Off: lengthAt, Size: 2},
-		bpf.JumpIf{Cond: bpf.JumpBitsNotSet, Val: 3, SkipTrue: 1}, reject,
-		start,
-		bpf.LoadIndirect{Off: 7, Size: 1}, // rejects a packet that ends within the header
-		bpf.LoadIndirect{Off: 0, Size: 1},
-		bpf.JumpIf{Cond: bpf.JumpEqual, Val: advert3, SkipTrue: 2},
-		bpf.JumpIf{Cond: bpf.JumpEqual, Val: advert2, SkipTrue: 1}, reject,
-	)
 	return append(program, accepting(vrids, start)...)
 }
