@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -433,7 +432,6 @@ func TestBackupWithoutSchedulerCannotTakeOver(t *testing.T) {
 // more. If a node lacks nothing, the master is such a node.
 func TestRoleEndsWhereItWorks(t *testing.T) {
 	testenv.Long(t)
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // otherwise the race detector can crash (golang/go#78156)
 	rapid.Check(t, func(r *rapid.T) {
 		preempt := rapid.Bool().Draw(r, "preempt")
 		type step struct {
