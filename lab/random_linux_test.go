@@ -54,15 +54,12 @@ func TestThePairOutlivesRandomFaults(t *testing.T) {
 			p := &struck{pair: newPair(t, spec), stalls: watchStalls(t), off: make(map[string]bool), paused: make(map[string]bool)}
 			t.Cleanup(func() {
 				p.orders.Wait()
-				p.detections.Wait()
 				testenv.Must(t, p.stopStranger(context.WithoutCancel(t.Context())))
 			})
 			w := weather{Rand: random, directors: spec.nodeNames(KindDirector)}
 			for group := range randomGroups {
 				p.mark(fmt.Sprint("group ", group))
 				w.clear()
-				var mended context.CancelFunc
-				p.faults, mended = context.WithCancel(t.Context())
 				stops := make(map[string]func() []string)
 				for _, n := range p.Nodes(KindDirector) {
 					stops[n.Name] = p.watch(n)
@@ -76,8 +73,6 @@ func TestThePairOutlivesRandomFaults(t *testing.T) {
 				}
 				p.mend(w.mend())
 				p.excused.Clear()
-				mended()
-				p.detections.Wait()
 				p.recovered()
 				for name, stop := range stops {
 					for _, wrong := range stop() {
@@ -92,9 +87,10 @@ func TestThePairOutlivesRandomFaults(t *testing.T) {
 				for _, stream := range p.udpStreams() {
 					for _, e := range p.report(reports, stream, fmt.Sprint("group ", group)).Episodes {
 						from := e.Start.Add(e.Gap.After)
-						if outage := p.outage(stream, from, from.Add(e.Gap.Duration)); outage > p.longest() {
+						outage, longest := e.Gap.Duration-p.stalls.within(from, from.Add(e.Gap.Duration)), spec.MasterDown()+neighbourLock
+						if outage > longest {
 							t.Errorf("group %d: %s: from %s on, the client had no answer for %v, %v of it by the fault of the directors; want %v at most",
-								group, stream, from.Format(clock), e.Gap.Duration, outage, p.longest())
+								group, stream, from.Format(clock), e.Gap.Duration, outage, longest)
 						}
 					}
 				}
@@ -116,13 +112,8 @@ type struck struct {
 	// excused reports for each director whether its verdicts may be wrong: it is off, cut off or has a suspended process.
 	excused sync.Map
 	// stranger is a director of another pair; nil before its first start.
-	stranger  *program
-	paused    map[string]bool // processes that a step has suspended, as "d1 speaker"
-	faults    context.Context // ends with the faults of a group
-	reunited  time.Time       // when the switch last ended a partition, perhaps of only one director
-	unnoticed []*unnoticed
-	// detections wait until clients no longer use the second masters that ended unnoticed.
-	detections sync.WaitGroup
+	stranger *program
+	paused   map[string]bool // processes that a step has suspended, as "d1 speaker"
 }
 
 // do runs a step of the lab or of hostFaults.
@@ -147,7 +138,6 @@ func (p *struck) strike(s Step) {
 		p.t.Logf("%s %s, then %v: %v", time.Now().Format(clock), s, s.span(), err)
 		return err
 	}
-	end := p.unnoticedEnd(s)
 	if _, ordered := slices.BinarySearch(operated, s.Do); ordered {
 		p.orders.Go(func() { _ = do() })
 	} else if err := do(); err != nil && !gone(err) {
@@ -172,7 +162,6 @@ func (p *struck) strike(s Step) {
 		<-p.Node(s.Node).Ended()
 		p.manage()
 	}
-	p.note(s, end)
 	p.must(wake.After(ctx, s.span()))
 }
 

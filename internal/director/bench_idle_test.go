@@ -18,7 +18,8 @@ import (
 // nowhere discards the messages that it sends.
 type nowhere struct{ peer.Link }
 
-func (nowhere) Send([]peer.Path, [][]byte) {}
+func (nowhere) Send([]peer.Path, [][]byte)                 {}
+func (nowhere) SendBeacon(peer.Beacon, string, netip.Addr) {}
 
 // BenchmarkIdleSecond measures the messages that a master of a thousand virtual routers exchanges with the other director
 // in a second without changes.

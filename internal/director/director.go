@@ -140,6 +140,7 @@ type Director struct {
 	sharing    sharing
 	pair       pairWatch
 	splitBrain splitBrain
+	beacons    beacons
 	movers     map[string]*mover   // by the name of the block
 	units      map[string]*unitSet // by the name of the block
 	taken      map[string]taken    // as saved, by the name of the block
@@ -186,6 +187,7 @@ func New(o Options) *Director {
 		served:     served{active: make(map[ipvsctl.ServiceKey]uint32), seen: make(map[ipvsctl.ServiceKey]bool)},
 		splitBrain: splitBrain{others: make(map[string]*otherMaster)},
 		peers:      newPeers(),
+		beacons:    beacons{from: make(map[string]remoteMaster)},
 		firewall:   ownFirewall{},
 		requests:   requests{speaker: make(map[uint64]chan speaker.State), checker: make(map[uint64]chan checker.History)},
 

@@ -1,8 +1,10 @@
 package director
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/desired"
@@ -27,8 +29,9 @@ type index struct {
 	sysctls []netif.Sysctl          // desired.Sysctls
 	// elsewhere has the addresses of each block that are not on its own interface.
 	elsewhere  map[string][]netif.Address
-	schedulers []string // of all services, sorted
-	enforces   bool     // a router accepts only signed adverts
+	schedulers []string      // of all services, sorted
+	enforces   bool          // a router accepts only signed adverts
+	interval   time.Duration // the shortest one in own; zero if that is empty
 }
 
 func newIndex(c *config.Config) *index {
@@ -36,6 +39,9 @@ func newIndex(c *config.Config) *index {
 		of: c, routers: c.Routers(), own: desired.Routers(c), paths: peerPaths(c), nodes: c.Nodes(), sysctls: desired.Sysctls(c),
 		byName: map[string]int{}, byBlock: map[string][]string{}, holders: map[netip.Addr][]string{}, groups: map[string][]string{},
 		elsewhere: map[string][]netif.Address{},
+	}
+	for i := range x.own {
+		x.interval = min(cmp.Or(x.interval, x.own[i].Interval), x.own[i].Interval)
 	}
 	x.schedulers = lists.Map(c.Services, func(s config.Service) string { return s.Scheduler })
 	slices.Sort(x.schedulers)

@@ -67,7 +67,7 @@ func (d *Director) loop(ended <-chan error) error {
 // next returns when advance has to run. It may return an earlier time.
 func (d *Director) next() time.Time {
 	next := d.due.tick
-	for _, at := range []time.Time{d.due.heartbeat, d.due.update, d.due.giveUp, d.due.follow, d.roles.next(), d.splitBrain.next()} {
+	for _, at := range []time.Time{d.due.heartbeat, d.due.update, d.due.giveUp, d.due.follow, d.roles.next(), d.splitBrain.next(), d.beacons.at} {
 		next = desired.Earlier(next, at)
 	}
 	return next
@@ -80,6 +80,9 @@ func (d *Director) advance(now time.Time) {
 	}
 	if reached(d.splitBrain.next(), now) {
 		d.watchForMasters(now)
+	}
+	if reached(d.beacons.at, now) {
+		d.watchBeacons(now)
 	}
 	if reached(d.due.follow, now) {
 		d.followRoles(now)
@@ -108,6 +111,9 @@ func (d *Director) tick(now time.Time) {
 	d.exchange(now)
 	d.watchPair(now)
 	d.outlast(now)
+	if d.beacons.at.IsZero() {
+		d.watchBeacons(now)
+	}
 	d.endMaintenance(now)
 	d.offerRouters(now)
 	d.undoUnconfirmed(now)

@@ -48,6 +48,9 @@ type end struct {
 	own netip.Addr
 }
 
+// SendBeacon does nothing, because a wire has no gateway.
+func (end) SendBeacon(peer.Beacon, string, netip.Addr) {}
+
 func (e end) Send(_ []peer.Path, datagrams [][]byte) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

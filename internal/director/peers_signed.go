@@ -26,8 +26,12 @@ func (d *Director) sendDatagrams(now time.Time, datagrams [][]byte) {
 	d.Peers.Send(d.index().paths, datagrams)
 }
 
-// verifyDatagram passes a datagram on to handleDatagram if it counts.
+// verifyDatagram passes a beacon on to hearBeacon, and another datagram to handleDatagram if it counts.
 func (d *Director) verifyDatagram(now time.Time, datagram peer.Datagram) {
+	if beacon, ok := peer.ParseBeacon(datagram.Payload); ok {
+		d.hearBeacon(now, beacon, datagram)
+		return
+	}
 	unsigned, proof, answer := d.peers.signer.Verify(now, lists.Map(d.advertKeys.used, messageKey), datagram.Payload)
 	datagram.Payload = unsigned
 	sent := d.peers.seq

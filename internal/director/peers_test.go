@@ -3,6 +3,7 @@ package director
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"net/netip"
 	"reflect"
 	"sync"
@@ -22,11 +23,18 @@ import (
 
 // memoryLink stores the last message and counts all.
 type memoryLink struct {
-	mu    sync.Mutex
-	times int
-	paths []peer.Path
-	sent  [][]byte
-	sink  func(peer.Datagram)
+	mu      sync.Mutex
+	times   int
+	paths   []peer.Path
+	sent    [][]byte
+	sink    func(peer.Datagram)
+	beacons []string
+}
+
+func (l *memoryLink) SendBeacon(b peer.Beacon, ifname string, to netip.Addr) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.beacons = append(l.beacons, fmt.Sprint(b, " on ", ifname, " to ", to))
 }
 
 func (l *memoryLink) Send(paths []peer.Path, datagrams [][]byte) {

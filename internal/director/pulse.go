@@ -1,6 +1,7 @@
 package director
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -27,11 +28,7 @@ const (
 // works longer than desired.ReleaseBound, it has no heartbeat until it is done. In that time the speaker does not
 // become master, because the applier could not add the addresses.
 func (d *Director) heartbeat() time.Duration {
-	every := maxHeartbeat
-	for i := range d.index().own {
-		every = min(every, d.index().own[i].Interval*4/5)
-	}
-	every = max(every, minHeartbeat)
+	every := max(min(cmp.Or(d.index().interval*4/5, maxHeartbeat), maxHeartbeat), minHeartbeat)
 	busy := d.applier.BusyFor(time.Now())
 	if busy < stuckAfter {
 		d.Pulse.Beat(process.Director, every*5/2)

@@ -199,6 +199,7 @@ func (d *Director) recordTransition(t vrrp.Transition) {
 	}
 	if t.To == vrrp.Master && t.From != vrrp.Master {
 		d.roles.dropRemoved(t.Router)
+		d.beacons.at = now
 	}
 	d.roles.change(t.Router, desired.RoleEvent{Transition: &t, Held: before.Holds() && d.hostHas(t.Router)}, now)
 	if t.To == vrrp.Backup || t.Reason == vrrp.ReasonRival {

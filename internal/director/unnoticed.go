@@ -9,9 +9,10 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// If the network between two directors loses all packets, both are master, and neither notices the other. Clients that
-// can reach both use the director that took over, because it announced the addresses last. When the network works
-// again, the previous master may stay master, so it has to announce its addresses once more. It does so
+// If the network between two directors loses all packets, both are master. Unless their beacons get through, neither
+// notices the other. Clients that can reach both use the director that took over, because it announced the addresses
+// last. When the network works again, the previous master may stay master, so it has to announce its addresses once
+// more. It does so
 //
 //   - when the director that took over has been silent for unnoticedAfter, because a later crash of that director would
 //     remain unnoticed

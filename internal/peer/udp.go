@@ -17,6 +17,8 @@ type UDP struct {
 	log  *slog.Logger
 	wake chan struct{}
 	last atomic.Pointer[outgoing] // of the last Send
+	// beacons has those that wait to be sent.
+	beacons chan detour
 }
 
 type outgoing struct {
@@ -26,13 +28,21 @@ type outgoing struct {
 
 // NewUDP returns a link that opens its sockets when it sends.
 func NewUDP(log *slog.Logger) *UDP {
-	return &UDP{log: log, wake: make(chan struct{}, 1)}
+	return &UDP{log: log, wake: make(chan struct{}, 1), beacons: make(chan detour, maxPeers)}
 }
 
 // Send implements Link.
 func (u *UDP) Send(paths []Path, datagrams [][]byte) {
 	u.last.Store(&outgoing{paths, datagrams})
 	wake.Up(u.wake)
+}
+
+// SendBeacon implements Link.
+func (u *UDP) SendBeacon(b Beacon, ifname string, to netip.Addr) {
+	select {
+	case u.beacons <- detour{b, ifname, to}:
+	default:
+	}
 }
 
 // Run implements Link. If a socket cannot be opened, Run tries again with the next message.
@@ -46,6 +56,10 @@ func (u *UDP) Run(ctx context.Context, sink func(Datagram)) error {
 		select {
 		case <-ctx.Done():
 			return nil
+		case beacon := <-u.beacons:
+			if err := beacon.send(); err != nil {
+				u.log.Debug("cannot send a beacon through the gateway", "to", beacon.to, "error", err)
+			}
 		case <-u.wake:
 		}
 		previous := out
@@ -78,7 +92,8 @@ func (u *UDP) receive(s *socket, sink func(Datagram)) {
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		if err == nil && n < len(buffer) && accepts(u.last.Load().paths, s.ifi.Name, from, ttl) {
+		_, beacon := ParseBeacon(buffer[:n])
+		if err == nil && n < len(buffer) && (beacon && ttl == beaconTTL || !beacon && accepts(u.last.Load().paths, s.ifi.Name, from, ttl)) {
 			sink(Datagram{From: from, Interface: s.ifi.Name, Payload: slices.Clone(buffer[:n])})
 		}
 	}
@@ -120,6 +135,8 @@ type Link interface {
 	// Send sends datagrams on all paths. It does not block: it replaces datagrams that are not sent yet.
 	// Datagrams may be lost.
 	Send(paths []Path, datagrams [][]byte)
+	// SendBeacon sends a beacon to an IPv4 address, through the default gateway of an interface. It does not block.
+	SendBeacon(b Beacon, ifname string, to netip.Addr)
 	// Run sends, and receives on the paths of the last Send, until ctx ends. The sink must not block.
 	Run(ctx context.Context, sink func(Datagram)) error
 }

@@ -9,3 +9,5 @@ import (
 
 // bindTo works only on Linux.
 func bindTo(syscall.RawConn, string) error { return errors.ErrUnsupported }
+
+func (detour) send() error { return errors.ErrUnsupported }

@@ -1,0 +1,89 @@
+package director
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/peer"
+)
+
+// takeBeacons returns the beacons that were sent since the last call.
+func (l *memoryLink) takeBeacons() (sent []string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	sent, l.beacons = l.beacons, nil
+	return sent
+}
+
+func TestMasterSendsBeaconsOnlyWhileItMissesADirector(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, link := single(t), &memoryLink{}
+		defer n.end()
+		n.peers = link
+		n.start()
+		settle(time.Minute)
+		said := peer.Message{Node: "lvs2", Run: "x", Routers: []peer.Router{{Name: "edge", State: "backup"}}}
+		quiet := func(when string) {
+			t.Helper()
+			for range 5 {
+				said.Seq++
+				link.hear(t, said)
+				settle(peer.Every)
+			}
+			if sent := link.takeBeacons(); len(sent) > 0 {
+				t.Errorf("%s: beacons %q, want none", when, sent)
+			}
+		}
+		quiet("while lvs2 is heard")
+		settle(peer.Silence)
+		if sent, want := link.takeBeacons(), "{lvs1 1} on eth0 to 192.0.2.2"; !slices.Equal(slices.Compact(sent), []string{want}) {
+			t.Errorf("while lvs2 is silent: beacons %q, want %q", sent, want)
+		}
+		quiet("after its return")
+	})
+}
+
+func TestMasterAnnouncesItsAddressesAgainWhenBeaconsStop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, link := single(t), &memoryLink{}
+		defer n.end()
+		n.peers = link
+		n.start()
+		settle(time.Minute)
+		n.host.Did()
+		every := max(splitBrainQueryEvery, n.config.VRRP[0].Interval)
+		beacons := func(count, routers int) {
+			for range count {
+				payload := peer.Beacon{Node: "lvs2", Routers: routers}.Encode()
+				link.sink(peer.Datagram{From: netip.MustParseAddr("192.0.2.2"), Interface: "eth0", Payload: payload})
+				settle(every)
+			}
+		}
+		again := func(when string, want bool) {
+			t.Helper()
+			if did := n.host.Did(); slices.Contains(did, "announce 192.0.2.100") != want {
+				t.Errorf("%s: %q, want another announcement: %v", when, did, want)
+			}
+		}
+		beacons(10, 2)
+		if sent := link.takeBeacons(); len(sent) < 10 {
+			t.Errorf("beacons %q, want an answer to each of ten, although lvs2 is unknown", sent)
+		}
+		settle(lostBeacons * every)
+		beacons(1, 2)
+		again("while beacons arrive, with a gap", false)
+		beacons(1, 1)
+		again("when the other master has fewer routers", true)
+		settle((lostBeacons + 2) * every)
+		again("when its beacons have stopped", true)
+		link.takeBeacons()
+		settle(time.Hour)
+		again("later", false)
+		if sent := link.takeBeacons(); len(sent) > 0 {
+			t.Errorf("%d beacons to an unknown director that has ended, want none", len(sent))
+		}
+	})
+}

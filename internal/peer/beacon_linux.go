@@ -1,0 +1,34 @@
+package peer
+
+import (
+	"encoding/binary"
+	"net"
+	"net/netip"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/rawip"
+)
+
+// send sends a beacon through the default gateway of its interface. It does nothing if there is none.
+func (d detour) send() error {
+	farAway := net.IPv4(1, 0, 0, 0) // only to look up the route
+	routes, err := netlink.RouteGetWithOptions(farAway, &netlink.RouteGetOptions{Oif: d.ifname})
+	if err != nil || len(routes) == 0 || routes[0].Gw.To4() == nil {
+		return err
+	}
+	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.IPPROTO_RAW)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	if err := unix.BindToDevice(fd, d.ifname); err != nil {
+		return err
+	}
+	payload := d.Encode()
+	udp, _ := binary.Append(nil, binary.BigEndian, []uint16{Port, Port, uint16(8 + len(payload)), 0})
+	// The kernel fills in the source, and passes the packet to the address of Sendto, whatever its destination is.
+	packet := rawip.Packet{Source: netip.IPv4Unspecified(), Destination: d.to, Protocol: rawip.UDP, TTL: beaconTTL + 1, Payload: append(udp, payload...)}
+	return unix.Sendto(fd, packet.Encode(), 0, &unix.SockaddrInet4{Addr: [4]byte(routes[0].Gw.To4())})
+}
