@@ -89,7 +89,7 @@ func (l *loop) run(ctx context.Context) {
 			armed = time.Time{}
 			l.beginTurn()
 		case r := <-l.ready:
-			r.done <- l.receive(l.beginTurn(), r.link)
+			r.done <- l.receiveBurst(l.beginTurn(), r.link)
 		case n := <-l.updates:
 			l.updateLink(l.beginTurn(), n)
 		case <-l.speaker.wake:
@@ -140,6 +140,15 @@ func (l *loop) schedule(r *router) {
 		deadline = at
 	}
 	l.timers.Set(r, deadline)
+}
+
+// receiveBurst handles batches as long as they are full, up to drainLen. It returns the result of the last one.
+func (l *loop) receiveBurst(now time.Time, k *link) received {
+	r := l.receive(now, k)
+	for i := 1; i < drainLen && r.n == batchLen; i++ {
+		r = l.receive(now, k)
+	}
+	return r
 }
 
 // drain handles the packets that wait on a link, once in a turn.

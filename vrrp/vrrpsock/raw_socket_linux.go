@@ -21,13 +21,16 @@ import (
 // runtime's poller would also wait until the socket can send again, so the kernel would wake it
 // after every advert, which costs as much as sending one. Instead, the socket has an epoll
 // instance of its own, only for received packets, and the runtime polls that.
+//
+// That instance reports a socket only once for each Wait. Otherwise each packet of a flood would
+// wake the runtime, even while no goroutine waits.
 type rawSocket struct {
-	file  *os.File
-	ready *os.File        // the epoll instance
-	poll  syscall.RawConn // of ready
-	// Reused by Wait to avoid garbage.
-	isReadable func(epoll uintptr) bool
-	event      [1]unix.EpollEvent
+	file       *os.File
+	ready      *os.File                 // the epoll instance
+	poll       syscall.RawConn          // of ready
+	isReadable func(epoll uintptr) bool // readable, bound only once to avoid garbage
+	events     [2]unix.EpollEvent       // room for this socket and an earlySocket
+	reported   int                      // how many of them the last Wait has filled
 }
 
 // Wait implements vrrp.Port.
@@ -40,8 +43,17 @@ func (p *port) Wait() error {
 
 // readable reports whether there are packets or an error to receive.
 func (q *rawSocket) readable(epoll uintptr) bool {
-	n, _ := unix.EpollWait(int(epoll), q.event[:], 0)
+	for _, e := range q.events[:q.reported] {
+		_ = watchOnce(int(epoll), unix.EPOLL_CTL_MOD, int(e.Fd)) // it fails only for a closed socket
+	}
+	n, _ := unix.EpollWait(int(epoll), q.events[:], 0)
+	q.reported = max(n, 0)
 	return n != 0
+}
+
+// watchOnce makes an epoll instance report the next time that a socket is readable.
+func watchOnce(epoll, operation, fd int) error {
+	return os.NewSyscallError("epoll_ctl", unix.EpollCtl(epoll, operation, fd, &unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLONESHOT, Fd: int32(fd)}))
 }
 
 // newRawSocket moves the socket raw out of conn, and closes conn.
@@ -64,9 +76,7 @@ func newRawSocket(conn *net.IPConn, raw syscall.RawConn) (q *rawSocket, err erro
 	if err != nil {
 		return nil, errors.Join(os.NewSyscallError("epoll_create1", err), q.file.Close())
 	}
-	err = errors.Join(
-		os.NewSyscallError("epoll_ctl", unix.EpollCtl(epoll, unix.EPOLL_CTL_ADD, fd, &unix.EpollEvent{Events: unix.EPOLLIN})),
-		unix.SetNonblock(epoll, true))
+	err = errors.Join(watchOnce(epoll, unix.EPOLL_CTL_ADD, fd), unix.SetNonblock(epoll, true))
 	q.ready = os.NewFile(uintptr(epoll), "VRRP socket's events")
 	if err == nil {
 		q.poll, err = q.ready.SyscallConn()
@@ -80,9 +90,7 @@ func newRawSocket(conn *net.IPConn, raw syscall.RawConn) (q *rawSocket, err erro
 // watch makes Wait return for packets of another socket too.
 func (q *rawSocket) watch(other syscall.RawConn) error {
 	return control(q.poll, func(epoll int) error {
-		return control(other, func(fd int) error {
-			return unix.EpollCtl(epoll, unix.EPOLL_CTL_ADD, fd, &unix.EpollEvent{Events: unix.EPOLLIN})
-		})
+		return control(other, func(fd int) error { return watchOnce(epoll, unix.EPOLL_CTL_ADD, fd) })
 	})
 }
 
