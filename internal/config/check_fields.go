@@ -89,7 +89,7 @@ func (t *table) statuses(key string) (ranges []healthcheck.StatusRange) {
 	case v.node.form != formList:
 		v.mismatch("a list", legal, "["+v.written()+"]")
 		return nil
-	case v.node.size == 0:
+	case len(v.node.children) == 0:
 		t.found.add(v.place, problem{message: "an empty list", legal: legal})
 	}
 	for _, element := range v.elements() {

@@ -42,7 +42,7 @@ func (v value) text(legal string) field[string] {
 	f := field[string]{place: v.place, set: true}
 	switch {
 	case v.node.form == formText:
-		f.value, f.good = strings.Clone(v.node.text), true // a part would keep the text of the whole file in memory
+		f.value, f.good = v.node.text, true
 	case v.node.form == formTable && v.node.takesReference():
 		f.value = v.reference()
 		f.good = f.value != ""
@@ -197,7 +197,7 @@ func (t *table) strings(key, legal string) (fields []field[string], good bool) {
 		v.mismatch("a list", "a list of "+legal, suggestion)
 		return nil, false
 	}
-	if v.node.size == 0 {
+	if len(v.node.children) == 0 {
 		t.found.add(v.place, problem{message: "an empty list", legal: "at least one of: " + legal})
 		return nil, false
 	}

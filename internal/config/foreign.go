@@ -159,9 +159,9 @@ func (k *key) suggest(v value) string {
 			return k.name
 		}
 		meant = what.suggestion
-	} else if root, slip := parseTree("k = " + k.sample); slip != nil || root.first.form == v.node.form {
+	} else if root, slip := parseTree("k = " + k.sample); slip != nil || root.children[0].form == v.node.form {
 		return k.name
-	} else if root.first.form == formList && v.node.form == formText {
+	} else if root.children[0].form == formList && v.node.form == formText {
 		meant = bracketed(v.node.text)
 		if _, what := parseVIP(v.node.text); k.name == "addresses" && what.suggestion != "" {
 			meant = "[" + what.suggestion + "]" // keepalived accepts them without a prefix length

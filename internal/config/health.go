@@ -195,8 +195,11 @@ func (l *loader) warnExec(c *table) {
 	if !c.isSet("command") || l.opt.Runnable == nil || l.opt.Program == nil {
 		return
 	}
-	words, user := c.child("command"), c.textOf("user", "nobody")
-	program, _, _ := strings.Cut(cmp.Or(words.first, words).text, " ")
+	word, user := c.child("command"), c.textOf("user", "nobody")
+	if len(word.children) > 0 {
+		word = word.children[0]
+	}
+	program, _, _ := strings.Cut(word.text, " ")
 	err := l.opt.Program([]string{program}, user)
 	if err == nil {
 		err = l.opt.Runnable(program, user)

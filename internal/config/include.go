@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -13,9 +14,8 @@ import (
 // secrets to value.reference, because a configuration must not contain them. It reports whether all files could be read.
 func (v value) include() (ok bool) {
 	ok = true
-	for n := v.node.first; n != nil; n = n.next {
-		inner := value{place{src: v.src, node: n}, v.found}
-		switch {
+	for _, inner := range v.elements() {
+		switch n := inner.node; {
 		case !n.namesFile():
 			ok = inner.include() && ok
 		case !n.takesReference():
@@ -28,8 +28,15 @@ func (v value) include() (ok bool) {
 // namesFile reports whether n is { file = "..." } or { credential = "..." }, and not the tracker of a file.
 func (n *node) namesFile() bool {
 	tracker := n.key == "track" || n.parent.form == formList && n.parent.key == "track"
-	return n.form == formTable && n.made == madeWhole && n.size == 1 && !tracker &&
-		n.first.form == formText && (n.first.key == "file" || n.first.key == "credential")
+	return n.form == formTable && n.made == madeWhole && !tracker && n.fileName() != nil
+}
+
+// fileName returns the string of a table whose only key is file or credential. For any other table it returns nil.
+func (n *node) fileName() *node {
+	if name := cmp.Or(n.child("file"), n.child("credential")); name != nil && name.form == formText && len(n.children) == 1 {
+		return name
+	}
+	return nil
 }
 
 // readValue replaces v by the number, truth value or string in its file. Quotes around a string are optional.
@@ -47,7 +54,7 @@ func (v value) readValue() (ok bool) {
 		return false
 	}
 	n := v.node
-	n.form, n.text, n.first, n.last, n.size = formText, text, nil, nil, 0
+	n.form, n.text, n.children, n.names = formText, text, nil, nil
 	if unquoted, err := strconv.Unquote(text); err == nil {
 		n.text = unquoted
 	} else if number, err := strconv.ParseInt(text, 10, 64); err == nil {

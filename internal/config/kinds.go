@@ -82,7 +82,7 @@ func (k oneOf) read(v value, into any) problem {
 	if i := slices.Index(k, v.string()); i >= 0 {
 		return store(into, k[i]) // shares memory
 	}
-	if v.node.form == formList && v.node.size > 0 && v.node.key == "protocol" {
+	if v.node.form == formList && len(v.node.children) > 0 && v.node.key == "protocol" {
 		v.found.add(v.as(theBlock), problem{message: "a service has one protocol", legal: "a [[service]] for each"})
 		return problem{} // it is reported here, because the message does not show the list
 	}
@@ -128,7 +128,7 @@ type parsed[T any] struct {
 func (k parsed[T]) legal() string { return k.rule }
 
 func (k parsed[T]) read(v value, into any) problem {
-	got, what := k.parse(strings.Clone(v.string())) // a part would keep the text of the whole file in memory
+	got, what := k.parse(v.string())
 	if what = cmp.Or(v.plain(k.rule), what); what.message != "" {
 		return what
 	}

@@ -99,10 +99,9 @@ type document struct {
 // loader reads the files into a document.
 type loader struct {
 	document
-	found      reading
-	priorities map[string]uint8 // the last table that was read
-	pending    []*table         // [[service]] tables, which are read when the virtual addresses are known
-	tables     firsts[string]
+	found   reading
+	pending []*table // [[service]] tables, which are read when the virtual addresses are known
+	tables  firsts[string]
 }
 
 func newLoader(opt Options) *loader {

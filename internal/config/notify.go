@@ -82,7 +82,7 @@ func (l *loader) decodeHook(t *table, state, user string) (hook NotifyHook) {
 			}
 			hook.URL = Secret(f.value)
 		}
-		if c.finish(); len(c.meant) == 0 && v.node.size == 0 {
+		if c.finish(); len(c.meant) == 0 && len(v.node.children) == 0 {
 			t.found.add(v.place, problem{message: "this hook does nothing", legal: notifyLegal})
 		}
 	default:

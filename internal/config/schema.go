@@ -80,7 +80,7 @@ func (s *section) presets(block any) {
 			inner.presets(k.in(block))
 		} else if k.preset != "" {
 			root, _ := parseTree(k.name + " = " + k.preset)
-			k.kind.read(value{place: place{node: root.first}}, k.in(block))
+			k.kind.read(value{place: place{node: root.children[0]}}, k.in(block))
 		}
 	}
 }
@@ -97,7 +97,7 @@ func defaults[T any](s *section) func() T {
 // missing ones.
 func (t *table) fill(s *section, block any) {
 	t.section, t.known, t.needed = s, s.names, s.required
-	for n := t.node.first; n != nil; n = n.next {
+	for _, n := range t.node.children {
 		if k := s.find(n.key); k != nil && k.in != nil {
 			v := t.valueOf(n)
 			t.found.accept(v.place, k.kind.read(v, k.in(block)))

@@ -15,7 +15,7 @@ import (
 
 // mayBeSecret reports whether messages must not show the value of n.
 func (n *node) mayBeSecret() bool {
-	if n.size == 0 && (n.form == formList || n.form == formTable || n.form == formText && n.text == "") {
+	if len(n.children) == 0 && (n.form == formList || n.form == formTable || n.form == formText && n.text == "") {
 		return false
 	}
 	for ; n != nil && n.parent != nil; n = n.parent {
@@ -55,15 +55,7 @@ func showable(key string) bool {
 
 // holds reports whether n, or a value inside it, has the form f.
 func (n *node) holds(f form) bool {
-	if n.form == f {
-		return true
-	}
-	for c := n.first; c != nil; c = c.next {
-		if c.holds(f) {
-			return true
-		}
-	}
-	return false
+	return n.form == f || slices.ContainsFunc(n.children, func(c *node) bool { return c.holds(f) })
 }
 
 // credential matches keys whose value is almost always a secret.
@@ -134,9 +126,8 @@ func (v value) reference() string {
 // placeholder returns the placeholder for the file or credential that v names. It is empty if v is wrong.
 func (v value) placeholder() string {
 	const legal = `a string, { file = "/etc/haldir/secret" }, or { credential = "name" }`
-	at := v.node.first
-	switch {
-	case v.node.size != 1 || at.form != formText || at.key != "file" && at.key != "credential":
+	switch at := v.node.fileName(); {
+	case at == nil:
 		v.found.add(v.as(theBlock), problem{message: "this names no file with a secret", legal: legal})
 	case at.key == "file" && !filepath.IsAbs(at.text), at.key == "credential" && (at.text == "" || strings.Contains(at.text, "/")):
 		v.found.add(v.as(theBlock), problem{message: "not the absolute path of a file, or the name of a credential", legal: legal})

@@ -94,20 +94,14 @@ func (t *table) isSet(key string) bool {
 func (t *table) sound(key string) bool { return t.child(key) == nil || t.isSet(key) }
 
 // keys returns the keys in the table itself, in order.
-func (t *table) keys() []string {
-	var keys []string
-	for n := t.node.first; n != nil; n = n.next {
-		keys = append(keys, n.key)
-	}
-	return keys
-}
+func (t *table) keys() []string { return each(t.node.children, func(n *node) string { return n.key }) }
 
 // require notes that key must be present.
 func (t *table) require(key string) { t.needed = append(t.needed, key) }
 
 // finish reports unknown and missing keys.
 func (t *table) finish() {
-	for n := t.node.first; n != nil; n = n.next {
+	for _, n := range t.node.children {
 		if slices.Contains(t.known, n.key) {
 			continue
 		}
@@ -127,22 +121,17 @@ func (t *table) finish() {
 
 // misnamed reports whether the table probably has key under a misspelt name.
 func (t *table) misnamed(key string) bool {
-	for n := t.node.first; n != nil; n = n.next {
-		if !slices.Contains(t.known, n.key) && strings.Trim(t.unknownKey(n).suggestion, "[]") == key {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(t.node.children, func(n *node) bool {
+		return !slices.Contains(t.known, n.key) && strings.Trim(t.unknownKey(n).suggestion, "[]") == key
+	})
 }
 
 // belongsToParent reports whether a key is in a table below this one by mistake.
 func (t *table) belongsToParent(key string) bool {
-	for n := t.node.first; n != nil; n = n.next {
-		if c := n.child(key); c != nil && (c.wrong || n.key == "priority" && isStray(c)) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(t.node.children, func(n *node) bool {
+		c := n.child(key)
+		return c != nil && (c.wrong || n.key == "priority" && isStray(c))
+	})
 }
 
 // has reports whether key is here or in the base.
@@ -208,11 +197,10 @@ func (t *table) tables(key string) (tables []*table, ok bool) {
 	case v.node.form != formList:
 		v.mismatch("a list of tables", opens+" of them", "")
 		return nil, false
-	case v.node.size == 0:
+	case len(v.node.children) == 0:
 		v.found.add(v.place, problem{message: "an empty list", legal: opens + " table"})
 		return nil, false
 	}
-	tables = make([]*table, 0, v.node.size)
 	for _, element := range v.elements() {
 		if element.node.form != formTable {
 			element.mismatch("a table", opens+" of them", "")
@@ -246,10 +234,7 @@ func (p place) header() string {
 	return strings.TrimPrefix(header, ".")
 }
 
-func (v value) elements() []value {
-	values := make([]value, 0, v.node.size)
-	for n := v.node.first; n != nil; n = n.next {
-		values = append(values, value{place{src: v.src, node: n}, v.found})
-	}
-	return values
-}
+func (v value) elements() []value { return each(v.node.children, v.inner) }
+
+// inner returns the value of a node below v.
+func (v value) inner(n *node) value { return value{place{src: v.src, node: n}, v.found} }

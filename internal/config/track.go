@@ -40,8 +40,8 @@ var trackDecoders = map[string]func(*loader, *table, *trackBlock){
 
 // decodeTrack reads the list called track. It omits trackers with errors.
 func (l *loader) decodeTrack(t *table) []trackBlock {
-	if n := t.child("track"); n != nil && n.form == formList && n.first != nil && n.first.form == formText {
-		for e := n.first; e != nil; e = e.next {
+	if n := t.child("track"); n != nil && n.form == formList && len(n.children) > 0 && n.children[0].form == formText {
+		for _, e := range n.children {
 			if e.form == formText {
 				t.found.add(place{src: t.src, node: e}.as(theBlock), trackedByName(e.text))
 			}

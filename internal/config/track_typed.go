@@ -21,7 +21,7 @@ func besideCheck() []string { return []string{"name", "weight", "every", "timeou
 // around them. It returns an empty string if a key may contain a secret, or belongs neither to a check nor to a tracker.
 func (t *table) insideCheck() string {
 	var inside, beside []string
-	for n := t.node.first; n != nil; n = n.next {
+	for _, n := range t.node.children {
 		text := n.key + " = " + t.valueOf(n).written()
 		switch {
 		case slices.Contains(besideCheck(), n.key):

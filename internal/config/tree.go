@@ -38,40 +38,24 @@ const (
 
 // node is a value in a file, with its position.
 type node struct {
-	key         string // its name in a table
-	text        string // the content of a string, or the text of another single value
-	parent      *node
-	next        *node            // in the same table or list
-	first, last *node            // of a table or a list
-	names       map[string]*node // only of a table with many keys
-	keyAt       uint32           // offset of the key, or of the header of a table
-	start, end  uint32           // offsets of the value; equal if the table has a header
-	size        uint32           // number of children
-	index       uint32           // the position among the children of its parent
-	form        form
-	made        made
-	wrong       bool // whether reading found an error in it
+	key        string // its name in a table
+	text       string // the content of a string, or the text of another single value
+	parent     *node
+	children   []*node          // of a table or a list
+	names      map[string]*node // the children of a table by their keys
+	keyAt      uint32           // offset of the key, or of the header of a table
+	start, end uint32           // offsets of the value; equal if the table has a header
+	index      uint32           // the position among the children of its parent
+	form       form
+	made       made
+	wrong      bool // whether reading found an error in it
 }
 
-const (
-	// maxDepth limits the nesting of values. The schema needs less than 8.
-	maxDepth = 32
-	// manyNames is the number of keys from which a table has an index.
-	manyNames = 16
-)
+// maxDepth limits the nesting of values. The schema needs less than 8.
+const maxDepth = 32
 
 // child returns the value with a key in a table, or nil.
-func (n *node) child(name string) *node {
-	if n.names != nil {
-		return n.names[name]
-	}
-	for c := n.first; c != nil; c = c.next {
-		if c.key == name {
-			return c
-		}
-	}
-	return nil
-}
+func (n *node) child(name string) *node { return n.names[name] }
 
 // path returns the name of n for messages: its block, then the keys below that.
 func (n *node) path() string {
@@ -120,32 +104,23 @@ func (n *node) fraction() float64 {
 	return f
 }
 
-func (n *node) add(c *node) {
-	c.parent, c.index = n, n.size
-	if n.last == nil {
-		n.first = c
-	} else {
-		n.last.next = c
-	}
-	n.last = c
-	n.size++
-	switch {
-	case n.form != formTable:
-	case n.names != nil:
-		n.names[c.key] = c
-	case n.size == manyNames:
-		n.names = make(map[string]*node, 2*manyNames)
-		for c := n.first; c != nil; c = c.next {
-			n.names[c.key] = c
+// add appends a child, and returns it.
+func (n *node) add(c *node) *node {
+	c.parent, c.index = n, uint32(len(n.children))
+	n.children = append(n.children, c)
+	if n.form == formTable {
+		if n.names == nil {
+			n.names = map[string]*node{}
 		}
+		n.names[c.key] = c
 	}
+	return c
 }
 
 // treeBuilder builds the tree of one text.
 type treeBuilder struct {
-	text  string
-	root  *node
-	spare []node // nodes are allocated in batches
+	text string
+	root *node
 }
 
 // parseTree builds the tree of a text from the expressions of the parser.
@@ -175,16 +150,6 @@ func parseTree(text string) (*node, *syntaxError) {
 	return g.root, nil
 }
 
-func (g *treeBuilder) node(n node) *node {
-	if len(g.spare) == 0 {
-		g.spare = make([]node, min(max(len(g.text)/256, 8), 1024))
-	}
-	made := &g.spare[0]
-	g.spare = g.spare[1:]
-	*made = n
-	return made
-}
-
 // header finds or creates the table of a header.
 func (g *treeBuilder) header(e *unstable.Node) (*node, *syntaxError) {
 	keys := e.Key()
@@ -198,12 +163,11 @@ func (g *treeBuilder) header(e *unstable.Node) (*node, *syntaxError) {
 	if err != nil {
 		return nil, err
 	}
-	name := g.name(keys.Node())
+	name := string(keys.Node().Data)
 	old := table.child(name)
 	switch {
 	case old == nil:
-		old = g.node(node{key: name, keyAt: start, start: start, end: start, form: formTable, made: madeByHeader})
-		table.add(old)
+		old = table.add(newTable(name, start, madeByHeader))
 		if list {
 			old.form = formList
 		}
@@ -215,9 +179,12 @@ func (g *treeBuilder) header(e *unstable.Node) (*node, *syntaxError) {
 	if !list {
 		return old, nil
 	}
-	item := g.node(node{keyAt: start, start: start, end: start, form: formTable, made: madeByHeader})
-	old.add(item)
-	return item, nil
+	return old.add(newTable("", start, madeByHeader)), nil
+}
+
+// newTable returns a table that a header or a dotted key creates.
+func newTable(key string, at uint32, made made) *node {
+	return &node{key: key, keyAt: at, start: at, end: at, form: formTable, made: made}
 }
 
 // descend follows all keys except the last one, which it leaves in keys.
@@ -226,14 +193,13 @@ func (g *treeBuilder) descend(table *node, keys *unstable.Iterator, at uint32) (
 		if depth == maxDepth {
 			return nil, g.deep(keys.Node().Raw.Offset)
 		}
-		name := g.name(keys.Node())
+		name := string(keys.Node().Data)
 		c := table.child(name)
 		if c == nil {
-			c = g.node(node{key: name, keyAt: at, start: at, end: at, form: formTable, made: madeByPath})
-			table.add(c)
+			c = table.add(newTable(name, at, madeByPath))
 		}
 		if c.form == formList && c.made == madeByHeader {
-			c = c.last
+			c = c.children[len(c.children)-1]
 		}
 		if c.form != formTable || c.made == madeWhole {
 			return nil, g.twice(c, keys.Node().Raw.Offset)
@@ -253,7 +219,7 @@ func (g *treeBuilder) pair(table *node, e *unstable.Node, depth int) (uint32, *s
 		return 0, err
 	}
 	last := keys.Node()
-	name := g.name(last)
+	name := string(last.Data)
 	if old := table.child(name); old != nil {
 		return 0, g.twice(old, last.Raw.Offset)
 	}
@@ -273,10 +239,10 @@ func (g *treeBuilder) value(v *unstable.Node, start uint32, depth int) (*node, *
 	if depth == maxDepth {
 		return nil, g.deep(start)
 	}
-	n := g.node(node{keyAt: start, start: start, end: start + v.Raw.Length})
+	n := &node{keyAt: start, start: start, end: start + v.Raw.Length}
 	switch v.Kind {
 	case unstable.String:
-		n.form, n.text = formText, g.stringValue(v)
+		n.form, n.text = formText, string(v.Data)
 		return n, nil
 	case unstable.Array, unstable.InlineTable:
 	default:
@@ -322,22 +288,6 @@ func (g *treeBuilder) skip(at uint32) uint32 {
 	}
 }
 
-// stringValue returns the content of a string. Without escapes it is a part of the text.
-func (g *treeBuilder) stringValue(v *unstable.Node) string {
-	raw := g.text[v.Raw.Offset : v.Raw.Offset+v.Raw.Length]
-	if len(v.Data) == len(raw)-2 && !strings.Contains(raw, `\`) {
-		return raw[1 : len(raw)-1]
-	}
-	return string(v.Data)
-}
-
-func (g *treeBuilder) name(key *unstable.Node) string {
-	if key.Raw.Length == uint32(len(key.Data)) {
-		return g.text[key.Raw.Offset : key.Raw.Offset+key.Raw.Length]
-	}
-	return g.stringValue(key)
-}
-
 func (g *treeBuilder) deep(at uint32) *syntaxError {
 	return &syntaxError{at: int(at), what: problem{message: fmt.Sprintf("nested more than %d levels deep", maxDepth)}}
 }
@@ -358,7 +308,7 @@ func (g *treeBuilder) secondHeader(old *node, at uint32, list bool) *syntaxError
 	switch {
 	case list && old.form == formTable && old.made == madeByPath:
 		// A table inside the list has its header before the first header of the list.
-		inner := old.first
+		inner := old.children[0]
 		slip.at, slip.end = int(inner.keyAt), int(inner.keyAt)
 		slip.what = problem{message: "this belongs to a " + each + ", but there is none above it", legal: "below the " + each + " that it belongs to"}
 	case !list && old.form == formList && old.made == madeByHeader:

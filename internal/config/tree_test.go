@@ -18,7 +18,7 @@ import (
 func flatten(src *source, path string, n *node, out map[string]string) {
 	line, column := src.position(int(n.keyAt))
 	out[path] = fmt.Sprintf("%d:%d %s", line, column, src.text[n.start:n.end])
-	for c := n.first; c != nil; c = c.next {
+	for _, c := range n.children {
 		if n.form == formList {
 			flatten(src, fmt.Sprintf("%s[%d]", path, c.index), c, out)
 		} else {
@@ -139,15 +139,15 @@ func checkTree(t *testing.T, src *source, path string, n *node, data any) {
 				t.Errorf("%s: the tree has no key %q", path, key)
 			}
 		}
-		if n.form != formTable || int(n.size) != len(data) {
-			t.Errorf("%s: the tree has %d keys, the document %d", path, n.size, len(data))
+		if n.form != formTable || len(n.children) != len(data) {
+			t.Errorf("%s: the tree has %d keys, the document %d", path, len(n.children), len(data))
 		}
 	case []any:
-		if n.form != formList || int(n.size) != len(data) {
-			t.Errorf("%s: the tree has %d elements, the document %d", path, n.size, len(data))
+		if n.form != formList || len(n.children) != len(data) {
+			t.Errorf("%s: the tree has %d elements, the document %d", path, len(n.children), len(data))
 			return
 		}
-		for c := n.first; c != nil; c = c.next {
+		for _, c := range n.children {
 			checkTree(t, src, fmt.Sprintf("%s[%d]", path, c.index), c, data[c.index])
 		}
 	default:

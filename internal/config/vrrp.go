@@ -2,7 +2,6 @@ package config
 
 import (
 	"fmt"
-	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -53,7 +52,7 @@ func (l *loader) decodeVRRP(t *table) *vrrpBlock {
 	l.nodesUnknown = !l.decodePriority(t, b) || l.nodesUnknown
 	var addresses []field[string]
 	complete := true
-	if list := t.child("addresses"); list == nil || list.form != formList || list.size > 0 {
+	if list := t.child("addresses"); list == nil || list.form != formList || len(list.children) > 0 {
 		addresses, complete = t.strings("addresses", vipLegal)
 	}
 	if len(addresses) > 255 {
@@ -109,7 +108,7 @@ func (l *loader) decodePriority(t *table, b *vrrpBlock) bool {
 		return f.sound()
 	case v.node.form != formTable:
 		v.mismatch("a number or a table of nodes", "1 to 255, or { lvs1 = 150, lvs2 = 100 }", "")
-	case v.node.size == 0:
+	case len(v.node.children) == 0:
 		v.found.add(v.place, problem{message: "an empty table", legal: "a priority for each director: { lvs1 = 150, lvs2 = 100 }"})
 	case !v.dotted():
 		return l.decodePriorities(v.table(), b)
@@ -134,12 +133,7 @@ func (l *loader) decodePriorities(nodes *table, b *vrrpBlock) bool {
 			b.Priorities.ByNode[node] = uint8(b.byNode[node].or(defaultPriority))
 		}
 	}
-	// Many blocks usually have the same table. They share one map.
-	if maps.Equal(b.Priorities.ByNode, l.priorities) {
-		b.Priorities.ByNode = l.priorities
-	}
-	l.priorities = b.Priorities.ByNode
-	return len(b.byNode) == int(nodes.node.size)
+	return len(b.byNode) == len(nodes.node.children)
 }
 
 // isStray reports whether an entry in a table of priorities is a key of [[vrrp]] that follows the
@@ -212,7 +206,7 @@ func (b *vrrpBlock) parseAddress(l *loader) func(string) (ExtraAddress, problem)
 // networkLength returns the prefix length of the network of an address: from a mask in the block, or from this host.
 // It returns 0 if neither shows it.
 func (b *vrrpBlock) networkLength(l *loader, address netip.Addr) int {
-	for n := b.node.first; n != nil; n = n.next {
+	for _, n := range b.node.children {
 		if mask := net.ParseIP(n.text).To4(); foreignByTable["vrrp"][n.key] == netmask && mask != nil && address.Is4() {
 			bits, _ := net.IPMask(mask).Size()
 			return bits
@@ -232,10 +226,10 @@ func (b *vrrpBlock) networkLength(l *loader, address netip.Addr) int {
 func (v value) dotted() bool {
 	var pairs []string
 	found := false
-	for n := v.node.first; n != nil; n = n.next {
+	for _, n := range v.node.children {
 		leaf := n
-		for leaf.form == formTable && leaf.first != nil {
-			leaf, found = leaf.first, true
+		for leaf.form == formTable && len(leaf.children) > 0 {
+			leaf, found = leaf.children[0], true
 		}
 		pairs = append(pairs, n.key+" = "+leaf.text)
 	}
