@@ -57,10 +57,13 @@ func (doc *document) checkPeers(b *vrrpBlock) {
 // checkOwnPeer finds lists of peers in which this node is missing: there is a peer for each director,
 // but none is an address of the router's interface. The other directors drop adverts of this node then.
 func (doc *document) checkOwnPeer(b *vrrpBlock) {
-	if len(b.peers) == 0 || b.peersUnread || !doc.names(b) || !doc.host.loadedOwn() {
+	if len(b.peers) == 0 || b.peersUnread || !doc.names(b) {
 		return
 	}
-	own, _ := doc.host.own()
+	where := map[netip.Addr]string{}
+	for _, a := range doc.host.own() {
+		where[a.Prefix.Addr()] = a.Interface.Name
+	}
 	for _, six := range []bool{false, true} {
 		peers := only(b.peers, func(p listed[netip.Addr]) bool { return p.is.Is6() == six })
 		if len(peers) == 0 {
@@ -70,10 +73,6 @@ func (doc *document) checkOwnPeer(b *vrrpBlock) {
 		here := only(doc.host.on(b.VRRP.Interface, first), func(a netip.Addr) bool {
 			return !doc.host.vips[a] && a.IsLinkLocalUnicast() == first.IsLinkLocalUnicast()
 		})
-		where := map[netip.Addr]string{}
-		for _, a := range own {
-			where[a.Prefix.Addr()] = a.Interface.Name
-		}
 		if len(here) == 0 || slices.ContainsFunc(peers, func(p listed[netip.Addr]) bool { return slices.Contains(here, p.is) }) {
 			continue
 		}

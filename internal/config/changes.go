@@ -146,12 +146,6 @@ func entries(v any) (map[string]any, bool) {
 		return nil, true
 	case map[string]any:
 		return v, true
-	case map[string]int:
-		all := make(map[string]any, len(v))
-		for key, n := range v {
-			all[key] = n
-		}
-		return all, true
 	case canonicalBlock:
 		all := make(map[string]any, len(v.keys))
 		for i := range v.keys {
@@ -208,8 +202,8 @@ func inWords(v any) string {
 	switch v := v.(type) {
 	case nil:
 		return none
-	case map[string]int:
-		return strings.Join(each(slices.Sorted(maps.Keys(v)), func(key string) string { return fmt.Sprintf("%s = %d", key, v[key]) }), ", ")
+	case map[string]any:
+		return strings.Join(each(slices.Sorted(maps.Keys(v)), func(key string) string { return fmt.Sprintf("%s = %v", key, v[key]) }), ", ")
 	}
 	return cmp.Or(fmt.Sprint(v), none)
 }

@@ -86,12 +86,13 @@ func checkHome(key string) string {
 // readOptions reads the keys of a type of check.
 func (l *loader) readOptions(k checkKind, t *table) healthcheck.Options {
 	before := len(t.found.findings)
-	options := healthcheck.Encode(k.read(t))
+	spec := k.read(t)
+	options := healthcheck.Encode(spec)
 	if err := healthcheck.Options(t.found.secrets.RevealJSON(string(options))).Validate(k.name); err != nil && !t.found.findings[before:].haveErrors() {
 		t.found.add(t.as(theBlock), problem{message: err.Error()})
 	}
-	if k.name == "exec" {
-		l.warnExec(t)
+	if exec, ok := spec.(healthcheck.Exec); ok {
+		l.warnExec(t, exec)
 	}
 	return options
 }

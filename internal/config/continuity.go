@@ -159,7 +159,7 @@ func (l *loader) interfaceOf(f *field[string]) (name, template string) {
 
 // interfaceByTemplate returns the interface that a template yields, or an empty string.
 func (l *loader) interfaceByTemplate(f *field[string]) string {
-	name, what, ours := l.host.one(f.value)
+	name, what, ours := l.host.one(f.value, l.host.overAll)
 	if what.message == "" {
 		if what = checkInterface(name); what.message != "" {
 			what.message = fmt.Sprintf("the template yields %q: %s", name, what.message)

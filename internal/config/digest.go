@@ -104,22 +104,16 @@ func sortedText[T fmt.Stringer](values []T, compare func(a, b T) int) []string {
 // now those in next, in their order. Services are matched by name, so one that has changed is in
 // both lists.
 func Different(old, next *Config) (was, now []Service) {
-	index := make(map[string]int, len(old.Services))
+	unmatched := make(map[string]*Service, len(old.Services))
 	for i := range old.Services {
-		index[old.Services[i].Name] = i
+		unmatched[old.Services[i].Name] = &old.Services[i]
 	}
-	stays := make([]bool, len(old.Services))
 	for i := range next.Services {
-		if at, ok := index[next.Services[i].Name]; ok && reflect.DeepEqual(&old.Services[at], &next.Services[i]) {
-			stays[at] = true
+		if s := &next.Services[i]; reflect.DeepEqual(unmatched[s.Name], s) {
+			delete(unmatched, s.Name)
 		} else {
-			now = append(now, next.Services[i])
+			now = append(now, *s)
 		}
 	}
-	for i := range old.Services {
-		if !stays[i] {
-			was = append(was, old.Services[i])
-		}
-	}
-	return was, now
+	return only(old.Services, func(s Service) bool { return unmatched[s.Name] != nil }), now
 }

@@ -23,8 +23,6 @@ type ExtraAddress struct {
 
 const alsoLegal = `an address in the syntax of the ip command, with dev, label, scope and broadcast: "192.0.2.101/24 dev eth1"`
 
-func scopes() []string { return []string{"global", "site", "link", "host"} }
-
 // parseExtraAddress reads an address with its options.
 func parseExtraAddress(text string) (ExtraAddress, problem) {
 	words := strings.Fields(text)
@@ -40,7 +38,8 @@ func parseExtraAddress(text string) (ExtraAddress, problem) {
 	prefix, what := parseVIP(words[0])
 	e := ExtraAddress{Prefix: prefix}
 	if what.message == "" {
-		what = readOptions(words[1:], alsoLegal, option{"dev", interfaceName(&e.Interface)}, option{"label", e.setLabel}, option{"scope", e.setScope}, option{"broadcast", e.setBroadcast})
+		what = readOptions(words[1:], alsoLegal, optionInto("dev", &e.Interface, interfaceName), optionInto("label", &e.Label, parseLabel),
+			optionInto("scope", &e.Scope, parseScope), optionInto("broadcast", &e.Broadcast, parseBroadcast))
 	}
 	switch {
 	case what.message != "":
@@ -53,29 +52,25 @@ func parseExtraAddress(text string) (ExtraAddress, problem) {
 	return e, problem{}
 }
 
-func (e *ExtraAddress) setLabel(value string) (what problem) {
+func parseLabel(value string) (string, problem) {
 	if len(value) > 15 {
-		what.message = "longer than 15 characters"
+		return "", problem{message: "longer than 15 characters"}
 	}
-	e.Label = value
-	return what
+	return value, problem{}
 }
 
-func (e *ExtraAddress) setScope(value string) problem {
-	if !slices.Contains(scopes(), value) {
-		return problem{message: "unknown scope " + value, legal: list(scopes()), suggestion: Nearest(value, scopes())}
+func parseScope(value string) (string, problem) {
+	if scopes := []string{"global", "site", "link", "host"}; !slices.Contains(scopes, value) {
+		return "", problem{message: "unknown scope " + value, legal: list(scopes), suggestion: Nearest(value, scopes)}
 	}
-	e.Scope = value
-	return problem{}
+	return value, problem{}
 }
 
-func (e *ExtraAddress) setBroadcast(value string) (what problem) {
-	addr, err := netip.ParseAddr(value)
-	if err != nil || !addr.Is4() {
-		what.message = "not an IPv4 address"
+func parseBroadcast(value string) (netip.Addr, problem) {
+	if addr, _ := netip.ParseAddr(value); addr.Is4() {
+		return addr, problem{}
 	}
-	e.Broadcast = addr
-	return what
+	return netip.Addr{}, problem{message: "not an IPv4 address"}
 }
 
 // checkDevices reports virtual addresses on lo and tunnel devices, where only real servers may have them.

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"net/netip"
@@ -18,7 +19,7 @@ func (c *Config) Routers() []VRRP {
 		if group := c.GroupOf(v.Name); group != nil {
 			v.Group = "sync_group " + group.Name // unique, because names of blocks contain no spaces
 		}
-		all = c.WithPassword(v).appendRouters(all)
+		all = append(all, c.WithPassword(v).routers()...)
 	}
 	return all
 }
@@ -29,21 +30,19 @@ func (c *Config) WithPassword(v VRRP) VRRP {
 	return v
 }
 
-func (v VRRP) appendRouters(all []VRRP) []VRRP {
-	four, six := v.of(false), v.of(true)
-	switch {
-	case len(six.Addresses) == 0:
-		four.Also, four.Routes, four.Rules = v.Also, v.Routes, v.Rules
-		return append(all, four)
-	case len(four.Addresses) == 0:
-		six.Also, six.Routes, six.Rules = v.Also, v.Routes, v.Rules
-		return append(all, six)
+// routers returns the virtual routers of a block, that of IPv4 first.
+func (v VRRP) routers() []VRRP {
+	if !v.hasBothFamilies() {
+		r := v.of(v.Six())
+		r.Also, r.Routes, r.Rules = v.Also, v.Routes, v.Rules
+		return []VRRP{r}
 	}
-	// The slash makes this unique, because names of blocks contain none.
-	if v.Group == "" {
-		four.Group, six.Group = v.Name+"/", v.Name+"/"
-	}
-	return append(all, four, six)
+	v.Group = cmp.Or(v.Group, v.Name+"/") // the slash makes this unique, because names of blocks contain none
+	return []VRRP{v.of(false), v.of(true)}
+}
+
+func (v VRRP) hasBothFamilies() bool {
+	return slices.ContainsFunc(v.Addresses, func(p netip.Prefix) bool { return p.Addr().Is6() != v.Six() })
 }
 
 // of returns the part of a block for one family.
@@ -96,33 +95,25 @@ func (s Service) Router(listen netip.AddrPort) string {
 // family over the other. The director itself can serve every listener. The result shares memory with
 // s.
 func (s Service) At(listen netip.AddrPort) Service {
-	out := s
-	if len(s.Listen) != 1 || s.Listen[0] != listen {
-		out.Listen = []netip.AddrPort{listen}
-	}
-	if s.Pool.Sorry == nil && s.allOf(listen.Addr().Is6()) {
-		return out
-	}
 	serves := s.serves(listen)
-	if slices.ContainsFunc(s.Real, func(r Real) bool { return !serves(r) || r.Local() }) {
-		out.Real = slices.DeleteFunc(slices.Clone(s.Real), func(r Real) bool { return !serves(r) })
-	}
-	here := loopback(listen.Addr().Is6())
-	for i := range out.Real {
-		if out.Real[i].Local() {
-			out.Real[i].Address = here
+	inFamily := func(r Real) Real {
+		if r.Local() {
+			r.Address = loopback(listen.Addr().Is6())
 		}
+		return r
 	}
-	switch sorry := s.Pool.Sorry; {
-	case sorry == nil:
-	case sorry.Local():
-		local := *sorry
-		local.Address = here
-		out.Pool.Sorry = &local
-	case !serves(*sorry):
-		out.Pool.Sorry = nil
+	if len(s.Listen) != 1 || s.Listen[0] != listen {
+		s.Listen = []netip.AddrPort{listen}
 	}
-	return out
+	if slices.ContainsFunc(s.Real, func(r Real) bool { return !serves(r) || r.Local() }) {
+		s.Real = each(only(s.Real, serves), inFamily)
+	}
+	if sorry := s.Pool.Sorry; sorry != nil && serves(*sorry) {
+		s.Pool.Sorry = new(inFamily(*sorry))
+	} else {
+		s.Pool.Sorry = nil
+	}
+	return s
 }
 
 // Listeners yields all listeners of services, each with its service.
@@ -136,17 +127,6 @@ func Listeners(services []Service) iter.Seq2[netip.AddrPort, *Service] {
 			}
 		}
 	}
-}
-
-// allOf reports whether all real servers are hosts of one family. That is the usual case, which must be
-// fast for many servers.
-func (s *Service) allOf(six bool) bool {
-	for i := range s.Real {
-		if r := &s.Real[i]; r.Address.Is4() == six || r.Local() {
-			return false
-		}
-	}
-	return true
 }
 
 func (s Service) serves(listen netip.AddrPort) func(Real) bool {
@@ -268,9 +248,9 @@ func (doc *document) checkRouterFamilies(b *vrrpBlock) {
 // the other family. These are at addresses of the key also, for which there is no virtual router.
 // Otherwise single returns an empty string.
 func (b *vrrpBlock) single(s *serviceBlock) string {
-	other := func(f listenField) bool { return RouterName(b.VRRP.Name, f.at.Addr().Is6()) != b.only }
-	if b.only != "" && slices.ContainsFunc(s.listen, other) {
-		return b.only
+	otherListener := func(f listenField) bool { return f.at.Addr().Is6() != b.Six() }
+	if slices.ContainsFunc(s.listen, otherListener) && !b.hasBothFamilies() {
+		return RouterName(b.Name, b.Six())
 	}
 	return ""
 }

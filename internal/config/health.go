@@ -191,25 +191,20 @@ func isSource(text string) bool {
 }
 
 // warnExec warns if this host cannot run the program of a check.
-func (l *loader) warnExec(c *table) {
+func (l *loader) warnExec(c *table, exec healthcheck.Exec) {
 	if !c.isSet("command") || l.opt.Runnable == nil || l.opt.Program == nil {
 		return
 	}
-	word, user := c.child("command"), c.textOf("user", "nobody")
-	if len(word.children) > 0 {
-		word = word.children[0]
-	}
-	program, _, _ := strings.Cut(word.text, " ")
-	err := l.opt.Program([]string{program}, user)
+	program, _, _ := strings.Cut(exec.Command[0], " ")
+	err := l.opt.Program([]string{program}, exec.User)
 	if err == nil {
-		err = l.opt.Runnable(program, user)
+		err = l.opt.Runnable(program, exec.User)
 	}
 	if err != nil {
 		l.found.warn(c.at("command"), problem{message: "on this host: " + err.Error()})
 	}
 }
 
-// address reads an IP address without port or prefix length.
 const targetLegal = "an IP address without port"
 
 // parseTarget reads the address that a check goes to.

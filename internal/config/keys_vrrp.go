@@ -43,7 +43,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 			if v.Priorities.All != 0 {
 				return int(v.Priorities.All)
 			}
-			table := map[string]int{}
+			table := map[string]any{}
 			for name, p := range v.Priorities.ByNode {
 				table[name] = int(p)
 			}

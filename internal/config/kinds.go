@@ -2,8 +2,8 @@ package config
 
 import (
 	"cmp"
+	"encoding"
 	"fmt"
-	"net/netip"
 	"reflect"
 	"slices"
 	"strconv"
@@ -186,13 +186,9 @@ func written(k kind, from any) any {
 			return fmt.Sprintf("%d%%", n)
 		}
 		return n
-	case *netip.Addr:
-		return from.String()
-	case *netip.AddrPort:
-		if !from.IsValid() {
-			return ""
-		}
-		return from.String()
+	case encoding.TextMarshaler: // an address, with or without a port
+		text, _ := from.MarshalText() // never fails
+		return string(text)
 	}
 	panic(fmt.Sprintf("unsupported type of a key: %T", from)) // the tests cover every key
 }

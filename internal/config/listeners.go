@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/netip"
@@ -14,51 +15,25 @@ func (doc *document) checkListeners() {
 		at       netip.Addr
 		protocol string
 	}
-	type port struct {
-		listener
-		port uint16
-	}
-	// Few listeners have a range of ports. Only those are searched one by one.
-	ports, ranges := make(map[port]*listenField, len(doc.services)), map[listener][]*listenField{}
-	wide := map[listener]bool{}
-	for _, b := range doc.services {
-		for _, f := range b.listen {
-			if f.to != f.at.Port() {
-				wide[listener{f.at.Addr(), b.Service.Protocol}] = true
-			}
-		}
-	}
+	used := map[listener][]*listenField{} // sorted by their ports, which do not overlap
 	for _, b := range doc.services {
 		if !b.sound("protocol") {
 			continue
 		}
 		var reported *node // a range gets one message
-		for i := range b.listen {
-			f := &b.listen[i]
-			if f.node == reported {
-				continue
-			}
+		for _, f := range b.listen {
 			key := listener{f.at.Addr(), b.Service.Protocol}
-			first := ports[port{key, f.at.Port()}]
-			if i := slices.IndexFunc(ranges[key], f.overlaps); i >= 0 {
-				first = ranges[key][i]
-			}
-			if first != nil {
-				doc.report.add(f.place, problem{message: fmt.Sprintf("%s %s is already in use, at %s", key.protocol, f.at, first.seenFrom(f.place))})
+			others := used[key]
+			switch i, _ := slices.BinarySearchFunc(others, f.at.Port(), func(o *listenField, port uint16) int { return cmp.Compare(o.to, port) }); {
+			case f.node == reported:
+			case i < len(others) && others[i].at.Port() <= f.to:
+				doc.report.add(f.place, problem{message: fmt.Sprintf("%s %s is already in use, at %s", key.protocol, f.at, others[i].seenFrom(f.place))})
 				reported = f.node
-				continue
-			}
-			ports[port{key, f.at.Port()}] = f
-			if wide[key] {
-				ranges[key] = append(ranges[key], f)
+			default:
+				used[key] = slices.Insert(others, i, &f)
 			}
 		}
 	}
-}
-
-// overlaps reports whether two listeners have a port in common.
-func (f *listenField) overlaps(o *listenField) bool {
-	return o.at.Port() <= f.to && f.at.Port() <= o.to
 }
 
 // checkHeld checks that one virtual router holds all addresses of a service.

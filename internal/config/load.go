@@ -23,7 +23,12 @@ func Load(path string, opt Options) (*Config, error) {
 		return nil, err
 	}
 	c, err := loadSources(sources, opt)
-	return warnExposed(warnAside(c, path), sources), err
+	if err != nil {
+		return nil, err
+	}
+	c.Warnings = slices.Concat(c.Warnings, warnAside(path, len(c.Files)), warnExposed(sources))
+	c.Warnings.sort()
+	return c, nil
 }
 
 // LoadTexts is Load for texts that were read before, such as Config.Texts. It reads no files.
@@ -106,7 +111,7 @@ type loader struct {
 
 func newLoader(opt Options) *loader {
 	l := &loader{
-		document: document{opt: opt, host: &host{opt: opt, vips: map[netip.Addr]bool{}}},
+		document: document{opt: opt, host: newHost(opt)},
 		found:    reading{known: opt.Known.Secrets},
 		tables:   firsts[string]{},
 	}
@@ -162,14 +167,11 @@ func (l *loader) complete(sources []*source) {
 	c.Texts, c.Secrets = textsIn(sources), l.found.secrets
 	l.holders = map[netip.Addr]*vrrpBlock{}
 	for _, b := range l.vrrp {
-		if routers := b.VRRP.appendRouters(nil); len(routers) == 1 {
-			b.only = routers[0].Name
-		}
 		for _, a := range b.VRRP.VIPs() {
 			l.holders[a] = b
 		}
 		b.VRRP.Priority = b.Priorities.For(l.node)
-		if len(b.VRRP.Addresses) > 0 && !slices.ContainsFunc(b.VRRP.Addresses, func(p netip.Prefix) bool { return p.Addr().Is4() }) {
+		if b.Six() && !b.hasBothFamilies() {
 			b.VRRP.Checksum = "" // IPv6 has only one form
 		}
 		c.VRRP = append(c.VRRP, b.VRRP)

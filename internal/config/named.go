@@ -33,7 +33,7 @@ func (doc *document) warnLacking(n named) {
 		return
 	}
 	if address, err := netip.ParseAddr(n.name); err == nil {
-		if doc.host.loadedOwn() && doc.host.lacks(address) {
+		if doc.host.unlisted == nil && doc.host.lacks(address) {
 			doc.report.warn(n.place, problem{message: "this host does not have this address: " + n.consequence, legal: "the name of an interface, which works on all directors"})
 		}
 	} else if !slices.Contains(doc.interfaces, n.name) {

@@ -12,11 +12,10 @@ import (
 // ownNetworks returns the addresses of this host that are in a network, if it is a director. It
 // returns nil if they are unknown.
 func (doc *document) ownNetworks() []HostAddress {
-	if !doc.here || !doc.host.loadedOwn() {
+	if !doc.here {
 		return nil
 	}
-	own, _ := doc.host.own()
-	return only(own, func(a HostAddress) bool {
+	return only(doc.host.own(), func(a HostAddress) bool {
 		return a.Interface.Flags&net.FlagLoopback == 0 && !a.Prefix.IsSingleIP() && !a.Prefix.Addr().IsLinkLocalUnicast()
 	})
 }

@@ -58,7 +58,7 @@ func (doc *document) names(b *vrrpBlock) bool { return b.Priorities.For(doc.node
 // near reports whether this host is on the network of a virtual router and can only be one of its directors. With services,
 // it may be a real server.
 func (doc *document) near(b *vrrpBlock) bool {
-	return len(doc.services) == 0 && doc.host.loadedOwn() && slices.ContainsFunc(doc.host.addresses, func(a HostAddress) bool {
+	return len(doc.services) == 0 && slices.ContainsFunc(doc.host.addresses, func(a HostAddress) bool {
 		return a.Interface.Name == b.VRRP.Interface && slices.ContainsFunc(b.VRRP.Addresses, func(p netip.Prefix) bool { return a.Prefix.Contains(p.Addr()) })
 	})
 }

@@ -33,6 +33,14 @@ type option struct {
 	read func(value string) problem
 }
 
+// optionInto returns an option that stores the result of parse.
+func optionInto[T any](name string, to *T, parse func(value string) (T, problem)) option {
+	return option{name, func(value string) (what problem) {
+		*to, what = parse(value)
+		return what
+	}}
+}
+
 // readOptions reads options in the syntax of the ip command. Each may occur once, followed by its
 // value.
 func readOptions(words []string, legal string, options ...option) problem {
@@ -77,11 +85,11 @@ func parseRoute(text string) (Route, problem) {
 		return r, problem{message: "the destination is missing", legal: routeLegal}
 	}
 	what := readOptions(words[1:], routeLegal,
-		option{"via", hostAddress(&r.Gateway)},
-		option{"dev", interfaceName(&r.Interface)},
-		option{"src", hostAddress(&r.Source)},
-		option{"metric", numberFrom(0, 1<<31-1, &r.Metric)},
-		option{"table", routingTable(&r.Table)},
+		optionInto("via", &r.Gateway, hostAddress),
+		optionInto("dev", &r.Interface, interfaceName),
+		optionInto("src", &r.Source, hostAddress),
+		optionInto("metric", &r.Metric, numberFrom(0, 1<<31-1)),
+		optionInto("table", &r.Table, routingTable),
 		option{"onlink", func(string) problem { r.OnLink = true; return problem{} }},
 	)
 	if what.message == "" {
@@ -99,7 +107,7 @@ func (r *Route) complete(destination string) problem {
 			addr = netip.IPv6Unspecified()
 		}
 		r.Destination = netip.PrefixFrom(addr, 0)
-	} else if what := readOptions([]string{"destination", destination}, routeLegal, option{"destination", network(&r.Destination)}); what.message != "" {
+	} else if what := readOptions([]string{"destination", destination}, routeLegal, optionInto("destination", &r.Destination, network)); what.message != "" {
 		return what
 	}
 	foreign := func(a netip.Addr) bool { return a.IsValid() && a.Is4() != r.Destination.Addr().Is4() }
@@ -122,13 +130,13 @@ func (r *Route) complete(destination string) problem {
 func parseRule(text string) (Rule, problem) {
 	var r Rule
 	what := readOptions(strings.Fields(text), ruleLegal,
-		option{"from", network(&r.From)},
-		option{"to", network(&r.To)},
-		option{"iif", interfaceName(&r.Interface)},
-		option{"fwmark", packetMark(&r.Mark)},
-		option{"lookup", routingTable(&r.Table)},
-		option{"table", routingTable(&r.Table)},
-		option{"priority", numberFrom(1, 32765, &r.Priority)},
+		optionInto("from", &r.From, network),
+		optionInto("to", &r.To, network),
+		optionInto("iif", &r.Interface, interfaceName),
+		optionInto("fwmark", &r.Mark, packetMark),
+		optionInto("lookup", &r.Table, routingTable),
+		optionInto("table", &r.Table, routingTable),
+		optionInto("priority", &r.Priority, numberFrom(1, 32765)),
 	)
 	switch {
 	case what.message != "":
@@ -146,76 +154,58 @@ func parseRule(text string) (Rule, problem) {
 	return r, problem{}
 }
 
-func hostAddress(to *netip.Addr) func(string) problem {
-	return func(value string) problem {
-		addr, _ := netip.ParseAddr(value)
-		if !isUnicast(addr) || addr.Is4In6() {
-			return problem{message: "not the address of a host"}
-		}
-		*to = addr
-		return problem{}
+func hostAddress(value string) (netip.Addr, problem) {
+	addr, _ := netip.ParseAddr(value)
+	if !isUnicast(addr) || addr.Is4In6() {
+		return addr, problem{message: "not the address of a host"}
 	}
+	return addr, problem{}
 }
 
 // network reads a network, or an address as a network of one.
-func network(to *netip.Prefix) func(string) problem {
-	return func(value string) problem {
-		p, err := netip.ParsePrefix(value)
-		if addr, addrErr := netip.ParseAddr(value); addrErr == nil && addr.Zone() == "" {
-			p, err = netip.PrefixFrom(addr, addr.BitLen()), nil
+func network(value string) (netip.Prefix, problem) {
+	p, err := netip.ParsePrefix(value)
+	if addr, addrErr := netip.ParseAddr(value); addrErr == nil && addr.Zone() == "" {
+		p, err = netip.PrefixFrom(addr, addr.BitLen()), nil
+	}
+	switch {
+	case err != nil || p.Addr().Is4In6():
+		return p, problem{message: "not a network such as 192.0.2.0/24"}
+	case p != p.Masked():
+		return p, problem{message: "host bits are set: the network is " + p.Masked().String()}
+	}
+	return p, problem{}
+}
+
+func interfaceName(value string) (string, problem) {
+	return value, problem{message: checkInterface(value).message}
+}
+
+func numberFrom(low, high int) func(string) (int, problem) {
+	return func(value string) (int, problem) {
+		if n, err := strconv.Atoi(value); err == nil && low <= n && n <= high {
+			return n, problem{}
 		}
-		switch {
-		case err != nil || p.Addr().Is4In6():
-			return problem{message: "not a network such as 192.0.2.0/24"}
-		case p != p.Masked():
-			return problem{message: "host bits are set: the network is " + p.Masked().String()}
-		}
-		*to = p
-		return problem{}
+		return 0, problem{message: fmt.Sprintf("not a number from %d to %d", low, high)}
 	}
 }
 
-func interfaceName(to *string) func(string) problem {
-	return func(value string) problem {
-		*to = value
-		return problem{message: checkInterface(value).message}
+func packetMark(value string) (uint32, problem) {
+	if mark, err := strconv.ParseUint(value, 0, 32); err == nil && mark != 0 {
+		return uint32(mark), problem{}
 	}
-}
-
-func numberFrom(low, high int, to *int) func(string) problem {
-	return func(value string) (what problem) {
-		n, err := strconv.Atoi(value)
-		if err != nil || n < low || n > high {
-			what.message = fmt.Sprintf("not a number from %d to %d", low, high)
-		}
-		*to = n
-		return what
-	}
-}
-
-func packetMark(to *uint32) func(string) problem {
-	return func(value string) (what problem) {
-		mark, err := strconv.ParseUint(value, 0, 32)
-		if err != nil || mark == 0 {
-			what.message = "not a mark from 1 to 0xffffffff"
-		}
-		*to = uint32(mark)
-		return what
-	}
+	return 0, problem{message: "not a mark from 1 to 0xffffffff"}
 }
 
 // routingTable reads the number of a routing table, or "main".
-func routingTable(to *int) func(string) problem {
-	return func(value string) problem {
-		switch value {
-		case "main":
-			*to = netif.MainTable
-			return problem{}
-		case "local", "255":
-			return problem{message: "only the kernel can use this table"}
-		}
-		return numberFrom(1, 1<<31-1, to)(value)
+func routingTable(value string) (int, problem) {
+	switch value {
+	case "main":
+		return netif.MainTable, problem{}
+	case "local", "255":
+		return 0, problem{message: "only the kernel can use this table"}
 	}
+	return numberFrom(1, 1<<31-1)(value)
 }
 
 // given formats an optional part of a text, such as an option for readOptions. It returns an empty string if that is not set.

@@ -104,7 +104,7 @@ func (doc *document) checkRouterIDs() {
 			continue
 		}
 		taken := problem{message: "another [[vrrp]] block uses this router_id on the same interface", legal: "one router_id for each block on an interface"}
-		for _, r := range b.VRRP.appendRouters(nil) {
+		for _, r := range b.routers() {
 			if !seen.claim(router{iface, b.RouterID, r.Six()}, b.at("router_id"), &doc.report, taken) {
 				break
 			}

@@ -131,7 +131,7 @@ func (s *section) canonical(block any) canonicalBlock {
 
 // MarshalJSON is for the digest.
 func (s canonicalBlock) MarshalJSON() ([]byte, error) {
-	text := []byte("{")
+	var fields []string
 	for i, k := range s.keys {
 		if k.traits&late != 0 && empty(s.values[i]) {
 			continue
@@ -140,12 +140,9 @@ func (s canonicalBlock) MarshalJSON() ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if len(text) > 1 {
-			text = append(text, ',')
-		}
-		text = append(append(strconv.AppendQuote(text, k.digestName()), ':'), value...)
+		fields = append(fields, strconv.Quote(k.digestName())+":"+string(value))
 	}
-	return append(text, '}'), nil
+	return []byte("{" + strings.Join(fields, ",") + "}"), nil
 }
 
 func empty(value any) bool {
@@ -188,10 +185,13 @@ func homeOf(key string) string {
 	return checkHome(key)
 }
 
-// sectionAt returns the section of a table, or nil.
-func sectionAt(path string) *section {
-	s, _ := lists.Find(sections(), func(s *section) bool { return strings.Trim(s.header, "[]") == path })
-	return s
+// described returns the description of the key of n, which is in a table, or nil.
+func (n *node) described() *key {
+	header := place{node: n.parent}.header()
+	if s, found := lists.Find(sections(), func(s *section) bool { return strings.Trim(s.header, "[]") == header }); found {
+		return s.find(n.key)
+	}
+	return nil
 }
 
 // keyCalled returns the first key with a name, or nil.

@@ -29,10 +29,8 @@ func (n *node) mayBeSecret() bool {
 // keyIsSecret reports whether the value of n's key may be a secret. If that is a table, its keys
 // decide.
 func (n *node) keyIsSecret() bool {
-	if s := sectionAt(value{place: place{node: n.parent}}.header()); s != nil {
-		if k := s.find(n.key); k != nil && k.traits&secretive != 0 && !n.holds(formTable) {
-			return true
-		}
+	if k := n.described(); k != nil && k.traits&secretive != 0 && !n.holds(formTable) {
+		return true
 	}
 	kind := ""
 	if t := n.parent.child("type"); t != nil {
@@ -62,21 +60,17 @@ func (n *node) holds(f form) bool {
 var credential = lazy.Regexp(`(?i)\b(url|authentication|[\w-]*(authorization|cookie|password|secret|token|api-?key))["']?[ \t]*=[ \t]*["']`)
 
 // warnExposed warns of files with a password or token that all users can read.
-func warnExposed(c *Config, sources []*source) *Config {
-	if c == nil {
-		return nil
-	}
+func warnExposed(sources []*source) (warnings Diagnostics) {
 	for _, src := range sources {
 		if src.mode.Perm()&0o004 != 0 && src.hasCredential() {
-			c.Warnings = append(c.Warnings, Diagnostic{
+			warnings = append(warnings, Diagnostic{
 				File: src.name, file: src.rank,
 				Message: fmt.Sprintf("all users of this host can read the password or token in this file: its mode is %04o", src.mode.Perm()),
 				Legal:   fmt.Sprintf("mode %04o", src.mode.Perm()&^0o007),
 			})
 		}
 	}
-	c.Warnings.sort()
-	return c
+	return warnings
 }
 
 // hasCredential reports whether the file has such a key outside of comments.
@@ -98,10 +92,8 @@ func (n *node) takesReference() bool {
 	if n.parent.form != formTable {
 		return false
 	}
-	if s := sectionAt(value{place: place{node: n.parent}}.header()); s != nil {
-		if k := s.find(n.key); k != nil && k.in != nil {
-			return k.traits&secretive != 0
-		}
+	if k := n.described(); k != nil && k.in != nil {
+		return k.traits&secretive != 0
 	}
 	return slices.Contains([]string{"url", "send", "body"}, n.key) || n.parent.key == "headers"
 }

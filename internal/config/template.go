@@ -22,43 +22,47 @@ type host struct {
 	opt  Options
 	vips map[netip.Addr]bool
 
-	results map[string]string // results by template; nil until the first one
+	results map[string]string // results by template
 
-	loaded    bool
+	// The result of Options.Addresses, including virtual addresses.
 	addresses []HostAddress
-	err       error
+	unlisted  error
+}
+
+var errNoAddresses = errors.New("templates cannot be evaluated here")
+
+// newHost reads the addresses of this host.
+func newHost(opt Options) *host {
+	h := &host{opt: opt, vips: map[netip.Addr]bool{}, results: map[string]string{}, unlisted: errNoAddresses}
+	if opt.Addresses != nil {
+		h.addresses, h.unlisted = opt.Addresses()
+	}
+	return h
 }
 
 // errHost marks errors of this host, as opposed to errors in the template.
 var errHost = errors.New("not on this host")
 
-// one evaluates a template that must yield exactly one word. ofHost is true if the problem is on this
-// host and not in the template.
-func (h *host) one(text string) (result string, what problem, ofHost bool) {
-	return h.keep(text, func() (string, problem, bool) { return h.evaluate(text, func(HostAddress) bool { return true }) })
-}
-
-// keep returns the known result of a template, or evaluates it and records the result.
-func (h *host) keep(text string, evaluate func() (string, problem, bool)) (result string, what problem, ofHost bool) {
+// one returns the known result of a template that must yield exactly one word, or evaluates it and records the result.
+// ofHost is true if the problem is on this host and not in the template.
+func (h *host) one(text string, evaluate func(text string) (string, problem, bool)) (result string, what problem, ofHost bool) {
 	result, known := h.opt.Known.Templates[text]
 	if !known {
-		result, what, ofHost = evaluate()
+		result, what, ofHost = evaluate(text)
 	}
 	if what.message == "" {
-		if h.results == nil {
-			h.results = make(map[string]string)
-		}
 		h.results[text] = result
 	}
 	return result, what, ofHost
 }
 
-// oneAddress expands a template in a field that takes an address. It prefers IPv4 to IPv6, and
-// ignores link-local addresses.
-func (h *host) oneAddress(text string) (result string, what problem, ofHost bool) {
-	return h.keep(text, func() (string, problem, bool) { return h.preferIPv4(text) })
+// overAll evaluates a template over all addresses.
+func (h *host) overAll(text string) (result string, what problem, ofHost bool) {
+	return h.evaluate(text, func(HostAddress) bool { return true })
 }
 
+// preferIPv4 evaluates a template in a field that takes an address. It prefers IPv4 to IPv6, and ignores link-local
+// addresses.
 func (h *host) preferIPv4(text string) (result string, what problem, ofHost bool) {
 	result, what, ofHost = h.evaluate(text, func(a HostAddress) bool { return a.Prefix.Addr().Is4() })
 	if what.message == yieldsNothing {
@@ -73,14 +77,13 @@ func (h *host) preferIPv4(text string) (result string, what problem, ofHost bool
 const yieldsNothing = "the template yields nothing on this host"
 
 func (h *host) evaluate(text string, use func(HostAddress) bool) (result string, what problem, ofHost bool) {
-	if h.opt.Addresses == nil {
-		return "", problem{message: "templates cannot be evaluated here"}, true
+	switch {
+	case h.opt.Addresses == nil:
+		return "", problem{message: h.unlisted.Error()}, true
+	case h.unlisted != nil:
+		return "", problem{message: "cannot evaluate the template: " + h.unlisted.Error()}, true
 	}
-	own, err := h.own()
-	if err != nil {
-		return "", problem{message: "cannot evaluate the template: " + err.Error()}, true
-	}
-	usable := only(own, use)
+	usable := only(h.own(), use)
 	output, frame, err := h.expand(text, usable)
 	if err != nil {
 		return "", problem{message: "the template fails: " + templateReason(err)}, errors.Is(err, errHost)
@@ -107,12 +110,8 @@ func (h *host) evaluate(text string, use func(HostAddress) bool) (result string,
 }
 
 // own lists the addresses of this host without the virtual ones.
-func (h *host) own() ([]HostAddress, error) {
-	if !h.loaded {
-		h.addresses, h.err = h.opt.Addresses()
-		h.loaded = true
-	}
-	return only(h.addresses, func(a HostAddress) bool { return !h.vips[a.Prefix.Addr()] }), h.err
+func (h *host) own() []HostAddress {
+	return only(h.addresses, func(a HostAddress) bool { return !h.vips[a.Prefix.Addr()] })
 }
 
 // describe lists addresses for a message.
@@ -188,7 +187,7 @@ func resolve[T any](l *loader, f field[string], parse func(string) (T, problem))
 		parsed, what := parse(f.value)
 		return parsed, l.found.accept(f.place, what)
 	}
-	text, what, _ := l.host.oneAddress(f.value)
+	text, what, _ := l.host.one(f.value, l.host.preferIPv4)
 	if what.message == "" {
 		if parsed, what = parse(text); what.message != "" {
 			what = problem{message: fmt.Sprintf("the template yields %q: %s", text, what.message), legal: what.legal}
@@ -259,13 +258,16 @@ func (l local) reachable(scope addressFilter) (sockaddr.IfAddrs, error) {
 	return filter(list, forwardable, up, scope)
 }
 
-// addressFilter returns the matching addresses of a list.
-type addressFilter func(sockaddr.IfAddrs) (sockaddr.IfAddrs, error)
+// addressFilter has the arguments of the function include or exclude in templates.
+type addressFilter struct {
+	apply           func(selector, value string, list sockaddr.IfAddrs) (sockaddr.IfAddrs, error)
+	selector, value string
+}
 
 func filter(list sockaddr.IfAddrs, filters ...addressFilter) (sockaddr.IfAddrs, error) {
 	for _, f := range filters {
 		var err error
-		if list, err = f(list); err != nil {
+		if list, err = f.apply(f.selector, f.value, list); err != nil {
 			return nil, err
 		}
 	}
@@ -274,23 +276,15 @@ func filter(list sockaddr.IfAddrs, filters ...addressFilter) (sockaddr.IfAddrs, 
 
 // The filters of the functions of go-sockaddr.
 var (
-	private     = include("rfc", "6890")
-	forwardable = include("flag", "forwardable")
-	up          = include("flag", "up")
+	private     = addressFilter{sockaddr.IncludeIfs, "rfc", "6890"}
+	public      = addressFilter{sockaddr.ExcludeIfs, "rfc", "6890"}
+	forwardable = addressFilter{sockaddr.IncludeIfs, "flag", "forwardable"}
+	up          = addressFilter{sockaddr.IncludeIfs, "flag", "up"}
 )
 
-func public(list sockaddr.IfAddrs) (sockaddr.IfAddrs, error) {
-	return sockaddr.ExcludeIfs("rfc", "6890", list)
-}
-
 // called matches interfaces whose whole name matches expression.
-func called(expression string) addressFilter { return include("name", "^(?:"+expression+")$") }
-
-// include is the function of this name in templates.
-func include(selector, value string) addressFilter {
-	return func(list sockaddr.IfAddrs) (sockaddr.IfAddrs, error) {
-		return sockaddr.IncludeIfs(selector, value, list)
-	}
+func called(expression string) addressFilter {
+	return addressFilter{sockaddr.IncludeIfs, "name", "^(?:" + expression + ")$"}
 }
 
 func addressesOf(list sockaddr.IfAddrs, err error) (string, error) {

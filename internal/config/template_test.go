@@ -37,9 +37,9 @@ func TestTemplate(t *testing.T) {
 		{`{{ GetAllInterfaces | sort "+name,-default" }}`, `the key "default" is not available`},
 		{`{{ index (GetAllInterfaces) 99 }}`, "index out of range: 99"},
 	} {
-		opt := testHost()
-		h := host{opt: opt, vips: map[netip.Addr]bool{netip.MustParseAddr("192.0.2.100"): true}}
-		got, what, _ := h.oneAddress(test.template)
+		h := newHost(testHost())
+		h.vips[netip.MustParseAddr("192.0.2.100")] = true
+		got, what, _ := h.one(test.template, h.preferIPv4)
 		if what.message != "" {
 			got = what.message
 		}
@@ -79,8 +79,7 @@ func TestTemplateRunsNoProgram(t *testing.T) {
 		`{{ GetPrivateIPs }}`, `{{ GetPublicIPs }}`, `{{ GetInterfaceIP "eth0" }}`, `{{ GetInterfaceIPs "eth0" }}`,
 		`{{ GetAllInterfaces | sort "default" }}`, `{{ GetAllInterfaces | sort "-default" }}`,
 	} {
-		h := host{opt: opt}
-		h.one(template)
+		newHost(opt).overAll(template)
 		if _, err := os.Stat(ran); err == nil {
 			t.Fatalf("%s ran the ip program", template)
 		}

@@ -25,7 +25,6 @@ type vrrpBlock struct {
 	rules     []listed[Rule]
 	byNode    map[string]field[int64]
 	track     []trackBlock
-	only      string // the name of its virtual router, if it has only one
 	// These are true if addresses or peers lacks some because of errors.
 	addressesUnread, peersUnread bool
 }
@@ -212,11 +211,9 @@ func (b *vrrpBlock) networkLength(l *loader, address netip.Addr) int {
 			return bits
 		}
 	}
-	if l.host.loadedOwn() {
-		for _, a := range l.host.addresses {
-			if a.Prefix.Contains(address) && !a.Prefix.IsSingleIP() {
-				return a.Prefix.Bits()
-			}
+	for _, a := range l.host.addresses {
+		if a.Prefix.Contains(address) && !a.Prefix.IsSingleIP() {
+			return a.Prefix.Bits()
 		}
 	}
 	return 0

@@ -138,7 +138,7 @@ func searchedProcess(words []string) string {
 // warnAddresses warns of a virtual address that is the host's only address on the interface.
 // Only the address owner can send adverts from it.
 func (doc *document) warnAddresses(b *vrrpBlock) {
-	if !doc.host.loadedOwn() || b.Priorities.For(doc.node) == 255 {
+	if b.Priorities.For(doc.node) == 255 {
 		return
 	}
 	for _, f := range b.addresses {
@@ -157,7 +157,7 @@ func (doc *document) warnAddresses(b *vrrpBlock) {
 // warnSource warns of an interface without an address to send adverts from.
 func (doc *document) warnSource(b *vrrpBlock) {
 	for _, p := range b.VRRP.Addresses {
-		if doc.host.loadedOwn() && len(doc.host.on(b.Interface, p.Addr())) == 0 {
+		if doc.host.unlisted == nil && len(doc.host.on(b.Interface, p.Addr())) == 0 {
 			doc.report.warn(b.iface.place, problem{
 				message: fmt.Sprintf("this host has no %s address on this interface to send adverts from, so it cannot become master", family(p.Addr())),
 				legal:   "an interface with an address of its own",
@@ -171,15 +171,6 @@ func (doc *document) warnSource(b *vrrpBlock) {
 func (h *host) on(ifname string, like netip.Addr) []netip.Addr {
 	own := only(h.addresses, func(a HostAddress) bool { return a.Interface.Name == ifname && a.Prefix.Addr().Is4() == like.Is4() })
 	return each(own, func(a HostAddress) netip.Addr { return a.Prefix.Addr() })
-}
-
-// loadedOwn reads the addresses of this host, and reports whether that worked.
-func (h *host) loadedOwn() bool {
-	if h.opt.Addresses == nil {
-		return false
-	}
-	_, err := h.own()
-	return err == nil
 }
 
 // warnLabels warns of labels that ifconfig does not show.
@@ -252,15 +243,16 @@ func (t *table) warnPlaceholders(f field[string]) {
 }
 
 // warnAside warns of files in the drop-in folder that look like configuration but are not read.
-func warnAside(c *Config, path string) *Config {
-	if c == nil || filepath.Base(Main(path)) != mainFile {
-		return c
+// rank is their place in the order of the files.
+func warnAside(path string, rank int) (warnings Diagnostics) {
+	if filepath.Base(Main(path)) != mainFile {
+		return nil
 	}
 	names, _ := inDropInFolder(Main(path)) // Load reports the error
 	for _, name := range names {
 		if ending := strings.ToLower(filepath.Ext(name)); (ending == ".toml" || ending == ".conf" || ending == ".tml") && !strings.HasSuffix(name, ".toml") {
-			c.Warnings = append(c.Warnings, Diagnostic{File: name, file: len(c.Files), Message: "this file is not read", Legal: "a name that ends in .toml"})
+			warnings = append(warnings, Diagnostic{File: name, file: rank, Message: "this file is not read", Legal: "a name that ends in .toml"})
 		}
 	}
-	return c
+	return warnings
 }
