@@ -13,8 +13,7 @@ import (
 type still struct {
 	status control.Status
 	result control.ReloadResult
-	control.Operator
-	control.Journal
+	control.Backend
 }
 
 func (s still) Status(context.Context) (control.Status, error)       { return s.status, nil }

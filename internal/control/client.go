@@ -2,6 +2,7 @@ package control
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,7 +11,6 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
-	"net/url"
 	"os"
 	"os/user"
 	"path/filepath"
@@ -42,11 +42,6 @@ func abandoned(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }
 // unanswered reports whether no process listens at a path.
 func unanswered(err error) bool { return abandoned(err) || errors.Is(err, fs.ErrNotExist) }
 
-// dialError means that no connection was made.
-type dialError struct{ error }
-
-func (e dialError) Unwrap() error { return e.error }
-
 // cutError means that a connection was made, but ended before the whole response.
 type cutError struct{ error }
 
@@ -59,7 +54,7 @@ type Client struct {
 	runs  func() (bool, error) // reports whether haldir is running, even without a director
 	by    string               // the operator who asks; sent only to other directors, because this one asks the kernel
 	limit int64                // of a response, in bytes
-	http  http.Client
+	dial  func(context.Context) (net.Conn, error)
 }
 
 // NewClient returns a client of the API socket at path, in the run directory. If the director has just died, the client
@@ -78,20 +73,8 @@ func NewSoleClient(path string) *Client {
 }
 
 func newClient(path string, waits bool, runs func() (bool, error)) *Client {
-	c := &Client{path: path, waits: waits, runs: runs, limit: maxResponse}
-	c.connectBy(func(ctx context.Context) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "unix", path) })
-	return c
-}
-
-// connectBy sets how to connect. Each request has its own connection.
-func (c *Client) connectBy(dial func(context.Context) (net.Conn, error)) {
-	c.http.Transport = &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		conn, err := dial(ctx)
-		if err != nil {
-			return nil, dialError{err}
-		}
-		return conn, nil
-	}}
+	dial := func(ctx context.Context) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "unix", path) }
+	return &Client{path: path, waits: waits, runs: runs, limit: maxResponse, dial: dial}
 }
 
 const (
@@ -203,7 +186,7 @@ func (c *Client) exchange(ctx context.Context, method, path string, content []by
 	}
 }
 
-// send sends a request once, and reads the response.
+// send sends a request once, on a connection of its own, and reads the response.
 func (c *Client) send(ctx context.Context, method, path string, content []byte) (*http.Response, []byte, error) {
 	request, err := http.NewRequestWithContext(ctx, method, "http://haldir/"+Version+"/"+path, bytes.NewReader(content))
 	if err != nil {
@@ -212,16 +195,19 @@ func (c *Client) send(ctx context.Context, method, path string, content []byte) 
 	if c.by != "" {
 		request.Header.Set(callerHeader, c.by)
 	}
-	response, err := c.http.Do(request)
+	conn, err := c.dial(ctx)
+	if err != nil {
+		return nil, nil, cmp.Or(context.Cause(ctx), err)
+	}
+	defer conn.Close()
+	transport := http.Transport{DisableKeepAlives: true, DialContext: func(context.Context, string, string) (net.Conn, error) { return conn, nil }}
+	response, err := transport.RoundTrip(request)
 	var data []byte
 	if err == nil {
 		data, err = io.ReadAll(io.LimitReader(response.Body, c.limit+1))
 		_ = response.Body.Close()
 	}
-	if wrapped, ok := errors.AsType[*url.Error](err); ok { // adds only the method and an invented URL
-		err = wrapped.Err
-	}
-	if _, unconnected := errors.AsType[dialError](err); err != nil && !unconnected && ctx.Err() == nil {
+	if err != nil && ctx.Err() == nil {
 		err = cutError{err}
 	}
 	return response, data, err

@@ -30,10 +30,9 @@ func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
 // backend answers requests with the results of its functions.
 type backend struct {
-	Operator
+	Backend
 	status func(context.Context) (Status, error)
 	reload func(context.Context) (ReloadResult, error)
-	Journal
 }
 
 func (b backend) Status(ctx context.Context) (Status, error)       { return b.status(ctx) }
@@ -117,12 +116,13 @@ func TestClientReturnsTheErrorOfTheDirector(t *testing.T) {
 // ask makes a plain HTTP request.
 func ask(t *testing.T, path, method, url, body string) (status int, kind, answer string) {
 	t.Helper()
-	client := NewClient(path)
+	dial := func(context.Context, string, string) (net.Conn, error) { return net.Dial("unix", path) }
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}
 	request, err := http.NewRequestWithContext(t.Context(), method, "http://haldir"+url, strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}
-	response, err := client.http.Do(request)
+	response, err := client.Do(request)
 	if err != nil {
 		t.Fatal(err)
 	}

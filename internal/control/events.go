@@ -36,12 +36,6 @@ type OtherEvents struct {
 	Events []journal.Event `json:"events"` // its events, the oldest first
 }
 
-// Journal returns events.
-type Journal interface {
-	// Events returns the selected events.
-	Events(ctx context.Context, request EventsRequest) (EventsResult, error)
-}
-
 // Events returns the selected events.
 func (c *Client) Events(ctx context.Context, request EventsRequest) (EventsResult, error) {
 	query := url.Values{}

@@ -12,6 +12,7 @@ import (
 )
 
 type journalOf struct {
+	Backend
 	asked  *EventsRequest
 	answer EventsResult
 }
@@ -26,7 +27,7 @@ func TestEventsArriveAsTheyAre(t *testing.T) {
 	var asked EventsRequest
 	want := EventsResult{Events: []journal.Event{{ID: 5, At: at, Kind: journal.KindHealth, Subject: "web", By: "x"}}}
 	b := node("lvs1")
-	b.Journal = journalOf{&asked, want}
+	b.Backend = journalOf{asked: &asked, answer: want}
 	path, _ := serve(t, b)
 	request := EventsRequest{After: 4, Since: at, Wait: 3 * time.Second}
 	got, err := NewClient(path).Events(t.Context(), request)

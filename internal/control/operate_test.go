@@ -13,7 +13,10 @@ import (
 )
 
 // operator returns its requests as results.
-type operator struct{ err error }
+type operator struct {
+	Backend
+	err error
+}
 
 func (o operator) Readers(context.Context) (string, error) { return "", o.err }
 
@@ -61,7 +64,7 @@ func (o operator) Server(_ context.Context, service, real string) (Server, error
 
 func TestOperatorRequestsArriveAsTheyAre(t *testing.T) {
 	b := node("lvs1")
-	b.Operator = operator{}
+	b.Backend = operator{}
 	path, _ := serve(t, b)
 	failover, err := NewClient(path).Failover(t.Context(), FailoverRequest{Routers: []string{"a", "b"}})
 	if diff := cmp.Diff(FailoverResult{Refused: "[a b]"}, failover); diff != "" || err != nil {
@@ -103,7 +106,7 @@ func TestOperatorRequestsArriveAsTheyAre(t *testing.T) {
 
 func TestRequestBodyIsOneValue(t *testing.T) {
 	b := node("lvs1")
-	b.Operator = operator{}
+	b.Backend = operator{}
 	path, _ := serve(t, b)
 	for body, want := range map[string]int{`{"on":false}` + "\n": http.StatusOK, "{}": http.StatusOK, "null": http.StatusBadRequest, `{"on":true} {"on":false}`: http.StatusBadRequest} {
 		if status, _, answer := ask(t, path, http.MethodPost, "/v1/maintenance", body); status != want {
@@ -114,7 +117,7 @@ func TestRequestBodyIsOneValue(t *testing.T) {
 
 func TestInvalidRequestsAreRefused(t *testing.T) {
 	b := node("lvs1")
-	b.Operator = operator{err: fmt.Errorf("%w: no such router", ErrInvalid)}
+	b.Backend = operator{err: fmt.Errorf("%w: no such router", ErrInvalid)}
 	path, _ := serve(t, b)
 	_, err := NewClient(path).Failover(t.Context(), FailoverRequest{})
 	if !errors.Is(err, ErrInvalid) || err.Error() != "invalid request: no such router" {
@@ -131,7 +134,7 @@ func TestInvalidRequestsAreRefused(t *testing.T) {
 // During an upgrade the daemon may be older than the command: it then lacks a request, or a field of one.
 func TestOldDaemonIsNamed(t *testing.T) {
 	b := node("lvs1")
-	b.Operator = operator{}
+	b.Backend = operator{}
 	path, _ := serve(t, b)
 	for request, body := range map[string]any{"from-tomorrow": nil, "maintenance": map[string]int{"from_tomorrow": 1}} {
 		var r ReloadResult

@@ -96,8 +96,7 @@ func ServePartner(ctx context.Context, listener net.Listener, partner Partner, l
 // other side. by is the operator who asks.
 func NewPartner(address, by string, dial func(context.Context) (net.Conn, error)) *Client {
 	c := NewSoleClient(address)
-	c.by = by
-	c.connectBy(dial)
+	c.by, c.dial = by, dial
 	return c
 }
 

@@ -16,19 +16,15 @@ import (
 	"time"
 )
 
-// Backend handles the requests of the API. Its methods may be called concurrently.
+// Backend handles the requests of the API. Its methods may be called concurrently. CallerOf returns who sent a request.
 type Backend interface {
 	// Status returns the current state, read from the kernel and the other processes.
 	Status(ctx context.Context) (Status, error)
 	// Reload reads the configuration again and applies what changed. If the file is refused, the result has
 	// the reasons, not the error.
 	Reload(ctx context.Context) (ReloadResult, error)
-	Operator
-	Journal
-}
-
-// Operator handles the requests of operators. CallerOf returns who sent a request.
-type Operator interface {
+	// Events returns the selected events.
+	Events(ctx context.Context, request EventsRequest) (EventsResult, error)
 	// Readers returns the group whose members may read but change nothing, or an empty string if everyone who can
 	// connect may do both.
 	Readers(ctx context.Context) (group string, err error)

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/process"
 )
 
@@ -136,12 +137,8 @@ type ProcessStatus struct {
 
 // Process returns the process of a role, or the zero value.
 func (s Status) Process(role process.Role) ProcessStatus {
-	for _, p := range s.Processes {
-		if p.Role == string(role) {
-			return p
-		}
-	}
-	return ProcessStatus{}
+	p, _ := lists.Find(s.Processes, func(p ProcessStatus) bool { return p.Role == string(role) })
+	return p
 }
 
 // RouterStatus is one virtual router and its addresses.

@@ -19,7 +19,7 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Failback implements control.Operator. This node hands over the routers that prefer another node. It takes
+// Failback implements control.Backend. This node hands over the routers that prefer another node. It takes
 // back the routers that prefer this node, if it has handed them over on request.
 func (d *Director) Failback(ctx context.Context) (control.FailoverResult, error) {
 	success := journal.Event{Subject: "failback", To: "done"}

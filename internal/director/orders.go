@@ -40,7 +40,7 @@ func (o *orders) all() desired.Overrides { return slices.Concat(o.overrides, o.r
 // orderBound is how long an order waits for the kernel.
 const orderBound = 20 * time.Second
 
-// Order implements control.Operator. It applies an order before it saves it, so that a disk that does
+// Order implements control.Backend. It applies an order before it saves it, so that a disk that does
 // not answer cannot keep a server in the pool.
 func (d *Director) Order(ctx context.Context, order control.Order) (control.Server, error) {
 	order.Reason = plain.Line(order.Reason, control.MaxReason)
@@ -86,7 +86,7 @@ func (d *Director) Order(ctx context.Context, order control.Order) (control.Serv
 	return server, err
 }
 
-// Server implements control.Operator.
+// Server implements control.Backend.
 func (d *Director) Server(ctx context.Context, service, real string) (control.Server, error) {
 	var s config.Service
 	var r config.Real
@@ -170,7 +170,7 @@ func (d *Director) dropOverrides() []string {
 	return dropped
 }
 
-// Zero implements control.Operator. Services of other programs keep their counters.
+// Zero implements control.Backend. Services of other programs keep their counters.
 func (d *Director) Zero(ctx context.Context, request control.ZeroRequest) (control.ZeroResult, error) {
 	by := control.CallerOf(ctx)
 	var services []config.Service

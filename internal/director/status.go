@@ -168,7 +168,7 @@ func (d *Director) addDrills(s *control.Status) {
 // checkerBound is how long a request waits for an answer of the checker.
 const checkerBound = 2 * time.Second
 
-// Checks implements control.Operator. It gets the verdicts from the director, and the recent results from the checker.
+// Checks implements control.Backend. It gets the verdicts from the director, and the recent results from the checker.
 func (d *Director) Checks(ctx context.Context, real string) (control.ChecksReport, error) {
 	wanted, err := parseReal(real)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/speaker"
 )
 
-// Upgrade implements control.Operator. If the new program accepts the configuration, the supervisor
+// Upgrade implements control.Backend. If the new program accepts the configuration, the supervisor
 // ends this director, and the client gets no answer.
 func (d *Director) Upgrade(ctx context.Context) (control.UpgradeResult, error) {
 	var result control.UpgradeResult

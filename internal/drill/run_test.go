@@ -24,7 +24,7 @@ import (
 
 // rehearsed simulates lvs1 of a pair.
 type rehearsed struct {
-	control.Operator
+	control.Backend
 
 	mu     sync.Mutex
 	status control.Status

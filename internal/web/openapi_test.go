@@ -108,7 +108,7 @@ func (d describer) operation(verb, name string) object {
 		d.Errorf("control.Backend has no method %s", name)
 		return object{}
 	}
-	about := d.comments["control.Operator."+name] + d.comments["control.Backend."+name] + d.comments["control.Journal."+name]
+	about := d.comments["control.Backend."+name]
 	operation := object{"description": about, "responses": object{
 		"200":     object{"description": "The result.", "content": object{"application/json": object{"schema": d.schema(method.Type.Out(0))}}},
 		"default": object{"description": "The request was refused or has failed. The error says why. Without /v1 in the path it is plain text.", "content": object{"application/json": object{"schema": object{"type": "object", "properties": object{"error": object{"type": "string"}}}}}},
