@@ -429,3 +429,13 @@ func TestSimilarInstancesOfOneNodeAreNotMerged(t *testing.T) {
 		t.Errorf("want a virtual router of both nodes on each interface:\n%s", result.Text)
 	}
 }
+
+func TestEscapesInQuotes(t *testing.T) {
+	for text, want := range map[string]string{
+		`"a\tb"`: "a\tb", `"\101\1012"`: "AA2", `"\x41\x4g"`: "A\x04g", `"\777"`: "777", `"\xg"`: "xg", `"\ä\""`: `ä"`,
+	} {
+		if got := command([]string{text}); len(got) != 1 || got[0] != want {
+			t.Errorf("%s gives %q, want %q", text, got, want)
+		}
+	}
+}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/plain"
 )
 
@@ -68,23 +67,15 @@ func listed(all []string) string {
 }
 
 // notes collects the report. It merges notes with the same text.
-type notes struct {
-	list []*Note
-	at   map[string]*Note // by kind and text
-}
+type notes []Note
 
 func (ns *notes) add(kind Kind, at Place, about, format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
-	key := fmt.Sprint(kind, text)
-	n := ns.at[key]
-	if n == nil {
-		if ns.at == nil {
-			ns.at = map[string]*Note{}
-		}
-		n = &Note{Kind: kind, Text: text}
-		ns.at[key] = n
-		ns.list = append(ns.list, n)
+	i := slices.IndexFunc(*ns, func(n Note) bool { return n.Kind == kind && n.Text == text })
+	if i < 0 {
+		i, *ns = len(*ns), append(*ns, Note{Kind: kind, Text: text})
 	}
+	n := &(*ns)[i]
 	if !slices.Contains(n.Places, at) {
 		n.Places = append(n.Places, at)
 	}
@@ -103,11 +94,9 @@ func (ns *notes) differs(at Place, about, format string, args ...any) {
 
 // sorted returns the report in the order of kinds, files and lines.
 func (ns *notes) sorted() []Note {
-	all := lists.Map(ns.list, func(n *Note) Note { return *n })
-	slices.SortStableFunc(all, func(a, b Note) int {
+	return slices.SortedStableFunc(slices.Values(*ns), func(a, b Note) int {
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Places[0].File, b.Places[0].File), cmp.Compare(a.Places[0].Line, b.Places[0].Line))
 	})
-	return all
 }
 
 // shorten truncates long text and replaces control characters, so that the report stays readable.

@@ -123,6 +123,11 @@ func markUsed(all []*statement) []*statement {
 	return all
 }
 
+// joined returns one statement with the contents of all blocks with a name.
+func (s *statement) joined(name string) *statement {
+	return &statement{block: slices.Concat(lists.Map(s.all(name), func(c *statement) []*statement { return c.block })...)}
+}
+
 // entries returns the lines of all lists with a name.
 func (s *statement) entries(name string) []*statement {
 	return slices.Concat(lists.Map(s.all(name), (*statement).items)...)

@@ -85,6 +85,9 @@ func (b *block) addTrack(all []*tracker) {
 	}
 }
 
+// definitions has the keywords that define a tracker, by its kind.
+var definitions = map[string][]string{"script": {"vrrp_script"}, "process": {"vrrp_track_process"}, "file": {"track_file", "vrrp_track_file"}}
+
 // tracker translates one line of a track_ list. It returns nil if haldir needs no tracker for it.
 func (t *translator) tracker(s *statement, kind string, use *statement, own string) *tracker {
 	for i := 0; i < len(use.args); i++ {
@@ -107,8 +110,7 @@ func (t *translator) tracker(s *statement, kind string, use *statement, own stri
 			return nil
 		}
 		k.subject = "interface = " + quote(use.name)
-		if d := t.delays[use.name]; d != nil {
-			d.used = true
+		if d := t.delays.get(use.name); d != nil {
 			down := t.seconds(d, 0, 0)
 			up := down
 			if len(d.args) > 1 {
@@ -118,19 +120,24 @@ func (t *translator) tracker(s *statement, kind string, use *statement, own stri
 		}
 		return t.weigh(s, kind, k, use, nil)
 	}
-	d := t.definedAt[k.id]
+	d := firstOf(t.root.named(definitions[kind]...), func(d *statement) bool { return d.arg(0) == use.name }) // keepalived ignores the others
 	if d == nil || d.order > s.order {
 		t.notes.do(use.Place, use.name, "keepalived ignores it, because no such %s is defined before it", kind)
 		return nil
 	}
 	d.used = true
-	switch {
-	case kind == "script" && t.script(d, k), kind == "process" && t.process(d, k):
-		return t.weigh(s, kind, k, use, d)
-	case kind == "file" && t.file(s, d, use, k):
-		return k
+	switch line := d.get(kind); {
+	case len(line.command()) == 0:
+		t.notes.do(d.Place, d.text(), "has no %s, so keepalived ignores it", kind)
+		return nil
+	case kind == "file":
+		return t.file(s, d, use, k)
+	case kind == "process":
+		t.process(d, k)
+	case !t.script(d, k):
+		return nil
 	}
-	return nil
+	return t.weigh(s, kind, k, use, d)
 }
 
 // inGroup reports whether another member of the instance's group has the interface, and tracks it.
@@ -185,10 +192,6 @@ func (t *translator) weigh(s *statement, kind string, k *tracker, use, definitio
 func (t *translator) script(d *statement, k *tracker) bool {
 	line := d.get("script")
 	words := line.command()
-	if len(words) == 0 {
-		t.notes.do(d.Place, d.text(), "has no script, so keepalived ignores it")
-		return false
-	}
 	interval, every := t.positive("interval", second, d)
 	k.every = t.within(interval, every, 100*time.Millisecond, time.Hour, time.Millisecond)
 	k.fall, k.rise = t.number(d.get("fall"), 0, 1, 100, 1), t.number(d.get("rise"), 0, 1, 100, 1)
@@ -215,20 +218,16 @@ func (t *translator) script(d *statement, k *tracker) bool {
 	return true
 }
 
-// process translates a vrrp_track_process. It returns false if keepalived ignores it.
-func (t *translator) process(d *statement, k *tracker) bool {
+// process translates a vrrp_track_process.
+func (t *translator) process(d *statement, k *tracker) {
 	words := d.get("process").command()
-	if len(words) == 0 {
-		t.notes.do(d.Place, d.text(), "has no process, so keepalived ignores it")
-		return false
-	}
 	checks := func(delay *statement) int { return min(100, 1+int(t.seconds(delay, 0, 0)/second)) }
 	k.every, k.fall, k.rise = second, checks(d.get("terminate_delay", "delay")), checks(d.get("fork_delay", "delay"))
 	name, least := path.Base(words[0]), t.number(d.get("quorum"), 0, 1, 65535, 1)
 	if limit := d.get("quorum_max"); limit != nil { // haldir's tracker has no upper limit
 		most := t.number(limit, 0, 0, 65535, 0)
 		k.run("/bin/sh", "-c", "n=$(pgrep -cx "+shellWord(name)+"); [ $n -ge "+strconv.Itoa(min(least, most))+" ] && [ $n -le "+strconv.Itoa(most)+" ]")
-		return true
+		return
 	}
 	k.subject, k.command = "process = "+quote(name), []string{"pgrep", "-x", name}
 	if len(words) > 1 {
@@ -237,36 +236,31 @@ func (t *translator) process(d *statement, k *tracker) bool {
 	if least != 1 {
 		k.options = append(k.options, "at_least = "+strconv.Itoa(least))
 	}
-	return true
 }
 
 // file translates a track_file. keepalived multiplies the number in the file by the weight, and haldir
 // adds it to the priority as it is. With weight 0, any other number than 0 is a failure. file returns
-// false if keepalived ignores the tracker.
-func (t *translator) file(s, d, use *statement, k *tracker) bool {
+// nil if keepalived ignores the tracker.
+func (t *translator) file(s, d, use *statement, k *tracker) *tracker {
 	name := d.get("file").arg(0)
-	if name == "" {
-		t.notes.do(d.Place, d.text(), "has no file, so keepalived ignores it")
-		return false
-	}
 	at, weight, reverse := t.weight(use, d, 1)
 	if t.unweighted(s) && weight != 0 {
 		if at != use {
 			t.notes.do(use.Place, use.text(), noWeight)
-			return false
+			return nil
 		}
 		weight = 0
 	}
 	if weight == 0 {
 		k.every, k.fall, k.rise = second, 1, 1
 		k.run("/bin/sh", "-c", `! grep -qs '[1-9]' "$0"`, name)
-		return true
+		return k
 	}
 	if weight != 1 || reverse {
 		t.notes.do(at.Place, at.text(), "haldir adds the number in the file to the priority without a weight: write the product into the file")
 	}
 	k.subject, k.options = "file = "+quote(name), []string{"number = true"}
-	return true
+	return k
 }
 
 // mergeTrackers combines the trackers of the same router on all nodes. haldir uses the same file on all

@@ -16,41 +16,23 @@ type translator struct {
 	others []*statement // roots of the other nodes
 	onNode bool         // this machine is one of the nodes
 
-	global    *statement
-	routers   []*router
-	groups    []*block
-	services  []*service
-	sync      *block
-	timeouts  *block
-	delays    map[string]*statement // interface_up_down_delays, by interface
-	names     map[string]string     // the names of virtual routers, by vrrp_instance
-	grouped   map[string]*statement // sync groups, by the instances in them
-	definedAt map[string]*statement // definitions of trackers, by id
-	ordered   int                   // the number of rules that were given a priority
-	lastMark  int                   // the last firewall mark that was given to a service
+	global   *statement // all global_defs as one block
+	delays   *statement // all interface_up_down_delays as one block
+	routers  []*router
+	groups   []*block
+	services []*service
+	sync     *block
+	timeouts *block
+	grouped  map[string]*statement // sync groups, by the instances in them
+	ordered  int                   // the number of rules that were given a priority
+	lastMark int                   // the last firewall mark that was given to a service
 }
 
 // translate translates the whole tree. The order matters: instances need their groups, and services
 // the addresses of the instances.
 func (t *translator) translate() {
-	t.global = &statement{}
-	for _, s := range t.root.all("global_defs") {
-		t.global.block = append(t.global.block, s.block...)
-	}
-	t.names, t.grouped = map[string]string{}, map[string]*statement{}
-	t.delays, t.definedAt = map[string]*statement{}, map[string]*statement{}
-	for _, d := range t.root.all("interface_up_down_delays") {
-		for _, i := range d.block {
-			t.delays[i.name] = i
-		}
-	}
-	for name, kind := range map[string]string{"vrrp_script": "script", "vrrp_track_process": "process", "track_file": "file", "vrrp_track_file": "file"} {
-		for _, s := range t.root.named(name) {
-			if key := kind + " " + s.arg(0); t.definedAt[key] == nil { // keepalived ignores the others
-				t.definedAt[key] = s
-			}
-		}
-	}
+	t.global, t.delays = t.root.joined("global_defs"), t.root.joined("interface_up_down_delays")
+	t.grouped = map[string]*statement{}
 	groups := t.root.all("vrrp_sync_group")
 	for _, g := range groups {
 		for _, name := range membersOf(g) {

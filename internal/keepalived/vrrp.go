@@ -49,7 +49,6 @@ func (t *translator) router(s, i *statement, id int) *router {
 	if name != s.arg(0) {
 		t.notes.differs(s.Place, s.arg(0), "became %s, because a name can contain only letters, digits, '.', '_' and '-'", name)
 	}
-	t.names[s.arg(0)] = name
 	r := &router{block: newBlock(s.Place, "[[vrrp]]"), instance: s.arg(0), ifname: i.arg(0), id: id}
 	r.text(s.Place, "name", name)
 	r.copy("interface", i)
@@ -286,8 +285,8 @@ func (t *translator) group(s *statement) {
 	g := newBlock(s.Place, "[[sync_group]]")
 	g.text(s.Place, "name", nameOf(s.arg(0)))
 	for _, name := range membersOf(s) {
-		if t.names[name] != "" {
-			g.add(s.Place, "members", quote(t.names[name]))
+		if r := firstOf(t.routers, func(r *router) bool { return r.instance == name }); r != nil {
+			g.add(s.Place, "members", r.value("name"))
 		} else {
 			t.notes.do(s.Place, name, "keepalived ignores this member of a vrrp_sync_group, because there is no such vrrp_instance")
 		}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/haldir-lb/haldir/internal/lazy"
 	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/plain"
 )
@@ -90,26 +91,20 @@ func escaped(s string) (string, int) {
 	if i := strings.IndexByte("abEfnrtv", s[0]); i >= 0 {
 		return "\a\b\x1b\f\n\r\t\v"[i : i+1], 1
 	}
-	number := func(digits string, base, from, most int) (string, int) {
-		to := from
-		for to < len(s) && to < from+most && strings.IndexByte(digits, s[to]) >= 0 {
-			to++
+	if m := numbered().FindStringSubmatch(s); m != nil {
+		digits, base := m[1], 8
+		if digits == "" {
+			digits, base = m[2], 16
 		}
-		n, err := strconv.ParseUint(s[from:to], base, 8)
-		if err != nil {
-			return s[:1], 1
+		if n, err := strconv.ParseUint(digits, base, 8); err == nil {
+			return string(rune(n)), len(m[0])
 		}
-		return string(rune(n)), to
 	}
-	switch c := s[0]; {
-	case c >= '0' && c <= '7':
-		return number("01234567", 8, 0, 3)
-	case c == 'x':
-		return number("0123456789abcdefABCDEF", 16, 1, 2)
-	}
-	_, size := utf8.DecodeRuneInString(s)
-	return s[:size], size
+	return s[:1], 1
 }
+
+// numbered matches the octal or the hexadecimal number of a character.
+var numbered = lazy.Regexp(`^(?:([0-7]{1,3})|x([0-9a-fA-F]{1,2}))`)
 
 // command divides the text of a command into the program and its arguments.
 func command(args []string) []string {
