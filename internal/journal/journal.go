@@ -138,26 +138,21 @@ func (j *Journal) run() {
 	}
 	j.recall(earlier)
 	close(j.recalled)
-	pause, waiting := firstRetry, false
-	retry := time.NewTimer(0)
-	defer retry.Stop()
-	for {
+	for pause := firstRetry; ; {
+		added, retry := j.wake, (<-chan time.Time)(nil)
+		if j.write() {
+			pause = firstRetry
+		} else {
+			added, retry = nil, time.After(pause) // new events do not shorten the pause
+			pause = min(2*pause, lastRetry)
+		}
 		select {
 		case <-j.stop:
 			j.write()
 			return
-		case <-j.wake:
-			if waiting {
-				continue
-			}
-		case <-retry.C:
+		case <-added:
+		case <-retry:
 		}
-		if waiting = !j.write(); !waiting {
-			pause = firstRetry
-			continue
-		}
-		retry.Reset(pause)
-		pause = min(2*pause, lastRetry)
 	}
 }
 
