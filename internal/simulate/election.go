@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -195,10 +196,7 @@ func (p *plan) allPeers() string {
 
 // split describes an election that ends with several masters.
 func (p *plan) split(v config.VRRP, masters []int, when string) Problem {
-	names := make([]string, len(masters))
-	for i, m := range masters {
-		names[i] = cmp.Or(p.names[m], "a node")
-	}
+	names := lists.Map(masters, func(m int) string { return cmp.Or(p.names[m], "a node") })
 	out := Problem{VRRP: v.Name, Message: fmt.Sprintf("%s, %s are master at the same time", when, strings.Join(names, " and "))}
 	if len(v.Peers) > 0 {
 		out.Message += ": peers does not list all of their addresses, and nodes ignore adverts from other addresses"
