@@ -17,6 +17,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/desired"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/netif"
 	"github.com/haldir-lb/haldir/internal/script"
 	"github.com/haldir-lb/haldir/internal/simulate"
@@ -168,7 +169,7 @@ func printWarnings(w io.Writer, warnings config.Diagnostics) {
 func printCheck(w io.Writer, cfg *config.Config, elections []simulate.Outcome) {
 	printWarnings(w, cfg.Warnings)
 	fmt.Fprintf(w, "The configuration is valid: %s, %s.\n", count(len(cfg.VRRP), "virtual router"), count(len(cfg.Services), "service"))
-	if !slices.ContainsFunc(cfg.VRRP, func(v config.VRRP) bool { return v.Priority != 0 }) {
+	if !cfg.Directs() {
 		fmt.Fprintf(w, "This node, %q, is not a director: priority names only %s. haldir run does not start here with this file.\n", cfg.Node, strings.Join(cfg.Nodes(), ", "))
 	}
 	for _, p := range elections {
@@ -216,10 +217,7 @@ func printPriorityRanges(w io.Writer, p simulate.Outcome) {
 		if s.Out {
 			reach += ", or out"
 		}
-		effects := make([]string, len(s.Worst))
-		for i, t := range s.Worst {
-			effects[i] = t.Tracker + ": " + t.Effect
-		}
+		effects := lists.Map(s.Worst, func(t config.TrackerEffect) string { return t.Tracker + ": " + t.Effect })
 		fmt.Fprintf(table, "  %s\t%d\t%s\t%s\n", cmp.Or(n.Node, "(every node)"), n.Priority, reach, strings.Join(effects, "; "))
 	}
 	_ = table.Flush()

@@ -29,8 +29,8 @@ func (s *settings) probe(ctx context.Context, cfg *config.Config) ([]desired.Can
 			Detail: "this check needs the IPVS of a running director: see haldir status there",
 		}, 0)
 	}
-	progress := &tally{to: s.stderr, screen: newProgress(s.stderr), all: len(here), printed: time.Now()}
-	defer progress.screen.end()
+	progress := &tally{to: s.stderr, all: len(here), printed: time.Now()}
+	defer showProgress(s.stderr, "")
 	log := slog.New(slog.NewTextHandler(s.stderr, &slog.HandlerOptions{Level: slog.LevelError}))
 	err := healthcheck.Once(ctx, here, log, func(t healthcheck.Target, r healthcheck.Result, took time.Duration) {
 		health[t.ID] = desired.FirstVerdict(t, r, took)
@@ -45,7 +45,6 @@ const progressEvery = 2 * time.Second
 // tally shows how many checks are done.
 type tally struct {
 	to                io.Writer
-	screen            *progress
 	all, done, failed int
 	printed           time.Time // the last line
 }
@@ -56,7 +55,7 @@ func (t *tally) add(failed bool, now time.Time) {
 		t.failed++
 	}
 	text := fmt.Sprintf("%d of %s done, %d failed", t.done, count(t.all, "check"), t.failed)
-	t.screen.show(text)
+	showProgress(t.to, text)
 	if !terminal(t.to) && now.Sub(t.printed) >= progressEvery {
 		t.printed = now
 		fmt.Fprintln(t.to, text)

@@ -133,7 +133,7 @@ service "dns" at 192.0.2.100:53
 func TestCheckProbePrintsProgressWithoutATerminal(t *testing.T) {
 	var out strings.Builder
 	began := time.Now()
-	progress := tally{to: &out, screen: newProgress(&out), all: 3, printed: began}
+	progress := tally{to: &out, all: 3, printed: began}
 	progress.add(false, began)
 	progress.add(true, began.Add(progressEvery))
 	progress.add(false, began.Add(progressEvery+time.Millisecond))

@@ -20,6 +20,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/drill"
 	"github.com/haldir-lb/haldir/internal/drill/history"
 	"github.com/haldir-lb/haldir/internal/drill/probe"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/process"
 	"github.com/haldir-lb/haldir/internal/statefile"
 )
@@ -117,15 +118,12 @@ func (s *settings) awaitProbe(ctx context.Context, status control.Status, bounde
 	if err != nil {
 		return nil, errors.Join(err, listener.Close())
 	}
-	address := ""
-	for _, r := range status.Routers {
-		address = cmp.Or(address, r.Source)
-	}
+	sending, _ := lists.Find(status.Routers, func(r control.RouterStatus) bool { return r.Source != "" })
 	runDir := "" // the probe needs it on the other director, to ask the daemon which addresses it may take over
 	if s.runDir != defaultRunDir {
 		runDir = " --run-dir " + s.runDir
 	}
-	fmt.Fprintf(s.stderr, "\nStart the probe on a client machine, or on the other director if you have none:\n\n    haldir drill probe %s --key %s%s\n\n", cmp.Or(address, "ADDRESS"), key, runDir)
+	fmt.Fprintf(s.stderr, "\nStart the probe on a client machine, or on the other director if you have none:\n\n    haldir drill probe %s --key %s%s\n\n", cmp.Or(sending.Source, "ADDRESS"), key, runDir)
 	if bounded {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, arrivalBound, fmt.Errorf("no probe connected within %v", arrivalBound))

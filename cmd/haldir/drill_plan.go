@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
@@ -91,10 +92,8 @@ func drillTimers(cfg *config.Config, elections []simulate.Outcome) drill.Timers 
 		timers.Stays[o.VRRP] = o.FirstStays || o.Winner != cfg.Node
 	}
 	// Without services, clients connect to a program on the directors, which do not share connections.
-	timers.Forgets = len(cfg.Services) == 0
-	for _, service := range cfg.Services {
-		timers.Forgets = timers.Forgets || cfg.Sync == nil && !service.Stateless
-	}
+	stateful := slices.ContainsFunc(cfg.Services, func(s config.Service) bool { return !s.Stateless })
+	timers.Forgets = len(cfg.Services) == 0 || cfg.Sync == nil && stateful
 	return timers
 }
 

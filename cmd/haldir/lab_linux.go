@@ -44,10 +44,10 @@ type guestLab struct {
 	progress guest.Progress
 	report   io.Writer       // gets the file labReport of the guest; may be nil
 	begin    <-chan struct{} // starts it; nil means at once
-	onStart  func()          // called when it starts; may be nil
+	started  bool            // set by run
 }
 
-func (l guestLab) run(ctx context.Context) error {
+func (l *guestLab) run(ctx context.Context) error {
 	self, err := os.Executable()
 	if err != nil {
 		return fmt.Errorf("finding this program: %w", err)
@@ -64,10 +64,9 @@ func (l guestLab) run(ctx context.Context) error {
 		Env: guest.Environment(), Files: l.files, Begin: l.begin,
 		Stdout: out, Stderr: errOut, Progress: l.progress, Timeout: labBound,
 		OnStart: func(step guest.Step) {
+			l.started = true
 			if step.Name == labReport { // a failed demonstration writes none
 				out.Writer, errOut.Writer = l.report, io.Discard
-			} else if l.onStart != nil {
-				l.onStart()
 			}
 		},
 	}, steps)

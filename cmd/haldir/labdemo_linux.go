@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/haldir-lb/haldir/internal/drill/report"
 	"github.com/haldir-lb/haldir/lab"
@@ -94,7 +95,10 @@ func (s *settings) labDemo(ctx context.Context, parts []lab.Spec, reported bool)
 	var second *guestDemo
 	if last := len(parts) - 1; !labRunsHere(ctx, parts[last]) {
 		second = bootDemo(ctx, parts[last], reported, last > 0)
-		defer second.end()
+		defer func() {
+			stop() // ends the guest if an earlier part has failed
+			_ = second.running.Wait()
+		}()
 		parts = parts[:last]
 	}
 	for _, spec := range parts {
@@ -120,7 +124,7 @@ func (s *settings) labDemo(ctx context.Context, parts []lab.Spec, reported bool)
 		return reports, nil
 	}
 	more, err := second.show()
-	if err != nil && len(parts) > 0 && !second.started.Load() && ctx.Err() == nil {
+	if err != nil && len(parts) > 0 && !second.lab.started && ctx.Err() == nil {
 		reason, _, _ := strings.Cut(err.Error(), "\n")
 		fmt.Fprintf(s.stdout, "\n  Not shown: balancing, because this kernel has no ip_vs and no guest started (%s). To try again: %s lab demo --forward %s\n",
 			reason, os.Args[0], lab.ForwardDR)
@@ -131,23 +135,20 @@ func (s *settings) labDemo(ctx context.Context, parts []lab.Spec, reported bool)
 
 // guestDemo is a demonstration in a guest.
 type guestDemo struct {
+	lab     guestLab
 	begin   chan struct{} // closed to start a demonstration in the background
 	shown   atomic.Bool   // its progress is shown
-	started atomic.Bool
-	end     context.CancelFunc
-	ended   chan error
+	running errgroup.Group
 	report  bytes.Buffer
 }
 
 // bootDemo boots the guest of a demonstration. With background, the guest boots while another demonstration is
 // shown, and starts its own when show is called.
 func bootDemo(ctx context.Context, spec lab.Spec, reported, background bool) *guestDemo {
-	d := &guestDemo{begin: make(chan struct{}), ended: make(chan error, 1)}
-	ctx, cancel := context.WithCancel(ctx)
-	inGuest := guestLab{
-		args:    []string{"lab", "demo", "--forward", spec.Lab.Forward, "--interval", spec.Lab.Interval.String()},
-		files:   guest.Files{},
-		onStart: func() { d.started.Store(true) },
+	d := &guestDemo{begin: make(chan struct{})}
+	d.lab = guestLab{
+		args:  []string{"lab", "demo", "--forward", spec.Lab.Forward, "--interval", spec.Lab.Interval.String()},
+		files: guest.Files{},
 		progress: func(step string) {
 			if d.shown.Load() {
 				guest.ShowProgress(step)
@@ -156,16 +157,12 @@ func bootDemo(ctx context.Context, spec lab.Spec, reported, background bool) *gu
 	}
 	d.shown.Store(!background)
 	if background {
-		inGuest.begin = d.begin
+		d.lab.begin = d.begin
 	}
 	if reported {
-		inGuest.args, inGuest.report = append(inGuest.args, "--html", labReport), &d.report
+		d.lab.args, d.lab.report = append(d.lab.args, "--html", labReport), &d.report
 	}
-	go func() { d.ended <- inGuest.run(ctx) }()
-	d.end = func() {
-		cancel()
-		<-d.ended
-	}
+	d.running.Go(func() error { return d.lab.run(ctx) })
 	return d
 }
 
@@ -174,8 +171,7 @@ func (d *guestDemo) show() (reports []report.Report, err error) {
 	d.shown.Store(true)
 	fmt.Println()
 	close(d.begin)
-	err = <-d.ended
-	close(d.ended) // end waits for ended
+	err = d.running.Wait()
 	if broken := json.Unmarshal(d.report.Bytes(), &reports); broken != nil && d.report.Len() > 0 {
 		err = cmp.Or(err, fmt.Errorf("reading the report of the guest: %w", broken))
 	}

@@ -154,8 +154,7 @@ func (s *settings) drain(ctx context.Context, order control.Order) error {
 	if err != nil {
 		return err
 	}
-	screen := newProgress(s.stderr)
-	defer screen.end()
+	defer showProgress(s.stderr, "")
 	others, most := server.Others, uint32(0)
 	for {
 		d := server.Draining()
@@ -163,12 +162,12 @@ func (s *settings) drain(ctx context.Context, order control.Order) error {
 			return fmt.Errorf("another user ended the drain of %s %s", server.Service, server.Real)
 		}
 		if !server.Master || !d.Ended.IsZero() {
-			screen.end()
+			showProgress(s.stderr, "")
 			server.Others = others
 			return s.drained(server, *d)
 		}
 		most = max(most, server.Active+server.Inactive)
-		screen.show(describeDrain(server, *d, most))
+		showProgress(s.stderr, describeDrain(server, *d, most))
 		if wake.After(ctx, drainPoll) != nil {
 			return fmt.Errorf("interrupted; %s %s is still draining (haldir undrain stops that)", server.Service, server.Real)
 		}
@@ -205,28 +204,10 @@ func describeDrain(server control.Server, d control.Override, most uint32) strin
 		strings.Repeat("=", done), strings.Repeat(" ", width-done), server.Active, server.Inactive, left)
 }
 
-// progress redraws one line on a terminal. It prints nothing if the output is not a terminal.
-type progress struct {
-	w     io.Writer
-	shown bool
-}
-
-func newProgress(w io.Writer) *progress {
-	if !terminal(w) {
-		w = io.Discard
-	}
-	return &progress{w: w}
-}
-
-func (p *progress) show(line string) {
-	fmt.Fprintf(p.w, "\r\x1b[K%s", line)
-	p.shown = true
-}
-
-func (p *progress) end() {
-	if p.shown {
-		fmt.Fprint(p.w, "\r\x1b[K")
-		p.shown = false
+// showProgress replaces the current line of a terminal; an empty text clears it. It prints nothing if w is not a terminal.
+func showProgress(w io.Writer, text string) {
+	if terminal(w) {
+		fmt.Fprintf(w, "\r\x1b[K%s", text)
 	}
 }
 

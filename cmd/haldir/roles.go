@@ -177,9 +177,4 @@ func (s *settings) readAdvertKeys() ([]secret.Key, error) {
 }
 
 // configFolder returns the folder of the configuration, which also has the keys of the pair.
-func (s *settings) configFolder() string {
-	if info, err := os.Stat(s.config); err == nil && info.IsDir() {
-		return s.config
-	}
-	return filepath.Dir(s.config)
-}
+func (s *settings) configFolder() string { return filepath.Dir(config.Main(s.config)) }
