@@ -100,14 +100,14 @@ func TestUnencodableOperationsAreRejected(t *testing.T) {
 func answerOf(s ipvsctl.Service, more func(*buffer)) []byte {
 	var b buffer
 	b.header(cmdNewService)
-	end := b.nest(attrService)
+	start := b.open(attrService)
 	inner := buffer{}
 	inner.service(&s, true)
 	b = append(b, inner[4:]...)
 	if more != nil {
 		more(&b)
 	}
-	end()
+	b.close(start)
 	return b
 }
 
@@ -145,18 +145,18 @@ func TestTheKernelsOwnFlagsAreNotOurs(t *testing.T) {
 
 func TestStatsPreferTheWideCounters(t *testing.T) {
 	narrow := func(b *buffer) {
-		end := b.nest(svcStats)
+		start := b.open(svcStats)
 		b.u32(statConns, 5)
 		b.attr(statInBytes, binary.NativeEndian.AppendUint64(nil, 6)...)
 		b.u32(statOutByteRate, 7)
-		end()
+		b.close(start)
 	}
 	wide := func(b *buffer) {
-		end := b.nest(svcStats64)
+		start := b.open(svcStats64)
 		b.attr(statConns, binary.NativeEndian.AppendUint64(nil, 1<<40)...)
 		b.attr(11) // padding
 		b.attr(statOutPackets, binary.NativeEndian.AppendUint64(nil, 9)...)
-		end()
+		b.close(start)
 	}
 	s := ipvstest.Pools(1, 0)[0]
 	for name, c := range map[string]struct {
@@ -207,7 +207,7 @@ func TestMalformedAnswersNameTheAttribute(t *testing.T) {
 		"reading a service: unknown address family 5":                 answerOf(s, func(b *buffer) { b.u16(svcFamily, 5) }),
 		"reading a service: protocol 256 is above 255":                answerOf(s, func(b *buffer) { b.u16(svcProtocol, 256) }),
 		"reading a service: no address: 3 bytes for address family 2": answerOf(s, func(b *buffer) { b.attr(svcAddress, 1, 2, 3) }),
-		"reading a statistic: attribute 1: 2 bytes instead of 4":      answerOf(s, func(b *buffer) { end := b.nest(svcStats); b.u16(statConns, 1); end() }),
+		"reading a statistic: attribute 1: 2 bytes instead of 4":      answerOf(s, func(b *buffer) { start := b.open(svcStats); b.u16(statConns, 1); b.close(start) }),
 		"reading a service: missing from the reply of the kernel":     {1, 1, 0, 0},
 		"reading a service: the reply of the kernel is truncated":     {1, 1},
 	} {
@@ -225,10 +225,10 @@ func TestUnknownAttributesAndMethodsAreKeptApart(t *testing.T) {
 	}
 	var b buffer
 	b.header(cmdNewDest)
-	end := b.nest(attrDest)
+	start := b.open(attrDest)
 	b.address(dstAddress, netip.MustParseAddr("198.51.100.1"))
 	b.u32(dstForward, 4)
-	end()
+	b.close(start)
 	// Kernels before 3.18 do not send a family. The destination then has the family of the service.
 	d, err := decodeDest(b, ipvsctl.IPv4)
 	if err != nil || d.Key.Address.String() != "198.51.100.1" || !strings.HasSuffix(d.Forward.String(), "method 4") {

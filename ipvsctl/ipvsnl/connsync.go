@@ -37,7 +37,7 @@ func (b *buffer) daemon(cmd uint8, d ipvsctl.SyncDaemon, full bool) error {
 	}
 	d = d.Canonical()
 	b.header(cmd)
-	defer b.nest(attrDaemon)()
+	defer b.close(b.open(attrDaemon))
 	b.u32(daemonState, uint32(d.Role))
 	if !full {
 		return nil

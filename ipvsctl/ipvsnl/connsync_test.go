@@ -56,9 +56,9 @@ func TestADaemonWithoutAnInterfaceIsRefused(t *testing.T) {
 func TestDaemonsOutOfRangeAreNotTruncated(t *testing.T) {
 	var b buffer
 	b.header(cmdNewDaemon)
-	end := b.nest(attrDaemon)
+	start := b.open(attrDaemon)
 	b.u32(daemonID, 256)
-	end()
+	b.close(start)
 	if _, err := decodeDaemon(b); err == nil || !strings.Contains(err.Error(), "256 is above 255") {
 		t.Errorf("decoding id 256 = %v, want an error", err)
 	}

@@ -82,12 +82,6 @@ func (b *buffer) address(typ uint16, a netip.Addr) {
 	*b = append(*b, d[:]...)
 }
 
-// nest starts an attribute that contains others, and returns a function that ends it.
-func (b *buffer) nest(typ uint16) (end func()) {
-	start := b.open(typ)
-	return func() { b.close(start) }
-}
-
 // open starts an attribute that contains others. The result is the argument for close.
 func (b *buffer) open(typ uint16) (start int) {
 	var d [4]byte

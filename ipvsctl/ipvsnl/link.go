@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"runtime"
 	"syscall"
 	"time"
 
@@ -64,6 +65,9 @@ type wire struct {
 
 // dial opens a socket in the network namespace of a file descriptor, or in the caller's if it is 0.
 func dial(netns int) (wire, error) {
+	if runtime.GOOS != "linux" {
+		return wire{}, fmt.Errorf("%w: %w", ipvsctl.ErrUnavailable, errors.ErrUnsupported)
+	}
 	conn, err := netlink.Dial(genetlink.Protocol, &netlink.Config{NetNS: netns, MessageBufferSize: receiveBuffer})
 	if err != nil {
 		return wire{}, fmt.Errorf("opening a generic netlink socket: %w", err)
@@ -229,7 +233,8 @@ func (m *messages) reset() { m.bytes, m.starts = m.bytes[:0], m.starts[:0] }
 // add appends the request that write encodes. If write fails, it appends nothing.
 func (m *messages) add(write func(*buffer) error) error {
 	start := len(m.bytes)
-	m.bytes = append(m.bytes, make([]byte, unix.NLMSG_HDRLEN)...)
+	const header = 16 // NLMSG_HDRLEN
+	m.bytes = append(m.bytes, make([]byte, header)...)
 	if err := write(&m.bytes); err != nil {
 		m.bytes = m.bytes[:start]
 		return err
