@@ -68,12 +68,11 @@ func (a *agenda) repeat(now time.Time, ifname string) {
 }
 
 func (a *agenda) begin(now time.Time, e *entry) {
-	p, due, ok := e.schedule.begin(now)
-	e.progress, e.extra = p, false
+	e.extra = false
 	a.queue.Remove(e) // its rank changes
 	a.serial++
 	e.Rank = a.serial
-	a.schedule(e, due, ok)
+	a.schedule(e, e.schedule.begin(&e.progress, now))
 }
 
 // resume continues an entry with a changed schedule.
@@ -84,8 +83,7 @@ func (a *agenda) resume(now time.Time, e *entry) {
 		return
 	}
 	p.left, e.extra = max(0, min(p.left, e.schedule.Burst)), false
-	due, ok := e.schedule.next(p)
-	a.schedule(e, due, ok)
+	a.schedule(e, e.schedule.next(p))
 }
 
 // take returns the target to announce now, if there is one. The caller then reports sent or
@@ -115,7 +113,7 @@ func (a *agenda) requestSeen(now time.Time, t Target) {
 		return
 	}
 	e.extra = true
-	a.schedule(e, now, true)
+	a.schedule(e, now)
 }
 
 // sent records that the round of e was sent, and schedules the next one.
@@ -124,24 +122,23 @@ func (a *agenda) sent(now time.Time, e *entry) {
 	e.err = nil
 	if e.extra {
 		e.extra, e.progress.sent = false, now
-		a.schedule(e, e.regular, !e.regular.IsZero())
+		a.schedule(e, e.regular)
 		return
 	}
-	due, ok := e.schedule.advance(&e.progress, now)
-	a.schedule(e, due, ok)
+	a.schedule(e, e.schedule.advance(&e.progress, now))
 }
 
 // failed postpones the round of e.
 func (a *agenda) failed(e *entry, err error, retry time.Time) {
 	e.err = err
-	a.schedule(e, retry, true)
+	a.schedule(e, retry)
 }
 
 // retry makes all failed targets due now.
 func (a *agenda) retry(now time.Time) {
 	for _, e := range a.entries {
 		if e.err != nil {
-			a.schedule(e, now, true)
+			a.schedule(e, now)
 		}
 	}
 }
@@ -154,11 +151,12 @@ func (a *agenda) deadline() (time.Time, bool) {
 	return latest(a.queue[0].Due, a.pace.next()), true
 }
 
-func (a *agenda) schedule(e *entry, at time.Time, ok bool) {
-	if ok {
-		a.queue.Set(e, at)
-	} else {
+// schedule sets when the next round of e is due. Zero means never.
+func (a *agenda) schedule(e *entry, at time.Time) {
+	if at.IsZero() {
 		a.queue.Remove(e)
+	} else {
+		a.queue.Set(e, at)
 	}
 }
 

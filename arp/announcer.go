@@ -33,11 +33,9 @@ type Announcer struct {
 	Sure func(ctx context.Context, late time.Duration)
 
 	mu      sync.Mutex
-	targets map[Target]Schedule // of the latest Set; nil once the loop has received it
-	again   bool                // Repeat was called
-	expect  []string            // interfaces of Expect
-	wanted  []Target            // of requestSeen
-	renewed []string            // interfaces of Renew
+	targets map[Target]Schedule   // of the latest Set; nil once the loop has received it
+	again   bool                  // Repeat was called
+	calls   []func(now time.Time) // of Expect, Renew and requestSeen, for the loop
 	macs    map[string]net.HardwareAddr
 	wake    chan struct{}
 
@@ -94,7 +92,9 @@ func (a *Announcer) Set(targets map[Target]Schedule) {
 
 // Expect opens an interface in advance and keeps it open, so that a later takeover does not
 // have to wait for that. It never blocks.
-func (a *Announcer) Expect(ifname string) { a.post(func() { a.expect = append(a.expect, ifname) }) }
+func (a *Announcer) Expect(ifname string) {
+	a.post(func() { a.calls = append(a.calls, func(now time.Time) { a.prepare(now, ifname) }) })
+}
 
 // Repeat restarts the schedules of all targets, for example after a second master was heard. It
 // never blocks.
@@ -105,15 +105,18 @@ func (a *Announcer) Repeat() { a.post(func() { a.again = true }) }
 // new. Without Renew, the Announcer notices that only when the next round is due. Renew never
 // blocks.
 func (a *Announcer) Renew(ifname string, mac net.HardwareAddr) {
-	a.post(func() { a.renewed, a.macs[ifname] = append(a.renewed, ifname), mac })
+	a.post(func() {
+		a.macs[ifname] = mac
+		a.calls = append(a.calls, func(now time.Time) { a.renew(now, ifname) })
+	})
 }
 
 // requestSeen reports a request of another station for a target, which need not be in the
 // set. It never blocks.
 func (a *Announcer) requestSeen(t Target) {
 	a.post(func() {
-		if len(a.wanted) < batch {
-			a.wanted = append(a.wanted, t)
+		if len(a.calls) < batch {
+			a.calls = append(a.calls, func(now time.Time) { a.agenda.requestSeen(now, t) })
 		}
 	})
 }
@@ -171,15 +174,11 @@ func (a *Announcer) Run(ctx context.Context) error {
 // receive applies the calls of the other methods since the last time.
 func (a *Announcer) receive(now time.Time) {
 	a.mu.Lock()
-	targets, again, expect, wanted, renewed := a.targets, a.again, a.expect, a.wanted, a.renewed
-	a.targets, a.again, a.expect, a.wanted, a.renewed = nil, false, nil, nil, nil
+	targets, again, calls := a.targets, a.again, a.calls
+	a.targets, a.again, a.calls = nil, false, nil
 	a.mu.Unlock()
-	for _, ifname := range renewed {
-		a.renew(now, ifname)
-	}
-	a.prepare(now, expect)
-	for _, t := range wanted {
-		a.agenda.requestSeen(now, t)
+	for _, call := range calls {
+		call(now)
 	}
 	if targets == nil && !again {
 		return
@@ -270,16 +269,14 @@ func (p *portState) outdated(now time.Time) bool {
 	return !p.port.Current()
 }
 
-// prepare opens interfaces for Expect. If that fails, the first announcement tries again.
-func (a *Announcer) prepare(now time.Time, expect []string) {
-	for _, ifname := range expect {
-		a.expected[ifname] = true
-		if a.ports[ifname] != nil {
-			continue
-		}
-		if port, err := a.open(ifname); err == nil {
-			a.ports[ifname] = &portState{port: port, checked: now}
-		}
+// prepare opens an interface for Expect. If that fails, the first announcement tries again.
+func (a *Announcer) prepare(now time.Time, ifname string) {
+	a.expected[ifname] = true
+	if a.ports[ifname] != nil {
+		return
+	}
+	if port, err := a.open(ifname); err == nil {
+		a.ports[ifname] = &portState{port: port, checked: now}
 	}
 }
 
@@ -303,7 +300,7 @@ func (a *Announcer) renew(now time.Time, ifname string) {
 		delete(a.ports, ifname)
 	}
 	if a.expected[ifname] {
-		a.prepare(now, []string{ifname})
+		a.prepare(now, ifname)
 	}
 	a.agenda.repeat(now, ifname)
 }

@@ -7,55 +7,73 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
+	"slices"
 	"time"
 
 	"github.com/mdlayher/packet"
 	"golang.org/x/net/bpf"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/haldir-lb/haldir/internal/rawip"
 )
 
-// query sends probes for all of the addresses. It passes each claim of one of them to heard,
-// until the wait is over or heard returns that this is enough.
-func query(ctx context.Context, question Question, addrs []netip.Addr, heard func(Claim, time.Duration) (enough bool)) error {
-	wait, count := question.Wait, cmp.Or(question.Count, probes)
-	if wait <= 0 || count < 0 {
-		return errors.New("the time to wait and the number of probes must be positive")
+// query sends rounds of probes for all of the addresses, spread over the wait. It passes each claim of one of them to
+// heard, until the wait is over or heard returns that this is enough.
+func query(ctx context.Context, q Question, addrs []netip.Addr, heard func(Claim, time.Duration) (enough bool)) error {
+	if err := q.validate(addrs); err != nil {
+		return err
 	}
-	q, err := newProber(question, addrs)
+	etherType, filter, parse := etherTypeARP, anyARP(), parseARP
+	if addrs[0].Is6() {
+		etherType, filter, parse = etherTypeIPv6, fromType(typeAdvertisement), parseAdvertisement
+	}
+	conn, ifi, err := listen(q.Interface, etherType, filter)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = q.conn.Close() }()
-	stop := context.AfterFunc(ctx, func() { _ = q.conn.Close() })
-	defer stop()
-	if err := runProbes(q, wait, count, addrs, heard); err != nil {
-		return cmp.Or(ctx.Err(), err)
+	defer func() { _ = conn.Close() }()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	if addrs[0].Is6() && !q.From.IsValid() {
+		q.From = linkLocal(ifi)
 	}
-	return nil
-}
 
-func (q *prober) send() error {
-	for _, p := range q.probes {
-		if err := send(q.conn, p.to, p.data); err != nil {
-			return err
+	start, count := time.Now(), cmp.Or(q.Count, probes)
+	for round := 1; round <= count && time.Since(start) < q.Wait; round++ {
+		err := sendProbes(conn, ifi.HardwareAddr, q.From, addrs)
+		until := start.Add(q.Wait * time.Duration(round) / time.Duration(count))
+		for err == nil {
+			var claim Claim
+			claim, err = receive(conn, until, parse)
+			if err == nil && slices.Contains(addrs, claim.Address) && heard(claim, time.Since(start)) {
+				return nil
+			}
+		}
+		if !errors.Is(err, os.ErrDeadlineExceeded) {
+			return cmp.Or(ctx.Err(), err)
 		}
 	}
 	return nil
 }
 
-func (q *prober) receive(until time.Time) (Claim, error) { return receive(q.conn, until, q.parse) }
-
-// prober is a probeSocket with the packets to send, one for each address.
-type prober struct {
-	conn   *packet.Conn
-	probes []probe
-	parse  parser
-}
-
-type probe struct {
-	to   net.HardwareAddr
-	data []byte
+// sendProbes sends one probe for each address.
+func sendProbes(conn *packet.Conn, mac net.HardwareAddr, from netip.Addr, addrs []netip.Addr) (err error) {
+	for _, addr := range addrs {
+		var data []byte
+		to := broadcast()
+		if addr.Is4() {
+			data, err = request(mac, from, addr)
+		} else {
+			data, to, err = solicitation(mac, from, addr)
+		}
+		if err != nil {
+			return err
+		}
+		if err := send(conn, to, data); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // parser reads a packet that was sent from the Ethernet address from.
@@ -63,47 +81,24 @@ type parser func(data []byte, from net.HardwareAddr) (Claim, bool)
 
 func parseARP(data []byte, _ net.HardwareAddr) (Claim, bool) { return parseClaim(data) }
 
-func newProber(question Question, addrs []netip.Addr) (*prober, error) {
+// validate returns an error if the question cannot be asked about the addresses.
+func (q Question) validate(addrs []netip.Addr) error {
+	if q.Wait <= 0 || q.Count < 0 {
+		return errors.New("the time to wait and the number of probes must be positive")
+	}
 	if len(addrs) == 0 {
-		return nil, errors.New("no addresses to ask for")
+		return errors.New("no addresses to ask for")
 	}
 	is4 := addrs[0].Is4()
 	for _, addr := range addrs {
 		if addr.Is4() != is4 || !is4 && (addr.Is4In6() || addr.Zone() != "" || !addr.IsValid()) {
-			return nil, fmt.Errorf("%s is not a plain IPv4 or IPv6 address: %w", addr, errors.ErrUnsupported)
+			return fmt.Errorf("%s is not a plain IPv4 or IPv6 address: %w", addr, errors.ErrUnsupported)
 		}
-		if question.From.IsValid() && (question.From.Is4() != is4 || question.From.Zone() != "") {
-			return nil, fmt.Errorf("cannot ask for %s from %s: %w", addr, question.From, errors.ErrUnsupported)
+		if q.From.IsValid() && (q.From.Is4() != is4 || q.From.Zone() != "") {
+			return fmt.Errorf("cannot ask for %s from %s: %w", addr, q.From, errors.ErrUnsupported)
 		}
 	}
-	q := &prober{parse: parseARP}
-	etherType, filter := etherTypeARP, anyARP()
-	if !is4 {
-		etherType, filter, q.parse = etherTypeIPv6, fromType(typeAdvertisement), parseAdvertisement
-	}
-	conn, ifi, err := listen(question.Interface, etherType, filter)
-	if err != nil {
-		return nil, err
-	}
-	q.conn = conn
-	from := question.From
-	if !is4 && !from.IsValid() {
-		from = linkLocal(ifi)
-	}
-	for _, addr := range addrs {
-		p := probe{to: broadcast()}
-		if is4 {
-			p.data, err = request(ifi.HardwareAddr, from, addr)
-		} else {
-			p.data, p.to, err = solicitation(ifi.HardwareAddr, from, addr)
-		}
-		if err != nil {
-			_ = conn.Close()
-			return nil, err
-		}
-		q.probes = append(q.probes, p)
-	}
-	return q, nil
+	return nil
 }
 
 // linkLocal returns the interface's link-local IPv6 address, or the zero Addr without one.
@@ -163,10 +158,8 @@ func (a *Announcer) Claims(ctx context.Context, ifname string, held func(netip.A
 		_ = conn.Close()
 		return fmt.Errorf("listening for neighbour advertisements on %s: %w", ifname, err)
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	stop := context.AfterFunc(ctx, func() { _, _ = conn.Close(), conn6.Close() })
-	defer stop()
+	listeners, ctx := errgroup.WithContext(ctx) // ends at the latest when Wait returns
+	context.AfterFunc(ctx, func() { _, _ = conn.Close(), conn6.Close() })
 	handle := func(c Claim) {
 		claims, asks := c.Address.IsValid() && held(c.Address), c.Asked.IsValid() && held(c.Asked)
 		if !claims && !asks || a.own(ifname, c.MAC) {
@@ -179,12 +172,9 @@ func (a *Announcer) Claims(ctx context.Context, ifname string, held func(netip.A
 			a.requestSeen(Target{ifname, c.Asked})
 		}
 	}
-	ended := make(chan error, 2)
-	go func() { ended <- listenForClaims(ctx, conn, parseARP, handle) }()
-	go func() { ended <- listenForClaims(ctx, conn6, parseDiscovery, handle) }()
-	err = <-ended
-	cancel()
-	if err = errors.Join(err, <-ended); err != nil {
+	listeners.Go(func() error { return listenForClaims(ctx, conn, parseARP, handle) })
+	listeners.Go(func() error { return listenForClaims(ctx, conn6, parseDiscovery, handle) })
+	if err := listeners.Wait(); err != nil {
 		return fmt.Errorf("listening for claims on %s: %w", ifname, err)
 	}
 	return nil

@@ -56,43 +56,44 @@ type progress struct {
 	sent  time.Time // when the last round was sent
 }
 
-// begin starts the schedule. It returns when the first round is due, and false if there is
-// none.
-func (s Schedule) begin(now time.Time) (progress, time.Time, bool) {
+// begin starts the schedule. It returns when the first round is due, or zero if there is none.
+func (s Schedule) begin(p *progress, now time.Time) time.Time {
 	if s.Burst > 0 {
-		return progress{left: s.Burst, quick: s.Quick}, now, true
+		*p = progress{left: s.Burst, quick: s.Quick}
+		return now
 	}
-	return progress{sent: now}, now.Add(s.Refresh), s.Refresh > 0
+	*p = progress{sent: now}
+	return s.next(p)
 }
 
-// advance records that a round was sent. It returns when the next one is due, and false if
+// advance records that a round was sent. It returns when the next one is due, or zero if
 // there is none. The time counts from when the round was sent, not from when it was due, so
 // that delayed rounds do not pile up.
-func (s Schedule) advance(p *progress, now time.Time) (time.Time, bool) {
+func (s Schedule) advance(p *progress, now time.Time) time.Time {
 	p.sent = now
 	if p.first.IsZero() {
 		p.first = now
 	}
 	if p.quick = min(p.quick, s.Quick); p.quick > 0 {
 		p.quick--
-		return now.Add(quickSpacing << (s.Quick - 1 - p.quick)), true
+		return now.Add(quickSpacing << (s.Quick - 1 - p.quick))
 	}
 	p.left = max(0, min(p.left, s.Burst)-1)
 	return s.next(p)
 }
 
-// next returns when the round after p.sent is due, and false if there is none.
-func (s Schedule) next(p *progress) (time.Time, bool) {
+// next returns when the round after p.sent is due, or zero if there is none.
+func (s Schedule) next(p *progress) time.Time {
 	switch {
 	case p.left > 0:
-		return p.sent.Add(s.Spacing), true
+		return p.sent.Add(s.Spacing)
 	case s.Burst > 0 && s.Again > 0 && !p.again:
 		p.again, p.left = true, s.Burst
-		return latest(p.first.Add(s.Again), p.sent.Add(s.Spacing)), true
+		return latest(p.first.Add(s.Again), p.sent.Add(s.Spacing))
 	case s.Refresh > 0:
-		return p.sent.Add(s.Refresh), true
+		return p.sent.Add(s.Refresh)
 	}
-	return time.Time{}, false
+	return time.Time{}
 }
 
 func latest(a, b time.Time) time.Time {
