@@ -45,7 +45,7 @@ func ResettingTypes() []string {
 // kind makes a checker from the options of a type whose Spec is S.
 func kind[S Spec](o Options) (Checker, error) {
 	var spec S
-	if err := o.decode(&spec); err != nil {
+	if err := o.Decode(&spec); err != nil {
 		return nil, err
 	}
 	return spec.checker()

@@ -46,9 +46,9 @@ func (s GRPC) checker() (Checker, error) {
 	if err := s.validate(); err != nil {
 		return nil, err
 	}
-	return func(ctx context.Context, _ time.Time, t Target) Result {
-		return s.check(ctx, t, "http", func(ctx context.Context) (net.Conn, error) { return dial(ctx, t) })
-	}, nil
+	return overTCP(func(ctx context.Context, _ time.Time, t Target, conn *session) Result {
+		return s.check(ctx, t, "http", conn)
+	}), nil
 }
 
 func (s GRPCS) checker() (Checker, error) {
@@ -59,19 +59,19 @@ func (s GRPCS) checker() (Checker, error) {
 	if err != nil {
 		return nil, err
 	}
-	return client.overHTTP2(func(ctx context.Context, t Target, connect connectFunc) Result {
-		return s.check(ctx, t, "https", connect)
+	return client.overTLS(func(ctx context.Context, t Target, conn *session) Result {
+		return s.check(ctx, t, "https", conn.secure)
 	}), nil
 }
 
-func (s GRPC) check(ctx context.Context, t Target, scheme string, connect connectFunc) Result {
+func (s GRPC) check(ctx context.Context, t Target, scheme string, conn net.Conn) Result {
 	request := (&http.Request{
 		Method: http.MethodPost, Host: cmp.Or(s.Host, t.Address.String()),
 		URL:    &url.URL{Scheme: scheme, Host: t.Address.String(), Path: "/grpc.health.v1.Health/Check"},
 		Header: http.Header{"Content-Type": {"application/grpc"}, "Te": {"trailers"}, "User-Agent": {"haldir"}},
 		Body:   io.NopCloser(bytes.NewReader(healthRequest(s.Service))),
 	}).WithContext(ctx)
-	return requestHTTP2(ctx, t, connect, request, func(response *http.Response) Result { return judgeGRPC(ctx, response) })
+	return requestHTTP2(ctx, conn, request, func(response *http.Response) Result { return judgeGRPC(ctx, response) })
 }
 
 func judgeGRPC(ctx context.Context, response *http.Response) Result {

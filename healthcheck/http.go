@@ -60,11 +60,11 @@ func (s HTTPS) checker() (Checker, error) {
 	}
 	if s.HTTP2 {
 		client.config.NextProtos = []string{"h2"}
-		return client.overHTTP2(func(ctx context.Context, t Target, connect connectFunc) Result {
-			return requestHTTP2(ctx, t, connect, p.newRequest(ctx, t), p.expect.judge)
-		}), nil
 	}
 	return client.overTLS(func(ctx context.Context, t Target, conn *session) Result {
+		if s.HTTP2 {
+			return requestHTTP2(ctx, conn.secure, p.newRequest(ctx, t), p.expect.judge)
+		}
 		conn.letServerClose()
 		return p.exchange(ctx, conn.secure, t)
 	}), nil

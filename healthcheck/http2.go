@@ -8,16 +8,13 @@ import (
 	"net/http"
 )
 
-// connectFunc connects to the target of a check.
-type connectFunc func(context.Context) (net.Conn, error)
-
-// http2Transport returns a transport for HTTP/2 on connections made by connect. Its buffers are small, which
+// http2Transport returns a transport for HTTP/2 on one connection. Its buffers are small, which
 // limits how much a server can send.
-func http2Transport(connect connectFunc) *http.Transport {
+func http2Transport(conn net.Conn) *http.Transport {
 	var protocols http.Protocols
 	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true)
-	dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return connect(ctx) }
+	dial := func(context.Context, string, string) (net.Conn, error) { return conn, nil }
 	return &http.Transport{
 		Protocols: &protocols, DialContext: dial, DialTLSContext: dial,
 		DisableCompression: true, MaxResponseHeaderBytes: readLimit,
@@ -25,14 +22,14 @@ func http2Transport(connect connectFunc) *http.Transport {
 	}
 }
 
-// requestHTTP2 makes a request on a new connection. judge returns the result for the response.
-func requestHTTP2(ctx context.Context, t Target, connect connectFunc, request *http.Request, judge func(*http.Response) Result) Result {
-	conn, err := http2Transport(connect).NewClientConn(ctx, request.URL.Scheme, t.Address.String())
+// requestHTTP2 makes the only request on a connection. judge returns the result for the response.
+func requestHTTP2(ctx context.Context, conn net.Conn, request *http.Request, judge func(*http.Response) Result) Result {
+	client, err := http2Transport(conn).NewClientConn(ctx, request.URL.Scheme, request.URL.Host)
 	if err != nil {
 		return handshakeResult(err)
 	}
-	defer conn.Close()
-	response, err := conn.RoundTrip(request)
+	defer client.Close()
+	response, err := client.RoundTrip(request)
 	if err != nil {
 		return http2Result(ctx, err)
 	}

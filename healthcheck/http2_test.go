@@ -1,7 +1,6 @@
 package healthcheck
 
 import (
-	"context"
 	"net"
 	"net/http"
 	"testing"
@@ -10,10 +9,11 @@ import (
 // The result must not depend on whether the client sends its request before the server closes.
 func TestAConnectionThatEndsBeforeTheRequestWasClosedByTheServer(t *testing.T) {
 	address := hostile(t, halfClosed)
-	transport := http2Transport(func(ctx context.Context) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "tcp", address.String())
-	})
-	conn, err := transport.NewClientConn(t.Context(), "http", address.String())
+	socket, err := net.Dial("tcp", address.String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	conn, err := http2Transport(socket).NewClientConn(t.Context(), "http", address.String())
 	if err != nil {
 		t.Fatal(err)
 	}

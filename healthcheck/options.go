@@ -108,8 +108,8 @@ func (o Options) Keys() (map[string]any, error) {
 	return keys, nil
 }
 
-// decode reads o into spec. An unknown option is an error.
-func (o Options) decode(spec any) error {
+// Decode reads o into spec, for example for a type of Runner.Extend. An unknown option is an error.
+func (o Options) Decode(spec any) error {
 	if o == "" {
 		return nil
 	}

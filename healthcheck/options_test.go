@@ -22,7 +22,7 @@ func TestOptionsSurviveTheirText(t *testing.T) {
 		t.Errorf("text = %s, want %s", text, want)
 	}
 	var again HTTPS
-	if err := text.decode(&again); err != nil {
+	if err := text.Decode(&again); err != nil {
 		t.Fatal(err)
 	}
 	if d := cmp.Diff(spec, again); d != "" {

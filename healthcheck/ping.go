@@ -14,138 +14,120 @@ import (
 	"golang.org/x/net/icmp"
 	"golang.org/x/net/ipv4"
 	"golang.org/x/net/ipv6"
+
+	"github.com/haldir-lb/haldir/internal/wake"
 )
 
 // Ping sends an ICMP echo request and passes if the server's address replies. The target's port is ignored.
 type Ping struct{}
 
 func (Ping) checker() (Checker, error) {
-	p := &pinger{sockets: make(map[bool]*pingSocket)}
-	return p.check, nil
+	four, six := &pinger{waiting: map[echo]chan struct{}{}}, &pinger{six: true, waiting: map[echo]chan struct{}{}}
+	return func(ctx context.Context, _ time.Time, t Target) Result {
+		address := t.Address.Addr().Unmap()
+		if address.Is6() {
+			return six.check(ctx, address, t.Source)
+		}
+		return four.check(ctx, address, t.Source)
+	}, nil
 }
 
-// pinger shares one socket of each address family between all running checks. The first check opens it, and
+// pinger shares one socket between all running checks of an address family. The first check opens it, and
 // the last one closes it.
 type pinger struct {
-	mu      sync.Mutex
-	sockets map[bool]*pingSocket // guarded by mu; true for IPv6
+	six bool
+
+	mu      sync.Mutex             // guards the following fields
+	conn    *icmp.PacketConn       // open while waiting is not empty
+	waiting map[echo]chan struct{} // the running checks; a value on the channel means that the reply has arrived
 }
 
 // token identifies the reply to a request, because it is returned unchanged.
 type token [16]byte
 
-type pingSocket struct {
-	conn   *icmp.PacketConn
-	raw    bool
-	users  int // guarded by the pinger's mu
-	ended  chan struct{}
-	echoed int // protocol number, to parse replies
-
-	mu      sync.Mutex
-	waiting map[token]waiter // guarded by mu
-}
-
-type waiter struct {
+// echo is an awaited reply.
+type echo struct {
 	from  netip.Addr
-	reply chan struct{} // closed when the reply has arrived
+	token token
 }
 
-func (p *pinger) check(ctx context.Context, _ time.Time, t Target) Result {
-	address := t.Address.Addr().Unmap()
-	s, err := p.acquire(address.Is6())
+func (p *pinger) check(ctx context.Context, address netip.Addr, source string) Result {
+	awaited, reply := echo{from: address.WithZone("")}, make(chan struct{}, 1)
+	_, _ = rand.Read(awaited.token[:]) // never fails
+	conn, err := p.join(awaited, reply)
 	if errors.Is(err, os.ErrPermission) {
 		return cannotCheck(err)
 	}
 	if err != nil {
 		return connectResult(err)
 	}
-	defer p.release(address.Is6(), s)
-	var mine token
-	_, _ = rand.Read(mine[:]) // never fails
-	w := waiter{from: address.WithZone(""), reply: make(chan struct{})}
-	s.mu.Lock()
-	s.waiting[mine] = w
-	s.mu.Unlock()
-	defer func() {
-		s.mu.Lock()
-		delete(s.waiting, mine)
-		s.mu.Unlock()
-	}()
-	if err := s.send(address, mine, t.Source); err != nil {
+	defer p.leave(awaited)
+
+	if err := sendEcho(conn, address, awaited.token, source); err != nil {
 		return connectResult(err)
 	}
 	select {
-	case <-w.reply:
+	case <-reply:
 		return Result{Outcome: Pass, Reason: ReasonAnswered}
 	case <-ctx.Done():
 		return failure(ReasonTimeout, "no reply")
 	}
 }
 
-func (p *pinger) acquire(six bool) (*pingSocket, error) {
+// join adds a running check, and returns the socket.
+func (p *pinger) join(awaited echo, reply chan struct{}) (conn *icmp.PacketConn, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := p.sockets[six]
-	if s == nil {
-		var err error
-		if s, err = openPing(six); err != nil {
+	if len(p.waiting) == 0 {
+		if p.conn, err = openPing(p.six); err != nil {
 			return nil, fmt.Errorf("opening an ICMP socket: %w", err)
 		}
-		p.sockets[six] = s
-		go s.receive()
+		go p.receive(p.conn)
 	}
-	s.users++
-	return s, nil
+	p.waiting[awaited] = reply
+	return p.conn, nil
 }
 
-func (p *pinger) release(six bool, s *pingSocket) {
+// leave undoes join.
+func (p *pinger) leave(awaited echo) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if s.users--; s.users > 0 {
-		return
+	delete(p.waiting, awaited)
+	if len(p.waiting) == 0 {
+		_ = p.conn.Close()
 	}
-	delete(p.sockets, six)
-	_ = s.conn.Close()
-	<-s.ended
 }
 
 // openPing opens a raw socket or, if that is not permitted, a socket that can only send echo requests
 // (net.ipv4.ping_group_range).
-func openPing(six bool) (*pingSocket, error) {
-	s := &pingSocket{raw: true, ended: make(chan struct{}), waiting: make(map[token]waiter)}
+func openPing(six bool) (*icmp.PacketConn, error) {
 	network, fallback, local := "ip4:icmp", "udp4", "0.0.0.0"
-	s.echoed = 1
 	if six {
 		network, fallback, local = "ip6:ipv6-icmp", "udp6", "::"
-		s.echoed = 58
 	}
 	conn, err := icmp.ListenPacket(network, local)
-	if errors.Is(err, os.ErrPermission) {
-		s.raw = false
-		conn, err = icmp.ListenPacket(fallback, local)
-	}
-	if err != nil {
-		return nil, err
-	}
-	s.conn = conn
 	// Without a filter, a raw socket would receive all ICMP packets of the host. If there is no such
 	// filter, the parser drops them.
 	switch {
-	case s.raw && six:
+	case errors.Is(err, os.ErrPermission):
+		return icmp.ListenPacket(fallback, local)
+	case err != nil:
+		return nil, err
+	case six:
 		var filter ipv6.ICMPFilter
 		filter.SetAll(true)
 		filter.Accept(ipv6.ICMPTypeEchoReply)
 		_ = conn.IPv6PacketConn().SetICMPFilter(&filter)
-	case s.raw:
+	default:
 		var filter ipv4.ICMPFilter
 		filter.SetAll(true)
 		filter.Accept(ipv4.ICMPTypeEchoReply)
 		_ = conn.IPv4PacketConn().SetICMPFilter(&filter)
 	}
-	return s, nil
+	return conn, nil
 }
 
-func (s *pingSocket) send(to netip.Addr, mine token, source string) error {
+func sendEcho(conn *icmp.PacketConn, to netip.Addr, mine token, source string) error {
 	message := icmp.Message{Type: ipv4.ICMPTypeEcho, Body: &icmp.Echo{
 		ID: int(mine[0])<<8 | int(mine[1]), Seq: int(mine[2])<<8 | int(mine[3]), Data: mine[:],
 	}}
@@ -157,7 +139,7 @@ func (s *pingSocket) send(to netip.Addr, mine token, source string) error {
 		return err
 	}
 	var address net.Addr = &net.UDPAddr{IP: to.AsSlice(), Zone: to.Zone()}
-	if s.raw {
+	if _, raw := conn.LocalAddr().(*net.IPAddr); raw {
 		address = &net.IPAddr{IP: to.AsSlice(), Zone: to.Zone()}
 	}
 	var from net.IP
@@ -172,9 +154,9 @@ func (s *pingSocket) send(to netip.Addr, mine token, source string) error {
 		iface = link.Index
 	}
 	if to.Is6() {
-		_, err = s.conn.IPv6PacketConn().WriteTo(packet, &ipv6.ControlMessage{Src: from, IfIndex: iface}, address)
+		_, err = conn.IPv6PacketConn().WriteTo(packet, &ipv6.ControlMessage{Src: from, IfIndex: iface}, address)
 	} else {
-		_, err = s.conn.IPv4PacketConn().WriteTo(packet, &ipv4.ControlMessage{Src: from, IfIndex: iface}, address)
+		_, err = conn.IPv4PacketConn().WriteTo(packet, &ipv4.ControlMessage{Src: from, IfIndex: iface}, address)
 	}
 	if err != nil && from != nil {
 		// The kernel returns the same error for a missing route and for a source that this host does not have.
@@ -188,11 +170,14 @@ func (s *pingSocket) send(to netip.Addr, mine token, source string) error {
 }
 
 // receive passes replies to the waiting checks, until the socket is closed.
-func (s *pingSocket) receive() {
-	defer close(s.ended)
+func (p *pinger) receive(conn *icmp.PacketConn) {
+	protocol := ipv4.ICMPTypeEchoReply.Protocol()
+	if p.six {
+		protocol = ipv6.ICMPTypeEchoReply.Protocol()
+	}
 	buffer := make([]byte, 1500)
 	for failures := 0; failures < 100; {
-		n, from, err := s.conn.ReadFrom(buffer)
+		n, from, err := conn.ReadFrom(buffer)
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
@@ -201,16 +186,11 @@ func (s *pingSocket) receive() {
 			continue
 		}
 		failures = 0
-		mine, ok := parseEcho(s.echoed, buffer[:n])
-		if !ok {
-			continue
+		if mine, ok := parseEcho(protocol, buffer[:n]); ok {
+			p.mu.Lock()
+			wake.Up(p.waiting[echo{sender(from), mine}]) // does nothing if no check waits for it
+			p.mu.Unlock()
 		}
-		s.mu.Lock()
-		if w, expected := s.waiting[mine]; expected && w.from == sender(from) {
-			close(w.reply)
-			delete(s.waiting, mine)
-		}
-		s.mu.Unlock()
 	}
 }
 

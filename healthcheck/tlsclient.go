@@ -128,26 +128,6 @@ func (c *tlsClient) overTLS(talk func(ctx context.Context, t Target, conn *sessi
 	})
 }
 
-// overHTTP2 returns a checker that calls request with a function that connects and starts TLS.
-func (c *tlsClient) overHTTP2(request func(context.Context, Target, connectFunc) Result) Checker {
-	return func(ctx context.Context, now time.Time, t Target) Result {
-		var state tls.ConnectionState
-		r := request(ctx, t, func(ctx context.Context) (net.Conn, error) {
-			conn, err := dial(ctx, t)
-			if err != nil {
-				return nil, err
-			}
-			if err := c.handshake(ctx, conn, t); err != nil {
-				_ = conn.Close()
-				return nil, err
-			}
-			state = conn.secure.ConnectionState()
-			return conn.secure, nil
-		})
-		return c.checkExpiry(now, state, r)
-	}
-}
-
 // verify verifies that the certificate is valid for one of the names.
 func (c *tlsClient) verify(state tls.ConnectionState, names []string) error {
 	options := x509.VerifyOptions{DNSName: names[0], Intermediates: x509.NewCertPool()}
@@ -191,22 +171,16 @@ func (c *tlsClient) checkExpiry(now time.Time, state tls.ConnectionState, r Resu
 	return r
 }
 
-// handshakeResult returns the result for an error of connecting to a TLS server.
+// handshakeResult returns the result for an error of the handshake with a server.
 func handshakeResult(err error) Result {
-	var (
-		certificate *tls.CertificateVerificationError
-		header      tls.RecordHeaderError
-		connect     *net.OpError
-	)
-	switch {
-	case errors.Is(err, errCannot):
+	if errors.Is(err, errCannot) {
 		return cannotCheck(err)
-	case errors.As(err, &certificate):
+	}
+	if certificate, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		return failure(ReasonCertificate, shorten(certificate.Err.Error()))
-	case errors.As(err, &header):
+	}
+	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
 		return failure(ReasonMalformed, "not TLS")
-	case errors.As(err, &connect) && connect.Op == "dial":
-		return dialResult(err)
 	}
 	r := talkResult(err, "the TLS handshake")
 	if r.Reason == ReasonError {

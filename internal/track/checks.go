@@ -1,11 +1,7 @@
 package track
 
 import (
-	"bytes"
 	"encoding/json"
-	"errors"
-	"fmt"
-	"io"
 
 	"github.com/haldir-lb/haldir/healthcheck"
 )
@@ -42,13 +38,8 @@ func Encode(s spec) healthcheck.Options {
 
 func build[S spec](o healthcheck.Options) (healthcheck.Checker, error) {
 	var s S
-	d := json.NewDecoder(bytes.NewReader([]byte(o)))
-	d.DisallowUnknownFields()
-	if err := d.Decode(&s); err != nil {
-		return nil, fmt.Errorf("reading the options: %w", err)
-	}
-	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return nil, errors.New("reading the options: more than one value")
+	if err := o.Decode(&s); err != nil {
+		return nil, err
 	}
 	return s.checker()
 }
