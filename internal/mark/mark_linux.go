@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
 	"slices"
 
 	"github.com/google/nftables"
@@ -73,15 +72,12 @@ func Set(ctx context.Context, rules []Rule) (changed bool, err error) {
 // set adds the changes for one family to the transaction of conn, and reports whether there are
 // any.
 func (f family) set(ctx context.Context, conn *nftables.Conn, rules []Rule) (changed bool, err error) {
-	existing, err := nft.Read(ctx, f.read)
-	same := func(a, b Rule) bool { return a.set() == b.set() && slices.Equal(a.Addresses, b.Addresses) }
+	same, err := nft.Read(ctx, func(conn *nftables.Conn) (bool, error) { return f.has(conn, rules) })
 	switch {
-	case absent(err) && len(rules) == 0:
+	case same && err == nil, absent(err) && len(rules) == 0:
 		return false, nil
 	case err != nil && !errors.Is(err, unix.ENOENT):
 		return false, fmt.Errorf("reading the rules that mark packets: %w", explain(err))
-	case err == nil && len(rules) > 0 && slices.EqualFunc(existing, rules, same):
-		return false, nil
 	}
 	nft.Remove(conn, f.own())
 	if len(rules) == 0 {
@@ -113,15 +109,10 @@ func (f family) add(conn *nftables.Conn, table *nftables.Table, rules []Rule) er
 	for i, r := range rules {
 		// Without an ID, the library takes one from a counter that all connections share, which is a data race.
 		set := &nftables.Set{ID: uint32(i + 1), Table: table, Name: r.set(), KeyType: f.key, Interval: true}
-		var elements []nftables.SetElement
-		for _, span := range r.Addresses {
-			end := span.To.Next()
-			if !end.IsValid() {
-				return fmt.Errorf("nftables does not support a set with the last address, %s", span.To)
-			}
-			elements = append(elements, nftables.SetElement{Key: span.From.AsSlice()}, nftables.SetElement{Key: end.AsSlice(), IntervalEnd: true})
+		if last := r.Addresses[len(r.Addresses)-1].To; !last.Next().IsValid() {
+			return fmt.Errorf("nftables does not support a set with the last address, %s", last)
 		}
-		if err := conn.AddSet(set, elements); err != nil {
+		if err := conn.AddSet(set, r.elements()); err != nil {
 			return fmt.Errorf("creating the set of addresses: %w", err)
 		}
 		conn.AddRule(&nftables.Rule{Table: table, Chain: chain, UserData: []byte(r.set()), Exprs: f.expressions(r, set)})
@@ -145,58 +136,44 @@ func (f family) expressions(r Rule, set *nftables.Set) []expr.Any {
 	}
 }
 
-// read decodes the rules of our table. It returns an empty Rule, which differs from every valid
-// one, for each rule that it does not know.
-func (f family) read(conn *nftables.Conn) ([]Rule, error) {
+// has reports whether our table has exactly the rules, which must be canonical. Without rules it must not exist. The
+// error is ENOENT if the table, its chain or a set is missing.
+func (f family) has(conn *nftables.Conn, rules []Rule) (bool, error) {
 	table := f.own()
 	tables, err := conn.ListTablesOfFamily(f.table)
-	if err != nil {
-		return nil, err
-	}
-	if !slices.ContainsFunc(tables, func(t *nftables.Table) bool { return t.Name == TableName }) {
-		return nil, unix.ENOENT
+	switch {
+	case err != nil:
+		return false, err
+	case !slices.ContainsFunc(tables, func(t *nftables.Table) bool { return t.Name == TableName }):
+		return false, unix.ENOENT
+	case len(rules) == 0:
+		return false, nil
 	}
 	live, err := conn.GetRules(table, &nftables.Chain{Name: chainName, Table: table})
-	if errors.Is(err, unix.ENOENT) {
-		return nil, nil // our table without its chain
+	if err != nil || len(live) != len(rules) {
+		return false, err
 	}
-	if err != nil {
-		return nil, err
-	}
-	rules := make([]Rule, len(live))
-	for i, l := range live {
-		if rules[i], err = f.rule(conn, table, l); err != nil {
-			return nil, err
+	for i, r := range rules {
+		set := &nftables.Set{Table: table, Name: r.set()}
+		if string(live[i].UserData) != r.set() || !nft.Same(f.expressions(r, set), live[i].Exprs) {
+			return false, nil
+		}
+		elements, err := conn.GetSetElements(set)
+		slices.SortFunc(elements, func(a, b nftables.SetElement) int { return bytes.Compare(a.Key, b.Key) })
+		same := func(a, b nftables.SetElement) bool {
+			return bytes.Equal(a.Key, b.Key) && a.IntervalEnd == b.IntervalEnd
+		}
+		if err != nil || !slices.EqualFunc(elements, r.elements(), same) {
+			return false, err
 		}
 	}
-	return rules, nil
+	return true, nil
 }
 
-// rule decodes a rule from its name. It returns an empty Rule if the expressions do not match the name.
-func (f family) rule(conn *nftables.Conn, table *nftables.Table, live *nftables.Rule) (Rule, error) {
-	var r Rule
-	if _, err := fmt.Sscanf(string(live.UserData), "mark-%d-%d-%d-%d", &r.Mark, &r.Protocol, &r.FromPort, &r.ToPort); err != nil ||
-		r.set() != string(live.UserData) || !nft.Same(f.expressions(r, &nftables.Set{Name: r.set()}), live.Exprs) {
-		return Rule{}, nil
+// elements returns the content of the set of a canonical rule, sorted.
+func (r Rule) elements() (all []nftables.SetElement) {
+	for _, span := range r.Addresses {
+		all = append(all, nftables.SetElement{Key: span.From.AsSlice()}, nftables.SetElement{Key: span.To.Next().AsSlice(), IntervalEnd: true})
 	}
-	set, err := conn.GetSetByName(table, r.set())
-	if err != nil {
-		return Rule{}, err
-	}
-	elements, err := conn.GetSetElements(set)
-	if err != nil {
-		return Rule{}, err
-	}
-	slices.SortFunc(elements, func(a, b nftables.SetElement) int { return bytes.Compare(a.Key, b.Key) })
-	for _, e := range elements {
-		a, ok := netip.AddrFromSlice(e.Key)
-		switch n := len(r.Addresses); {
-		case !ok:
-		case !e.IntervalEnd:
-			r.Addresses = append(r.Addresses, Span{From: a})
-		case n > 0 && !r.Addresses[n-1].To.IsValid():
-			r.Addresses[n-1].To = a.Prev()
-		}
-	}
-	return r, nil
+	return all
 }
