@@ -1,10 +1,7 @@
 package units
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -37,9 +34,5 @@ func OrderShutdown(dir string, units []string) (changed bool, err error) {
 
 // Reload makes systemd read its settings again.
 func (s Systemd) Reload(ctx context.Context) error {
-	line, exit, err := s.systemctl(ctx, false, "daemon-reload")
-	if err == nil && exit != 0 {
-		err = errors.New(cmp.Or(line, fmt.Sprintf("exit status %d", exit)))
-	}
-	return err
+	return failure(s.systemctl(ctx, false, "daemon-reload"))
 }

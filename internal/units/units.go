@@ -25,25 +25,28 @@ type Systemd struct {
 	options, env []string
 }
 
-// run runs a program as root. It returns the standard error, or the standard output if output is true.
-func (s Systemd) run(ctx context.Context, output bool, args ...string) (line string, exit int, err error) {
-	got, err := s.Run(ctx, script.Command{Args: args, User: "root", Env: s.env, OnlyErrors: !output})
-	return script.FirstLine(got.Output), got.Exit, err
+// systemctl runs systemctl as root. The result has only the standard error, unless output is true.
+func (s Systemd) systemctl(ctx context.Context, output bool, args ...string) (script.Result, error) {
+	return s.Run(ctx, script.Command{Args: slices.Concat([]string{"/bin/systemctl"}, s.options, args), User: "root", Env: s.env, OnlyErrors: !output})
 }
 
-func (s Systemd) systemctl(ctx context.Context, output bool, args ...string) (line string, exit int, err error) {
-	return s.run(ctx, output, slices.Concat([]string{"/bin/systemctl"}, s.options, args)...)
+// failure returns err, or an error for an exit status other than 0.
+func failure(got script.Result, err error) error {
+	if err == nil && got.Exit != 0 {
+		return errors.New(cmp.Or(script.FirstLine(got.Output), fmt.Sprintf("exit status %d", got.Exit)))
+	}
+	return err
 }
 
 // Start starts units in their order, and waits until they are up. It stops at the first one that fails.
 func (s Systemd) Start(ctx context.Context, units []string) error {
 	for _, unit := range units {
-		line, exit, err := s.systemctl(ctx, false, "start", unit)
+		got, err := s.systemctl(ctx, false, "start", unit)
 		if err != nil {
 			return fmt.Errorf("starting %s: %w", unit, err)
 		}
-		if exit != 0 {
-			return fmt.Errorf("%s did not start: %s", unit, cmp.Or(s.complaint(ctx, unit), line, "systemctl does not say why"))
+		if got.Exit != 0 {
+			return fmt.Errorf("%s did not start: %s", unit, cmp.Or(s.complaint(ctx, unit), script.FirstLine(got.Output), "systemctl does not say why"))
 		}
 	}
 	return nil
@@ -71,16 +74,13 @@ func (s Systemd) complaint(ctx context.Context, unit string) string {
 func (s Systemd) Stop(ctx context.Context, units []string) error {
 	args := []string{"stop"}
 	// During a shutdown, units may have to wait for haldir, which waits for them.
-	if state, _, _ := s.systemctl(ctx, true, "is-system-running"); state == "stopping" {
+	if got, _ := s.systemctl(ctx, true, "is-system-running"); script.FirstLine(got.Output) == "stopping" {
 		args = append(args, "--job-mode=ignore-dependencies")
 	}
 	var errs []error
 	for _, unit := range slices.Backward(units) {
-		line, exit, err := s.systemctl(ctx, false, append(slices.Clip(args), unit)...)
-		if err == nil && exit != 0 && exit != notLoaded {
-			err = errors.New(cmp.Or(line, fmt.Sprintf("exit status %d", exit)))
-		}
-		if err != nil {
+		got, err := s.systemctl(ctx, false, append(slices.Clip(args), unit)...)
+		if err := failure(got, err); err != nil && got.Exit != notLoaded {
 			errs = append(errs, fmt.Errorf("%s did not stop: %w", unit, err))
 		}
 	}
@@ -107,11 +107,8 @@ func (s Systemd) States(ctx context.Context, units []string) ([]string, error) {
 
 // show returns properties of units.
 func (s Systemd) show(ctx context.Context, args ...string) (string, error) {
-	got, err := s.Run(ctx, script.Command{Args: slices.Concat([]string{"/bin/systemctl"}, s.options, []string{"show"}, args), User: "root", Env: s.env})
-	if err == nil && got.Exit != 0 {
-		err = errors.New(script.FirstLine(got.Output))
-	}
-	if err != nil {
+	got, err := s.systemctl(ctx, true, append([]string{"show"}, args...)...)
+	if err := failure(got, err); err != nil {
 		return "", fmt.Errorf("cannot ask systemd: %w", err)
 	}
 	return string(got.Output), nil
