@@ -13,9 +13,8 @@ const Applier Role = "applier"
 // Pulse holds the heartbeats of a node's processes in memory that they share. A heartbeat needs no
 // system call and wakes no process. A nil Pulse ignores heartbeats, and none is ever late.
 type Pulse struct {
-	beats  *beats
-	memory []byte // contains beats if it is shared
-	clock  func() time.Duration
+	beats *beats
+	clock func() time.Duration
 }
 
 // beating has the roles with heartbeats, in the order of beats.

@@ -65,3 +65,9 @@ func confine() {
 	}
 	_ = unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
 }
+
+// newMemory returns the descriptor of an empty file that exists only in memory. name is for /proc.
+func newMemory(name string) (fd int, err error) {
+	fd, err = unix.MemfdCreate(name, unix.MFD_CLOEXEC)
+	return fd, os.NewSyscallError("memfd_create", err)
+}

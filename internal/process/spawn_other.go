@@ -3,7 +3,6 @@
 package process
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -36,18 +35,6 @@ func LockAs(dir, _ string) (*os.File, error) {
 }
 
 func newMemory(string) (int, error) { return 0, errors.ErrUnsupported }
-
-func newSharedPulse() (*Pulse, descriptor, error) {
-	return nil, 0, fmt.Errorf("memory shared by processes: %w", errors.ErrUnsupported)
-}
-
-func sharePulse(int) (*Pulse, error) { return nil, errors.ErrUnsupported }
-
-func reapOrphans(context.Context) {}
-
-func (p *Pulse) close() {}
-
-func activityOf(int) activity { return busy }
 
 // Silence works only on Linux.
 func Silence(string, []int) (*os.File, error) {

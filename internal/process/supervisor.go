@@ -173,7 +173,6 @@ func (s *supervisor) close() {
 	if s.director != nil {
 		_ = s.director.Close()
 	}
-	s.pulse.close()
 	s.pulseEnd.close()
 	s.memory.close()
 	s.replaceDeposit(0)

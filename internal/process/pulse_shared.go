@@ -10,12 +10,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// newMemory returns the descriptor of an empty file that exists only in memory. name is for /proc.
-func newMemory(name string) (fd int, err error) {
-	fd, err = unix.MemfdCreate(name, unix.MFD_CLOEXEC)
-	return fd, os.NewSyscallError("memfd_create", err)
-}
-
 // newSharedPulse returns a Pulse and the descriptor that gives other processes access to it.
 func newSharedPulse() (*Pulse, descriptor, error) {
 	fd, err := newMemory("haldir-pulse")
@@ -33,19 +27,13 @@ func newSharedPulse() (*Pulse, descriptor, error) {
 	return p, descriptor(fd), nil
 }
 
-// sharePulse opens the Pulse behind a descriptor.
+// sharePulse opens the Pulse behind a descriptor. Its memory stays mapped until the process ends.
 func sharePulse(fd int) (*Pulse, error) {
 	memory, err := unix.Mmap(fd, 0, int(unsafe.Sizeof(beats{})), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 	if err != nil {
 		return nil, fmt.Errorf("mapping the memory of the heartbeats: %w", os.NewSyscallError("mmap", err))
 	}
-	return &Pulse{beats: (*beats)(unsafe.Pointer(unsafe.SliceData(memory))), memory: memory, clock: Monotonic}, nil
-}
-
-func (p *Pulse) close() {
-	if p != nil && p.memory != nil {
-		_ = unix.Munmap(p.memory)
-	}
+	return &Pulse{beats: (*beats)(unsafe.Pointer(unsafe.SliceData(memory))), clock: Monotonic}, nil
 }
 
 // activityOf reads the states of all threads of a process. One that has ended counts as busy, because
