@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"syscall"
 )
 
 // ErrInterrupted means that the list changed while it was read.
@@ -28,7 +29,8 @@ func Whole[T any](ctx context.Context, read func() (T, error)) (T, error) {
 		if err == nil {
 			return all, nil
 		}
-		if !interrupted(err) {
+		// The error of the netlink library for an interrupted list exists only on Linux, but it matches EINTR.
+		if !errors.Is(err, ErrInterrupted) && !errors.Is(err, syscall.EINTR) {
 			return none, err
 		}
 	}
