@@ -287,11 +287,11 @@ func (f *fake) ReconcileAddresses(ctx context.Context, desired []netif.Address) 
 			continue
 		}
 		if f.addError != nil {
-			result.Failed = append(result.Failed, &netif.AddressError{Address: want, Op: "adding", Err: f.addError})
+			result.Failed = append(result.Failed, netif.NewAddressError(want, "adding", f.addError))
 			continue
 		}
 		if link, ok := f.links[want.Interface]; ok && !link.Exists {
-			result.Failed = append(result.Failed, &netif.AddressError{Address: want, Op: "adding", Err: netif.ErrNoInterface})
+			result.Failed = append(result.Failed, netif.NewAddressError(want, "adding", netif.ErrNoInterface))
 			continue
 		}
 		f.addresses = append(f.addresses, netif.PresentAddress{Address: want, Ours: true, Proto: netif.Protocol})
@@ -302,7 +302,7 @@ func (f *fake) ReconcileAddresses(ctx context.Context, desired []netif.Address) 
 			continue
 		}
 		if f.delError != nil {
-			result.Failed = append(result.Failed, &netif.AddressError{Address: p.Address, Op: "removing", Err: f.delError})
+			result.Failed = append(result.Failed, netif.NewAddressError(p.Address, "removing", f.delError))
 			continue
 		}
 		f.addresses = slices.DeleteFunc(f.addresses, func(q netif.PresentAddress) bool { return q == p })

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -212,8 +213,8 @@ func TestFailedFirstApplyIsUndone(t *testing.T) {
 	}{
 		{"/proc/sys is read-only", func(b bench) { b.readOnly = true }, "read-only file system"},
 		{"no ipip in the kernel", func(b bench) { b.noIPIP = true }, "remedy: load the kernel module ipip"},
-		{"an address is refused", func(b bench) { b.addError = &netif.PrivilegeError{Err: errors.New("operation not permitted")} },
-			"adding address 192.0.2.100/32 on lo: operation not permitted (needs root or the capability CAP_NET_ADMIN)"},
+		{"an address is refused", func(b bench) { b.addError = syscall.EPERM },
+			"adding address 192.0.2.100/32 on lo: operation not permitted"},
 		{"the interface has vanished", func(b bench) { b.vanish("eth0") }, "reading sysctl net/ipv4/conf/eth0/accept_redirects: file does not exist"},
 		{"lo is down", func(b bench) { b.links["lo"] = netif.Tunnel{Name: "lo", Exists: true} },
 			"interface lo is down instead of up (remedy: ip link set lo up)"},

@@ -55,7 +55,7 @@ func heldAddress(desired []netif.Address, result netif.AddressResult) func(netif
 // heldRouting returns which routes and rules were desired and are present after an application.
 func heldRouting(desired netif.Routing, result netif.RoutingResult, err error) func(string) bool {
 	return func(what string) bool {
-		return err == nil && desired.Has(what) && !slices.ContainsFunc(result.Failed, func(f *netif.RoutingError) bool { return f.What == what })
+		return err == nil && desired.Has(what) && !slices.ContainsFunc(result.Failed, func(f *netif.ChangeError) bool { return f.What == what })
 	}
 }
 

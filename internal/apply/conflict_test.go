@@ -96,7 +96,7 @@ func TestRoutingThatHadToBeAddedAgainWasRemoved(t *testing.T) {
 		Rules:  []netif.VirtualRule{{From: netip.MustParsePrefix("192.0.2.100/32"), Table: 100, Priority: 1000}},
 	}
 	const route, rule = "route default table 100", "rule from 192.0.2.100/32 lookup 100 priority 1000"
-	failed := netif.RoutingResult{Failed: []*netif.RoutingError{{What: route}}}
+	failed := netif.RoutingResult{Failed: []*netif.ChangeError{{What: route}}}
 	var f conflicts[string]
 	f.applied(noon, []string{rule}, heldRouting(desired, failed, nil))
 	if back := f.applied(noon, []string{route, rule}, heldRouting(desired, netif.RoutingResult{}, nil)); !slices.Equal(back, []string{rule}) {

@@ -24,6 +24,7 @@ import (
 type Kernel struct {
 	sysctls   string // path of the record of original kernel parameters
 	addresses *netif.Addresses
+	netif.Director
 	*arp.Announcer
 	ipvs *ipvsnl.Handle
 	log  *slog.Logger
@@ -51,18 +52,6 @@ func (h *Kernel) Close() { _ = h.ipvs.Close() }
 func (h *Kernel) ChangeAddresses(ctx context.Context, desired []netif.Address, with map[netif.Address]netif.Attributes) (netif.AddressChange, error) {
 	h.addresses.Attributes = with
 	return h.addresses.Begin(ctx, desired)
-}
-
-func (h *Kernel) SetRouting(ctx context.Context, desired netif.Routing) (netif.RoutingResult, error) {
-	return netif.ReconcileRouting(ctx, desired)
-}
-
-func (h *Kernel) PrepareLinks(ctx context.Context, desired []netif.VirtualLink) (netif.VirtualLinkResult, error) {
-	return netif.PrepareVirtualLinks(ctx, desired)
-}
-
-func (h *Kernel) RaiseLinks(ctx context.Context, desired []netif.VirtualLink) (netif.VirtualLinkResult, error) {
-	return netif.RaiseVirtualLinks(ctx, desired)
 }
 
 func (h *Kernel) Links(ctx context.Context) ([]netif.Link, error) { return netif.Links(ctx) }

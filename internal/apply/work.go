@@ -47,9 +47,9 @@ type Outcome struct {
 
 // lacks reports whether setting up an address, or its link, has failed.
 func (o *Outcome) lacks(t arp.Target) bool {
-	return slices.ContainsFunc(o.Addresses.Failed, func(f *netif.AddressError) bool {
+	return slices.ContainsFunc(o.Addresses.Failed, func(f *netif.ChangeError) bool {
 		return f.Address.Interface == t.Interface && f.Address.Prefix.Addr() == t.Address
-	}) || slices.ContainsFunc(o.Links.Failed, func(f *netif.VirtualLinkError) bool { return f.Name == t.Interface })
+	}) || slices.ContainsFunc(o.Links.Failed, func(f *netif.ChangeError) bool { return f.Address.Interface == t.Interface })
 }
 
 // ok reports whether the host is in its desired state.

@@ -22,7 +22,7 @@ type links struct {
 
 // changedLink is the change of an interface.
 type changedLink struct {
-	state   netif.EventKind // LinkUp, LinkDown, LinkGone, or 0 if unchanged
+	state   netif.EventKind // LinkUp, LinkDown, LinkGone, or empty if unchanged
 	gone    bool            // it does not exist any more
 	renewed bool            // sockets and daemons that are bound to it may need a restart
 }
@@ -69,7 +69,7 @@ func (d *Director) handleLinkEvents(first netif.Event) {
 		if link.gone == d.links.exist[name] {
 			tracked = d.recordExistence(name, !link.gone) || tracked
 		}
-		if link.state != 0 {
+		if link.state != "" {
 			changed, tracked = true, tracked || d.tracksLink(name)
 			// An interface that was up at the start already has its kernel parameters.
 			if d.links.synced && link.state == netif.LinkUp && d.configured(name) {

@@ -206,7 +206,7 @@ func TestMasterThatCannotDoItsJobGivesTheRoleUp(t *testing.T) {
 				n.director.event(netif.Event{Kind: netif.LinkUp, Link: link("eth1")})
 			}},
 		{"kernel parameters", nil, func(h *applytest.Host, err error) { h.Refuse = err }, &netif.SysctlError{Err: errTest}, "cannot set kernel parameters", nil},
-		{"the IPVS table", nil, func(h *applytest.Host, err error) { h.NoTable = err }, syscall.EPERM, "haldir lacks the privilege to change the IPVS table", nil},
+		{"the IPVS table", nil, func(h *applytest.Host, err error) { h.FakeTable.FailReads(err) }, syscall.EPERM, "haldir lacks the privilege to change the IPVS table", nil},
 		{"a virtual MAC address", func(c *config.Config) { c.VRRP[0].VMAC = true }, func(h *applytest.Host, err error) {
 			h.NoAddress = func(a netif.Address) error {
 				if a.Interface == mac {

@@ -117,7 +117,7 @@ func (h *mortalHost) RaiseLinks(ctx context.Context, desired []netif.VirtualLink
 func (h *mortalHost) IPVS() apply.IPVS {
 	if !h.alive() {
 		none := applytest.NewHost()
-		none.NoTable = applytest.ErrTest
+		none.FakeTable.FailReads(applytest.ErrTest)
 		return none.IPVS()
 	}
 	return h.Host.IPVS()

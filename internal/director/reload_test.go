@@ -115,7 +115,7 @@ func TestFirstServiceNeedsIPVS(t *testing.T) {
 		defer n.end()
 		settle(2 * election)
 		n.host.Did()
-		n.host.NoTable = ipvsctl.ErrUnavailable
+		n.host.FakeTable.FailReads(ipvsctl.ErrUnavailable)
 		n.file(configtest.Pair("lvs1"), nil)
 		result, err := n.director.Reload(t.Context())
 		if err != nil || result.Applied || len(result.Errors) != 1 || !strings.Contains(result.Errors[0], ipvsctl.ErrUnavailable.Error()) {

@@ -59,28 +59,11 @@ type AddressDetails struct {
 	Refused bool
 }
 
-// AddressError is a failure to add or remove one address.
-type AddressError struct {
-	Address Address
-	Op      string // "adding" or "removing"
-	Err     error
-}
-
-func (e *AddressError) Error() string {
-	return fmt.Sprintf("%s address %s: %v", e.Op, e.Address, e.Err)
-}
-
-// Unwrap returns the cause.
-func (e *AddressError) Unwrap() error { return e.Err }
-
 // AddressResult is the result of a Reconcile.
 type AddressResult struct {
 	Added   []Address // by this call, and verified
 	Removed []Address // by this call, and verified
-	// Foreign are desired addresses that another program added. Reconcile uses them and
-	// never removes them.
-	Foreign []Address
-	Failed  []*AddressError
+	Failed  []*ChangeError
 	Present []PresentAddress // all addresses at the end, sorted
 }
 

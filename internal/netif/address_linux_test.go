@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"net"
 	"net/netip"
@@ -38,8 +39,8 @@ func TestKernelAddressesHaveTag(t *testing.T) {
 
 	result := apply(t, vip, adopted)
 	must(t, result.Err())
-	if !slices.Equal(result.Added, []Address{vip}) || !slices.Equal(result.Foreign, []Address{adopted}) {
-		t.Errorf("added %v, foreign %v, want %v, %v", result.Added, result.Foreign, vip, adopted)
+	if !slices.Equal(result.Added, []Address{vip}) || !slices.Contains(result.Present, PresentAddress{Address: adopted}) {
+		t.Errorf("added %v, present %v, want %v, and %v without our tag", result.Added, result.Present, vip, adopted)
 	}
 	added := kernelAddresses(t, link)["192.0.2.9/24"]
 	if added.Protocol != Protocol || added.Scope != unix.RT_SCOPE_UNIVERSE || !added.Broadcast.Equal(net.IPv4(192, 0, 2, 255)) {
@@ -212,9 +213,8 @@ func TestKernelReportsMissingPrivilege(t *testing.T) {
 		result, err = NewAddresses().Reconcile(t.Context(), []Address{address("eth0", "192.0.2.9/32")})
 	})
 	must(t, err)
-	var privilege *PrivilegeError
-	if err := result.Err(); !errors.As(err, &privilege) || !strings.Contains(err.Error(), "CAP_NET_ADMIN") {
-		t.Errorf("error %v, want a PrivilegeError that names CAP_NET_ADMIN", err)
+	if err := result.Err(); !errors.Is(err, errPrivilege) || !errors.Is(err, fs.ErrPermission) || !strings.Contains(err.Error(), "CAP_NET_ADMIN") {
+		t.Errorf("error %v, want a lack of permission that names CAP_NET_ADMIN", err)
 	}
 }
 

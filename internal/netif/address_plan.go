@@ -16,10 +16,9 @@ var (
 
 // addressPlan is the difference between the desired and the actual addresses.
 type addressPlan struct {
-	add     []Address
-	remove  []heldAddress // secondary addresses first
-	foreign []Address
-	failed  []*AddressError // desired, but impossible now
+	add    []Address
+	remove []heldAddress  // secondary addresses first
+	failed []*ChangeError // desired, but impossible now
 }
 
 // planAddresses compares the desired and the actual addresses. It removes only our own
@@ -42,16 +41,14 @@ func planAddresses(desired []Address, actual addressTable) addressPlan {
 		link, linkExists := actual.links[want.Interface]
 		switch {
 		case !want.Prefix.IsValid() || addr.Is4In6() || addr.IsUnspecified() || addr.IsMulticast():
-			plan.failed = append(plan.failed, &AddressError{want, "adding", errNotUnicast})
+			plan.failed = append(plan.failed, NewAddressError(want, "adding", errNotUnicast))
 		case !linkExists:
-			plan.failed = append(plan.failed, &AddressError{want, "adding", ErrNoInterface})
+			plan.failed = append(plan.failed, NewAddressError(want, "adding", ErrNoInterface))
 		case actual.excluded[want.Interface]:
-			plan.failed = append(plan.failed, &AddressError{want, "adding", errExcluded})
+			plan.failed = append(plan.failed, NewAddressError(want, "adding", errExcluded))
 		case !there:
 			plan.add = append(plan.add, want)
-		case !actual.held[i].Ours:
-			plan.foreign = append(plan.foreign, want)
-		case !actual.held[i].has.suits(actual.attributes[want], link):
+		case actual.held[i].Ours && !actual.held[i].has.suits(actual.attributes[want], link):
 			wanted[i] = false
 			plan.add = append(plan.add, want)
 		}
@@ -76,11 +73,11 @@ func (a Attributes) suits(want Attributes, link Link) bool {
 }
 
 // forget removes from the plan the changes that have already failed in this reconciliation.
-func (p *addressPlan) forget(failed map[Address]*AddressError) {
+func (p *addressPlan) forget(failed map[Address]*ChangeError) {
 	known := func(a Address) bool { return failed[a] != nil }
 	p.add = slices.DeleteFunc(p.add, known)
 	p.remove = slices.DeleteFunc(p.remove, func(h heldAddress) bool { return known(h.Address) })
-	p.failed = slices.DeleteFunc(p.failed, func(e *AddressError) bool { return known(e.Address) })
+	p.failed = slices.DeleteFunc(p.failed, func(e *ChangeError) bool { return known(e.Address) })
 }
 
 func (p *addressPlan) empty() bool { return len(p.add)+len(p.remove)+len(p.failed) == 0 }

@@ -3,7 +3,6 @@ package netif
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"syscall"
 
 	"github.com/haldir-lb/haldir/internal/lists"
@@ -12,9 +11,28 @@ import (
 // ErrNoInterface is wrapped by errors about an interface that does not exist.
 var ErrNoInterface = errors.New("no such interface")
 
-// joined returns errors of one type as one, nil if there are none.
-func joined[E error](list []E) error {
-	return errors.Join(lists.Map(list, func(e E) error { return e })...)
+// ChangeError is a failure to change one address, virtual interface, route or rule.
+type ChangeError struct {
+	Op   string // such as "adding" or "removing"
+	What string // the object with its kind, such as "route default via 192.0.2.1"
+	// Address is set if the object is an address. For a virtual interface it has only the Interface.
+	Address Address
+	Err     error
+}
+
+// NewAddressError returns the ChangeError of an address.
+func NewAddressError(address Address, op string, err error) *ChangeError {
+	return &ChangeError{Op: op, What: "address " + address.String(), Address: address, Err: explain(err)}
+}
+
+func (e *ChangeError) Error() string { return fmt.Sprintf("%s %s: %v", e.Op, e.What, e.Err) }
+
+// Unwrap returns the cause.
+func (e *ChangeError) Unwrap() error { return e.Err }
+
+// joined returns failures as one error, nil if there are none.
+func joined(list []*ChangeError) error {
+	return errors.Join(lists.Map(list, func(e *ChangeError) error { return e })...)
 }
 
 // UnsupportedError means that the kernel lacks a feature. It matches
@@ -39,26 +57,13 @@ func (e *UnsupportedError) Unwrap() error { return e.Err }
 // Is makes the error match errors.ErrUnsupported.
 func (e *UnsupportedError) Is(target error) bool { return target == errors.ErrUnsupported }
 
-// PrivilegeError means that this process lacks a privilege. It matches fs.ErrPermission.
-type PrivilegeError struct {
-	Err error // the error of the kernel
-}
+// errPrivilege is the advice in an error of the kernel that means that this process lacks a privilege.
+var errPrivilege = errors.New("needs root or the capability CAP_NET_ADMIN")
 
-func (e *PrivilegeError) Error() string {
-	return e.Err.Error() + " (needs root or the capability CAP_NET_ADMIN)"
-}
-
-// Unwrap returns the error of the kernel.
-func (e *PrivilegeError) Unwrap() error { return e.Err }
-
-// Is makes the error match fs.ErrPermission.
-func (e *PrivilegeError) Is(target error) bool { return target == fs.ErrPermission }
-
-// explain returns a PrivilegeError for EPERM. With netlink, EACCES has other meanings, such
-// as disabled IPv6 on the interface.
+// explain adds errPrivilege to EPERM. With netlink, EACCES has other meanings, such as disabled IPv6 on the interface.
 func explain(err error) error {
-	if _, known := errors.AsType[*PrivilegeError](err); errors.Is(err, syscall.EPERM) && !known {
-		return &PrivilegeError{Err: err}
+	if errors.Is(err, syscall.EPERM) && !errors.Is(err, errPrivilege) {
+		return fmt.Errorf("%w (%w)", err, errPrivilege)
 	}
 	return err
 }

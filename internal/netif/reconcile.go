@@ -24,7 +24,7 @@ const (
 	addBatch = 100
 )
 
-// Reconcile adds the desired addresses and removes our other ones. It does not change
+// Reconcile adds the desired addresses and removes our other ones. It uses but does not change
 // addresses of other programs. It adds before it removes. It can be repeated at any time.
 //
 // A failure of one address does not affect the others and is in Failed. The error is for a
@@ -32,13 +32,8 @@ const (
 func (a *Addresses) Reconcile(ctx context.Context, desired []Address) (AddressResult, error) {
 	c, err := a.Begin(ctx, desired)
 	c.addFirst = true
-	for more := true; err == nil && more; {
-		var added []Address
-		added, err = c.Add(ctx)
-		more = len(added) > 0
-	}
 	if err == nil {
-		err = c.Remove(ctx)
+		err = c.repair(ctx)
 	}
 	if err != nil {
 		return c.result(), err
@@ -60,13 +55,13 @@ type Change struct {
 	missing []Address // for the next calls of Add
 
 	added, removed []Address
-	failed         map[Address]*AddressError
+	failed         map[Address]*ChangeError
 }
 
 // Begin plans the change.
 func (a *Addresses) Begin(ctx context.Context, desired []Address) (*Change, error) {
 	c := &Change{
-		addresses: a, desired: desired, failed: map[Address]*AddressError{},
+		addresses: a, desired: desired, failed: map[Address]*ChangeError{},
 		table: a.last, readAt: a.lastAt, reused: time.Since(a.lastAt) < maxReadingAge,
 	}
 	if !c.reused {
@@ -130,7 +125,7 @@ func (c *Change) Finish(ctx context.Context) (AddressResult, error) {
 }
 
 func (c *Change) fail(op string, addr Address, err error) {
-	c.failed[addr] = &AddressError{Address: addr, Op: op, Err: explain(err)}
+	c.failed[addr] = NewAddressError(addr, op, err)
 }
 
 // repair carries out the whole plan. It fails only if ctx ends.
@@ -236,7 +231,7 @@ func (c *Change) giveUp() {
 }
 
 func (c *Change) result() AddressResult {
-	result := AddressResult{Present: c.table.present(), Foreign: c.plan.foreign}
+	result := AddressResult{Present: c.table.present()}
 	there := make(map[Address]bool)
 	if len(c.added)+len(c.removed) > 0 {
 		for _, p := range result.Present {
@@ -245,6 +240,6 @@ func (c *Change) result() AddressResult {
 	}
 	result.Added = lists.Filter(sortedSet(c.added), func(a Address) bool { return there[a] && c.failed[a] == nil })
 	result.Removed = lists.Filter(sortedSet(c.removed), func(a Address) bool { return !there[a] })
-	result.Failed = slices.SortedFunc(maps.Values(c.failed), func(a, b *AddressError) int { return a.Address.Compare(b.Address) })
+	result.Failed = slices.SortedFunc(maps.Values(c.failed), func(a, b *ChangeError) int { return a.Address.Compare(b.Address) })
 	return result
 }

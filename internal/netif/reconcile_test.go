@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net/netip"
 	"slices"
 	"strings"
@@ -117,8 +118,8 @@ func TestForeignAddressIsUsedAndKept(t *testing.T) {
 	vip := address("eth0", "192.0.2.9/24")
 	_ = k.put(vip, 0)
 	got := reconcile(t, k, vip)
-	if len(k.ops) > 0 || !slices.Equal(got.Foreign, []Address{vip}) || len(got.Added) > 0 {
-		t.Errorf("operations %v, foreign %v, added %v; want none, the address, none", k.ops, got.Foreign, got.Added)
+	if len(k.ops) > 0 || !slices.ContainsFunc(got.Present, func(p PresentAddress) bool { return p.Address == vip && !p.Ours }) || len(got.Added) > 0 {
+		t.Errorf("operations %v, present %v, added %v; want none, the foreign address, none", k.ops, got.Present, got.Added)
 	}
 	if got = reconcile(t, k); len(k.ops) > 0 || len(got.Present) != 1 {
 		t.Errorf("operations %v, present %v after it is no longer desired; want none, the address", k.ops, got.Present)
@@ -164,9 +165,8 @@ func TestFailureAffectsOnlyItsAddress(t *testing.T) {
 	if diff := cmp.Diff(want, text); diff != "" {
 		t.Errorf("failures (-want +got):\n%s", diff)
 	}
-	var privilege *PrivilegeError
-	if err := got.Err(); !errors.As(err, &privilege) || !errors.Is(err, ErrNoInterface) {
-		t.Errorf("Err() = %v, want it to match PrivilegeError and ErrNoInterface", err)
+	if err := got.Err(); !errors.Is(err, errPrivilege) || !errors.Is(err, fs.ErrPermission) || !errors.Is(err, ErrNoInterface) {
+		t.Errorf("Err() = %v, want it to match errPrivilege and ErrNoInterface", err)
 	}
 	if tries := strings.Count(strings.Join(k.ops, "\n"), "192.0.2.8/32"); tries != 1 {
 		t.Errorf("%d attempts at the refused change, want 1", tries)

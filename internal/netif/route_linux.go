@@ -28,7 +28,7 @@ func DefaultRoutes(ctx context.Context) ([]Route, error) {
 	}
 	var routes []Route
 	for _, r := range list {
-		if r.Type != unix.RTN_UNICAST || !everywhere(r.Dst) {
+		if r.Type != unix.RTN_UNICAST || prefixOf(r.Dst).Bits() != 0 {
 			continue
 		}
 		hops := r.MultiPath
@@ -49,13 +49,17 @@ func DefaultRoutes(ctx context.Context) ([]Route, error) {
 	return routes, nil
 }
 
-// everywhere reports whether a destination is all addresses.
-func everywhere(dst *net.IPNet) bool {
-	if dst == nil {
-		return true
+// prefixOf converts a network, and returns the zero value for nil. The library has 16 bytes for 0.0.0.0/0.
+func prefixOf(n *net.IPNet) netip.Prefix {
+	if n == nil {
+		return netip.Prefix{}
 	}
-	ones, size := dst.Mask.Size()
-	return ones == 0 && size > 0
+	addr, _ := netip.AddrFromSlice(n.IP)
+	if len(n.Mask) == net.IPv4len {
+		addr = addr.Unmap()
+	}
+	bits, _ := n.Mask.Size()
+	return netip.PrefixFrom(addr, bits)
 }
 
 // RouteTo returns the route that the kernel would use for packets to dst, from source if that

@@ -72,7 +72,7 @@ func explainSysctl(err error) error {
 	case errors.Is(err, syscall.EROFS):
 		return fmt.Errorf("/proc/sys is mounted read-only, as in an unprivileged container (remedy: set it on the host): %w", err)
 	case errors.Is(err, fs.ErrPermission):
-		return &PrivilegeError{Err: err}
+		return fmt.Errorf("%w (%w)", err, errPrivilege)
 	}
 	return err
 }

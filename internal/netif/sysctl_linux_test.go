@@ -116,7 +116,7 @@ func TestKernelSysctlOfMissingInterfaceIsIgnored(t *testing.T) {
 	must(t, err)
 	deleteLink(t, link)
 	result, err := RestoreSysctls(record)
-	if want := (SysctlRestore{Gone: []string{"net/ipv4/conf/eth0/arp_ignore"}}); err != nil || cmp.Diff(want, result) != "" {
+	if want := (SysctlRestore{}); err != nil || cmp.Diff(want, result) != "" {
 		t.Errorf("restore %+v, %v, want %+v", result, err, want)
 	}
 }

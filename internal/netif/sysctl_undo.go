@@ -31,7 +31,6 @@ type SysctlLeft struct {
 type SysctlRestore struct {
 	Restored []SysctlChange
 	Left     []SysctlLeft
-	Gone     []string // paths whose interface no longer exists
 }
 
 // ApplySysctls sets the sysctls of want and verifies them. It restores those that an earlier

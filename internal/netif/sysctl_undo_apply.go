@@ -193,8 +193,7 @@ func (u undo) putBack(entries []undoEntry) (SysctlRestore, error) {
 	for _, e := range slices.Backward(entries) {
 		now, err := u.sys.readSysctl(e.Path)
 		switch {
-		case errors.Is(err, fs.ErrNotExist):
-			result.Gone = append(result.Gone, e.Path)
+		case errors.Is(err, fs.ErrNotExist): // its interface no longer exists
 		case err != nil:
 			errs = append(errs, err)
 		case e.expects(now):

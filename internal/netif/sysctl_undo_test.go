@@ -136,7 +136,6 @@ func TestRestoreKeepsValueOfAnotherProgram(t *testing.T) {
 	want := SysctlRestore{
 		Restored: []SysctlChange{{all + "arp_announce", "2", "0"}},
 		Left:     []SysctlLeft{{all + "arp_ignore", "0", "1", "3"}},
-		Gone:     []string{eth0 + "arp_announce", eth0 + "arp_ignore"},
 	}
 	if diff := cmp.Diff(want, got); err != nil || diff != "" {
 		t.Errorf("restore: %v (-want +got):\n%s", err, diff)

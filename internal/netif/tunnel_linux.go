@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"slices"
 
 	"github.com/vishvananda/netlink"
@@ -19,21 +18,15 @@ type tunnelKind struct {
 	link    string // as in Link.Type
 	module  string
 	feature string
-	make    func(netlink.LinkAttrs) netlink.Link
 }
 
-// tunnelKinds has the type of each tunnel device. The library needs a local address to
-// recognise the family of a GRE tunnel.
+// tunnelKinds has the type of each tunnel device.
 var tunnelKinds = map[string]tunnelKind{
-	DeviceIPIP: {"ipip", "ipip", "IP-in-IP tunnels", func(a netlink.LinkAttrs) netlink.Link { return &netlink.Iptun{LinkAttrs: a} }},
-	DeviceSIT:  {"sit", "sit", "tunnels of IPv6 in IPv4", func(a netlink.LinkAttrs) netlink.Link { return &netlink.Sittun{LinkAttrs: a} }},
-	DeviceIP6:  {"ip6tnl", "ip6_tunnel", "tunnels over IPv6", func(a netlink.LinkAttrs) netlink.Link { return &netlink.Ip6tnl{LinkAttrs: a} }},
-	DeviceGRE: {"gre", "ip_gre", "GRE tunnels", func(a netlink.LinkAttrs) netlink.Link {
-		return &netlink.Gretun{LinkAttrs: a, Local: net.IPv4zero}
-	}},
-	DeviceIP6GRE: {"ip6gre", "ip6_gre", "GRE tunnels over IPv6", func(a netlink.LinkAttrs) netlink.Link {
-		return &netlink.Gretun{LinkAttrs: a, Local: net.IPv6zero}
-	}},
+	DeviceIPIP:   {"ipip", "ipip", "IP-in-IP tunnels"},
+	DeviceSIT:    {"sit", "sit", "tunnels of IPv6 in IPv4"},
+	DeviceIP6:    {"ip6tnl", "ip6_tunnel", "tunnels over IPv6"},
+	DeviceGRE:    {"gre", "ip_gre", "GRE tunnels"},
+	DeviceIP6GRE: {"ip6gre", "ip6_gre", "GRE tunnels over IPv6"},
 }
 
 func kindOf(name string) tunnelKind {
@@ -77,7 +70,7 @@ func ensureTunnel(ctx context.Context, name string, mtu int) error {
 	kind := kindOf(name)
 	link, err := findLink(ctx, name)
 	if errors.Is(err, ErrNoInterface) {
-		err = netlink.LinkAdd(kind.make(netlink.LinkAttrs{Name: name}))
+		err = netlink.LinkAdd(&netlink.GenericLink{LinkAttrs: netlink.LinkAttrs{Name: name}, LinkType: kind.link})
 		switch {
 		case errors.Is(err, unix.EOPNOTSUPP):
 			return &UnsupportedError{

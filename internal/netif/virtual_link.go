@@ -53,24 +53,13 @@ func (l VirtualLink) String() string {
 	return fmt.Sprintf("%s (%s on %s)", l.Name, net.HardwareAddr(l.MAC[:]), l.Parent)
 }
 
-// VirtualLinkError is a failure to change one link.
-type VirtualLinkError struct {
-	Name string
-	Op   string // "adding", "removing", "raising", "lowering" or "setting up"
-	Err  error
-}
-
-func (e *VirtualLinkError) Error() string {
-	return fmt.Sprintf("%s virtual interface %s: %v", e.Op, e.Name, e.Err)
-}
-
-// Unwrap returns the cause.
-func (e *VirtualLinkError) Unwrap() error { return e.Err }
+// Director changes the virtual interfaces, routes and rules of a director in the network namespace of this process.
+type Director struct{}
 
 // VirtualLinkResult lists the changes and failures of a call.
 type VirtualLinkResult struct {
 	Changed []string // "added vr4.51.eth0 (...)", in order
-	Failed  []*VirtualLinkError
+	Failed  []*ChangeError
 }
 
 // Err returns all failures as one error, nil if there are none.
@@ -78,23 +67,23 @@ func (r VirtualLinkResult) Err() error { return joined(r.Failed) }
 
 func (r *VirtualLinkResult) note(op, past string, l VirtualLink, err error) {
 	if err != nil {
-		r.Failed = append(r.Failed, &VirtualLinkError{Name: l.Name, Op: op, Err: explain(err)})
+		r.Failed = append(r.Failed, &ChangeError{Op: op, What: "virtual interface " + l.Name, Address: Address{Interface: l.Name}, Err: explain(err)})
 		return
 	}
 	r.Changed = append(r.Changed, past+" "+l.String())
 }
 
-// PrepareVirtualLinks adds the desired links, removes our other ones, and sets links down that
+// PrepareLinks adds the desired links, removes our other ones, and sets links down that
 // should be down. It sets no link up. It does not add a link that should be down while its parent
 // is missing. A link that is down does not answer for its addresses, so set it down before you
 // remove them.
-func PrepareVirtualLinks(ctx context.Context, desired []VirtualLink) (VirtualLinkResult, error) {
+func (Director) PrepareLinks(ctx context.Context, desired []VirtualLink) (VirtualLinkResult, error) {
 	return virtualLinks{kernelLinks{}}.prepare(ctx, desired)
 }
 
-// RaiseVirtualLinks sets the desired links up. When it returns, this host accepts packets for
+// RaiseLinks sets the desired links up. When it returns, this host accepts packets for
 // their addresses.
-func RaiseVirtualLinks(ctx context.Context, desired []VirtualLink) (VirtualLinkResult, error) {
+func (Director) RaiseLinks(ctx context.Context, desired []VirtualLink) (VirtualLinkResult, error) {
 	return virtualLinks{kernelLinks{}}.raise(ctx, desired)
 }
 

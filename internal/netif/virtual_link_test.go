@@ -141,7 +141,7 @@ func TestVirtualLinksFollowTheRole(t *testing.T) {
 	}
 }
 
-// TestRaisedLinksAreAwaitedTogether verifies that RaiseVirtualLinks sets all links up before it waits for
+// TestRaisedLinksAreAwaitedTogether verifies that RaiseLinks sets all links up before it waits for
 // their addresses.
 func TestRaisedLinksAreAwaitedTogether(t *testing.T) {
 	f := newFakeLinks()

@@ -126,18 +126,6 @@ type heldRule struct {
 	ours bool
 }
 
-// RoutingError is a failure to add or remove one route or rule.
-type RoutingError struct {
-	What string // the route or the rule
-	Op   string // "adding" or "removing"
-	Err  error
-}
-
-func (e *RoutingError) Error() string { return fmt.Sprintf("%s %s: %v", e.Op, e.What, e.Err) }
-
-// Unwrap returns the cause.
-func (e *RoutingError) Unwrap() error { return e.Err }
-
 // Routing has the desired routes and rules.
 type Routing struct {
 	Routes []VirtualRoute
@@ -153,10 +141,10 @@ func (r Routing) Has(what string) bool {
 		slices.ContainsFunc(r.Rules, func(d VirtualRule) bool { return "rule "+d.String() == what })
 }
 
-// RoutingResult is the result of ReconcileRouting.
+// RoutingResult is the result of SetRouting.
 type RoutingResult struct {
 	Added, Removed []string // routes and rules, as text
-	Failed         []*RoutingError
+	Failed         []*ChangeError
 }
 
 // Err returns all failures as one error, nil if there are none.
@@ -174,7 +162,7 @@ type routingChange struct {
 // planRouting compares the desired and the existing routes and rules. It removes or replaces only
 // our own ones, and keeps desired ones of other programs. It adds routes before the rules that need
 // them, and removes them after those.
-func planRouting(desired Routing, routes []heldRoute, rules []heldRule) (changes []routingChange, failed []*RoutingError) {
+func planRouting(desired Routing, routes []heldRoute, rules []heldRule) (changes []routingChange, failed []*ChangeError) {
 	var adding []routingChange
 	wanted := make(map[slot]bool)
 	for _, d := range desired.Routes {
@@ -187,7 +175,7 @@ func planRouting(desired Routing, routes []heldRoute, rules []heldRule) (changes
 		switch {
 		case i >= 0 && routes[i].serves(d):
 		case i >= 0 && !routes[i].ours:
-			failed = append(failed, &RoutingError{"route " + d.String(), "adding", errInTheWay})
+			failed = append(failed, &ChangeError{Op: "adding", What: "route " + d.String(), Err: errInTheWay})
 		default:
 			adding = append(adding, routingChange{"route " + d.String(), "adding", func(k routingKernel) error { return k.setRoute(d, i >= 0) }})
 		}
@@ -211,7 +199,7 @@ func planRouting(desired Routing, routes []heldRoute, rules []heldRule) (changes
 	return append(changes, adding...), failed
 }
 
-// routingKernel is what ReconcileRouting needs from the kernel.
+// routingKernel is what SetRouting needs from the kernel.
 type routingKernel interface {
 	readRouting(ctx context.Context) ([]heldRoute, []heldRule, error)
 	// setRoute adds a route, or replaces the one with the same slot.
@@ -221,9 +209,9 @@ type routingKernel interface {
 	removeRule(r VirtualRule) error
 }
 
-// ReconcileRouting adds the desired routes and rules and removes our other ones. It does not change
+// SetRouting adds the desired routes and rules and removes our other ones. It does not change
 // those of other programs. A failure of one does not affect the others.
-func ReconcileRouting(ctx context.Context, desired Routing) (RoutingResult, error) {
+func (Director) SetRouting(ctx context.Context, desired Routing) (RoutingResult, error) {
 	return reconcileRouting(ctx, routingOf{}, desired)
 }
 
@@ -239,7 +227,7 @@ func reconcileRouting(ctx context.Context, kernel routingKernel, desired Routing
 		err := c.do(kernel)
 		switch {
 		case err != nil:
-			result.Failed = append(result.Failed, &RoutingError{c.what, c.op, explain(err)})
+			result.Failed = append(result.Failed, &ChangeError{Op: c.op, What: c.what, Err: explain(err)})
 		case c.op == "removing":
 			result.Removed = append(result.Removed, c.what)
 		default:
@@ -254,8 +242,8 @@ func reconcileRouting(ctx context.Context, kernel routingKernel, desired Routing
 	}
 	left, _ := planRouting(desired, routes, rules)
 	for _, c := range left {
-		if !slices.ContainsFunc(result.Failed, func(e *RoutingError) bool { return e.What == c.what }) {
-			result.Failed = append(result.Failed, &RoutingError{c.what, c.op, errors.New("the kernel did not keep the change")})
+		if !slices.ContainsFunc(result.Failed, func(e *ChangeError) bool { return e.What == c.what }) {
+			result.Failed = append(result.Failed, &ChangeError{Op: c.op, What: c.what, Err: errors.New("the kernel did not keep the change")})
 		}
 	}
 	return result, nil

@@ -68,15 +68,8 @@ func heldRouteOf(r netlink.Route, names map[int]string) (heldRoute, bool) {
 			h.Kind = kind
 		}
 	}
-	dst, ok := prefixOf(r.Dst)
-	switch {
-	case !everywhere(r.Dst):
-	case r.Family == netlink.FAMILY_V6:
-		dst, ok = netip.PrefixFrom(netip.IPv6Unspecified(), 0), true
-	default:
-		dst, ok = netip.PrefixFrom(netip.IPv4Unspecified(), 0), true
-	}
-	if h.Kind == "" || !ok {
+	dst := prefixOf(r.Dst)
+	if h.Kind == "" || !dst.IsValid() {
 		return heldRoute{}, false
 	}
 	h.Destination, h.Gateway, h.Source = dst, addrOf(r.Gw), addrOf(r.Src)
@@ -93,8 +86,7 @@ func heldRuleOf(r netlink.Rule, isIPv6 bool) (heldRule, bool) {
 		return heldRule{}, false
 	}
 	h := heldRule{ours: r.Protocol == RouteProtocol}
-	h.From, _ = prefixOf(r.Src)
-	h.To, _ = prefixOf(r.Dst)
+	h.From, h.To = prefixOf(r.Src), prefixOf(r.Dst)
 	h.IPv6, h.Interface, h.Mark, h.Table, h.Priority = isIPv6, r.IifName, r.Mark, r.Table, max(r.Priority, 0)
 	return h, true
 }

@@ -46,12 +46,12 @@ func route(s string) VirtualRoute {
 
 func routing(t *testing.T, desired Routing) RoutingResult {
 	t.Helper()
-	result, err := ReconcileRouting(t.Context(), desired)
+	result, err := (Director{}).SetRouting(t.Context(), desired)
 	must(t, err)
 	return result
 }
 
-func TestReconcileRoutingChangesOnlyOurs(t *testing.T) {
+func TestSetRoutingChangesOnlyOurs(t *testing.T) {
 	link, _ := newVeth(t, "vr0", "vr1")
 	addForeign(t, link, "192.0.2.1/24")
 	addForeign(t, link, "2001:db8::1/64")

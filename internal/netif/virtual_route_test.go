@@ -115,7 +115,7 @@ func TestRoutingMatchesDesired(t *testing.T) {
 		}
 		for _, d := range wanted {
 			there := slices.ContainsFunc(kernel.routes, func(h heldRoute) bool { return h.serves(d) })
-			named := slices.ContainsFunc(result.Failed, func(e *RoutingError) bool { return e.What == "route "+d.String() })
+			named := slices.ContainsFunc(result.Failed, func(e *ChangeError) bool { return e.What == "route "+d.String() })
 			if there == named {
 				t.Errorf("%s: there %v, named as failed %v", d, there, named)
 			}

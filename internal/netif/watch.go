@@ -9,41 +9,32 @@ import (
 )
 
 // EventKind is the type of an Event.
-type EventKind uint8
+type EventKind string
 
 const (
 	// LinkNew means that an interface was added, or existed when the watch began. It counts as
 	// down until LinkUp. Renaming an interface causes LinkGone and LinkNew.
-	LinkNew EventKind = iota + 1
+	LinkNew EventKind = "link new"
 	// LinkGone means that an interface was removed. AddressGone is reported first for each of its addresses.
-	LinkGone
+	LinkGone EventKind = "link gone"
 	// LinkUp means that Link.Running is true now.
-	LinkUp
+	LinkUp EventKind = "link up"
 	// LinkDown means that Link.Running is no longer true.
-	LinkDown
+	LinkDown EventKind = "link down"
 	// AddressNew means that an address was added, existed when the watch began, changed its
 	// tag, or is no longer tentative.
-	AddressNew
+	AddressNew EventKind = "address new"
 	// AddressGone means that an address was removed.
-	AddressGone
+	AddressGone EventKind = "address gone"
 	// Synced means that all existing links and addresses have been reported: after the first
 	// reading, and after each one that lost events made necessary.
-	Synced
+	Synced EventKind = "synced"
 	// LinkChanged means that the MAC address or MTU of an interface changed.
-	LinkChanged
+	LinkChanged EventKind = "link changed"
 	// RoutingGone means that our routes or routing rules may have been removed. Watch does not report
 	// it, see WatchRouting.
-	RoutingGone
+	RoutingGone EventKind = "routing gone"
 )
-
-// String returns "link new", "link gone" and so on.
-func (k EventKind) String() string {
-	names := [...]string{"unknown", "link new", "link gone", "link up", "link down", "address new", "address gone", "synced", "link changed", "routing gone"}
-	if int(k) >= len(names) {
-		k = 0
-	}
-	return names[k]
-}
 
 // Event is one change of a link or an address.
 type Event struct {

@@ -46,7 +46,8 @@ func watchOnce(ctx context.Context, buffer int, t *tracker, sink func(Event)) (r
 	if err != nil {
 		return false, fmt.Errorf("subscribing: %w", err)
 	}
-	defer closeWith(ctx, socket)()
+	defer socket.Close()
+	defer context.AfterFunc(ctx, socket.Close)() // interrupts Receive
 	if socket.SetReceiveBufferSize(buffer, true) != nil {
 		// Without privilege, the limit of the system applies.
 		_ = socket.SetReceiveBufferSize(buffer, false)
@@ -109,16 +110,6 @@ func (t *tracker) message(m syscall.NetlinkMessage) []Event {
 	return nil
 }
 
-// closeWith closes a socket when ctx ends, which interrupts Receive, or when the result is called.
-func closeWith(ctx context.Context, socket *nl.NetlinkSocket) func() {
-	stop := context.AfterFunc(ctx, socket.Close)
-	return func() {
-		if stop() {
-			socket.Close()
-		}
-	}
-}
-
 // WatchRouting calls deleted when haldir's routes or routing rules may have been deleted, until ctx
 // ends. Then it returns nil. It does not receive the changes of other routes, because a host with the
 // routes of the Internet has thousands of them a second.
@@ -127,7 +118,8 @@ func WatchRouting(ctx context.Context, deleted func()) error {
 	if err != nil {
 		return fmt.Errorf("watching routes: %w", err)
 	}
-	defer closeWith(ctx, socket)()
+	defer socket.Close()
+	defer context.AfterFunc(ctx, socket.Close)() // interrupts Receive
 	for {
 		_, _, err := socket.Receive()
 		if ctx.Err() != nil {

@@ -25,7 +25,7 @@ func held(index int, prefix string, proto uint8) heldAddress {
 func told(events []Event) []string {
 	var lines []string
 	for _, e := range events {
-		line := e.Kind.String() + " " + e.Link.Name
+		line := string(e.Kind) + " " + e.Link.Name
 		if e.Kind == AddressNew || e.Kind == AddressGone {
 			line += fmt.Sprintf(" %s %#x", e.Address.Prefix, e.Address.Proto)
 		}

@@ -215,14 +215,14 @@ func TestStatusNamesEveryProblem(t *testing.T) {
 		"fight": {func(v *View) { v.Applied.PutBack = map[netif.Address]int{configtest.VIP: manyRemovals} },
 			"another program keeps removing 192.0.2.100/24 from eth0 (put back 3 times within a minute)"},
 		"routing": {func(v *View) {
-			v.Applied.Routing.Failed = []*netif.RoutingError{{What: "route default via 192.0.2.254", Op: "adding", Err: applytest.ErrTest}}
+			v.Applied.Routing.Failed = []*netif.ChangeError{{What: "route default via 192.0.2.254", Op: "adding", Err: applytest.ErrTest}}
 		}, "routes and rules: adding route default via 192.0.2.254: refused by the test"},
 		"second master": {func(v *View) { v.Speaker.Value.Routers[0].Heard.Age = 100 * time.Millisecond }, "192.0.2.2 is also master"},
 		"router":        {func(v *View) { v.Speaker.Value.Routers[0].Problem = "interface eth0 does not exist" }, "interface eth0 does not exist"},
 		"reload": {func(v *View) { v.Reload = &control.ReloadResult{Errors: []string{"x.toml:1:2: wrong"}} },
 			"the last reload was refused, and the next start will read the files as they are now: x.toml:1:2: wrong"},
 		"address refused": {func(v *View) {
-			v.Applied.Addresses.Failed = []*netif.AddressError{{Address: configtest.VIP, Op: "adding", Err: applytest.ErrTest}}
+			v.Applied.Addresses.Failed = []*netif.ChangeError{netif.NewAddressError(configtest.VIP, "adding", applytest.ErrTest)}
 		}, "adding address 192.0.2.100/24 on eth0: refused by the test"},
 		"several errors": {func(v *View) { v.CleanupProblem = errors.Join(applytest.ErrTest, applytest.ErrTest).Error() },
 			"refused by the test; refused by the test"},

@@ -20,7 +20,7 @@ func (v *View) virtualMAC(r config.VRRP) *control.VirtualMAC {
 	}
 	out := &control.VirtualMAC{Interface: link.Name}
 	for _, f := range v.Applied.Links.Failed {
-		if f.Name == link.Name {
+		if f.Address.Interface == link.Name {
 			out.Error = f.Error()
 		}
 	}

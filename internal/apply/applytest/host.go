@@ -45,7 +45,6 @@ type Host struct {
 	Refuse       error // the error of SetSysctls
 	// RefuseSome returns the error with which SetSysctls fails after it has set the first parameter.
 	RefuseSome func([]netif.Sysctl) error
-	NoTable    error // the error of reading the IPVS table
 	NoMarks    error // the error of SetMarks with rules
 	NoRoutes   error // the error of adding each route
 	NoModules  map[string]bool
@@ -91,15 +90,6 @@ type ipvs struct {
 	ipvsctl.Handle
 	*ipvstest.FakeSync
 	*Host
-}
-
-func (i *ipvs) Read(ctx context.Context) (ipvsctl.LiveTable, error) { return i.Table(ctx) }
-
-func (i *ipvs) ReadServices(ctx context.Context, keys []ipvsctl.ServiceKey) (ipvsctl.LiveTable, error) {
-	if err := i.noTable(); err != nil {
-		return nil, err
-	}
-	return i.Handle.ReadServices(ctx, keys)
 }
 
 func (i *ipvs) Apply(ctx context.Context, ops []ipvsctl.Op) []error {
@@ -194,7 +184,7 @@ func (c *addressChange) Add(context.Context) ([]netif.Address, error) {
 	for _, a := range c.desired {
 		if h.NoAddress != nil {
 			if err := h.NoAddress(a); err != nil {
-				c.result.Failed = append(c.result.Failed, &netif.AddressError{Address: a, Op: "adding", Err: err})
+				c.result.Failed = append(c.result.Failed, netif.NewAddressError(a, "adding", err))
 				continue
 			}
 		}
@@ -284,7 +274,7 @@ func (h *Host) SetRouting(_ context.Context, desired netif.Routing) (netif.Routi
 	if h.NoRoutes != nil {
 		h.routing.Routes = nil
 		for _, r := range desired.Routes {
-			result.Failed = append(result.Failed, &netif.RoutingError{What: "route " + r.String(), Op: "adding", Err: h.NoRoutes})
+			result.Failed = append(result.Failed, &netif.ChangeError{What: "route " + r.String(), Op: "adding", Err: h.NoRoutes})
 		}
 	}
 	return result, nil
@@ -316,16 +306,7 @@ func (h *Host) TableFingerprint(ctx context.Context) (uint64, error) {
 }
 
 func (h *Host) Table(ctx context.Context) (ipvsctl.LiveTable, error) {
-	if err := h.noTable(); err != nil {
-		return nil, err
-	}
 	return h.ipvs().Read(ctx)
-}
-
-func (h *Host) noTable() error {
-	h.Mu.Lock()
-	defer h.Mu.Unlock()
-	return h.NoTable
 }
 
 func (h *Host) Module(name string) (netif.ModuleState, error) {
