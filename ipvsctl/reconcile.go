@@ -71,10 +71,7 @@ func (r *Reconciler) reconcile(ctx context.Context, desired Table, owned func(Se
 	for round := 1; len(todo) > 0; round++ {
 		errs := r.handle.Apply(ctx, todo)
 		result.Ops = append(result.Ops, todo...)
-		if live, err = r.readBack(ctx, live, todo, errs, read); err == nil {
-			live, err = r.addSkipped(ctx, desired, live)
-		}
-		if err != nil {
+		if live, err = r.readBack(ctx, desired, live, todo, errs, read); err != nil {
 			return result, fmt.Errorf("reading the ipvs table back: %w", err)
 		}
 		rest := plan(desired, live, owned)
@@ -88,43 +85,40 @@ func (r *Reconciler) reconcile(ctx context.Context, desired Table, owned func(Se
 	return result, nil
 }
 
-// readBack reads the changed services. It reads the whole table if most of it was changed, or if another
-// program has changed it.
-func (r *Reconciler) readBack(ctx context.Context, before LiveTable, ops []Op, errs []error, read func(context.Context) (LiveTable, error)) (LiveTable, error) {
+// readBack returns the table after the operations. It reads the changed services, or the whole table if most of it was
+// changed, or if another program has changed it.
+func (r *Reconciler) readBack(ctx context.Context, desired Table, before LiveTable, ops []Op, errs []error, read func(context.Context) (LiveTable, error)) (live LiveTable, err error) {
 	keys := touched(ops)
 	if stale(ops, errs) || 2*len(keys) > len(before) {
-		return read(ctx)
-	}
-	now, err := r.handle.ReadServices(ctx, keys)
-	if err != nil {
-		return nil, err
-	}
-	for _, s := range before {
-		if _, again := slices.BinarySearchFunc(keys, s.Key, ServiceKey.Compare); !again {
-			now = append(now, s)
+		if live, err = read(ctx); err != nil {
+			return nil, err
 		}
+		keys = missing(desired, live)
+	} else {
+		live = lists.Filter(before, func(s LiveService) bool {
+			_, changed := slices.BinarySearchFunc(keys, s.Key, ServiceKey.Compare)
+			return !changed
+		})
 	}
-	slices.SortFunc(now, compareLiveServices)
-	return now, nil
-}
-
-// addSkipped reads the desired services that live lacks by their keys, and adds those that exist. The kernel
-// lists the services in parts, and counts its position in a hash table that all network namespaces share. So
-// while a container deletes its services, every list may skip some of ours.
-func (r *Reconciler) addSkipped(ctx context.Context, desired Table, live LiveTable) (LiveTable, error) {
-	var missing []ServiceKey
-	for want, got := range servicePairs(desired, live) {
-		if got == nil {
-			missing = append(missing, want.Key)
-		}
-	}
-	if len(missing) == 0 {
+	if len(keys) == 0 {
 		return live, nil
 	}
-	skipped, err := r.handle.ReadServices(ctx, missing)
-	live = append(live, skipped...)
+	rest, err := r.handle.ReadServices(ctx, keys)
+	live = append(live, rest...)
 	slices.SortFunc(live, compareLiveServices)
 	return live, err
+}
+
+// missing returns the keys of the desired services that a list lacks. They may exist even so: the kernel lists the
+// services in parts, and counts its position in a hash table that all network namespaces share. So while a container
+// deletes its services, every list may skip some of ours.
+func missing(desired Table, listed LiveTable) (keys []ServiceKey) {
+	for want, got := range servicePairs(desired, listed) {
+		if got == nil {
+			keys = append(keys, want.Key)
+		}
+	}
+	return keys
 }
 
 // touched returns the sorted keys of the services that the operations change.
