@@ -130,8 +130,8 @@ type addressTable struct {
 	held  []heldAddress
 	// attributes has the attributes of the desired addresses.
 	attributes map[Address]Attributes
-	// excluded are the interfaces that Addresses.Interfaces does not accept.
-	excluded map[string]bool
+	// accepts is Addresses.Interfaces.
+	accepts func(ifname string) bool
 }
 
 // heldAddress is a PresentAddress with properties that only this package needs.
@@ -173,18 +173,15 @@ func (a *Addresses) read(ctx context.Context) (addressTable, error) {
 	if err != nil {
 		return addressTable{}, fmt.Errorf("reading addresses: %w", err)
 	}
-	if a.Interfaces == nil {
-		return table, nil
-	}
-	table.excluded = map[string]bool{}
-	for name := range table.links {
-		table.excluded[name] = !a.Interfaces(name)
-	}
+	table.accepts = a.Interfaces
 	for i, h := range table.held {
-		table.held[i].Ours = h.Ours && !table.excluded[h.Interface]
+		table.held[i].Ours = h.Ours && !table.excludes(h.Interface)
 	}
 	return table, nil
 }
+
+// excludes reports whether an interface is reserved for another user of this package.
+func (t addressTable) excludes(ifname string) bool { return t.accepts != nil && !t.accepts(ifname) }
 
 func (t addressTable) present() []PresentAddress {
 	list := make([]PresentAddress, 0, len(t.held))

@@ -44,7 +44,7 @@ func planAddresses(desired []Address, actual addressTable) addressPlan {
 			plan.failed = append(plan.failed, NewAddressError(want, "adding", errNotUnicast))
 		case !linkExists:
 			plan.failed = append(plan.failed, NewAddressError(want, "adding", ErrNoInterface))
-		case actual.excluded[want.Interface]:
+		case actual.excludes(want.Interface):
 			plan.failed = append(plan.failed, NewAddressError(want, "adding", errExcluded))
 		case !there:
 			plan.add = append(plan.add, want)

@@ -147,28 +147,27 @@ func (u undo) set(want []Sysctl) ([]SysctlChange, error) {
 	return changes, errors.Join(lists.Map(want, func(s Sysctl) error { return failed[s.Path] })...)
 }
 
-// gradual are sysctls whose larger values include the effect of smaller ones.
-var gradual = []string{"net/ipv4/vs/conn_reuse_mode"}
+// gradual is a sysctl whose larger values include the effect of smaller ones.
+const gradual = "net/ipv4/vs/conn_reuse_mode"
 
-// keepLarger keeps a larger value that an administrator has set.
+// keepLarger keeps a larger value of gradual that an administrator has set.
 func (u undo) keepLarger(record *undoRecord, want []Sysctl) ([]Sysctl, error) {
-	want = slices.Clone(want)
-	for i, s := range want {
-		if !slices.Contains(gradual, s.Path) {
-			continue
-		}
-		theirs, err := u.sys.readSysctl(s.Path)
-		if err != nil {
-			return nil, err
-		}
-		if e := record.find(s.Path); e >= 0 && record.Entries[e].expects(theirs) {
-			theirs = record.Entries[e].Earlier
-		}
-		now, err := strconv.Atoi(theirs)
-		least, errLeast := strconv.Atoi(s.Value)
-		if err == nil && errLeast == nil && now > least {
-			want[i].Value = theirs
-		}
+	i := indexOf(want, gradual)
+	if i < 0 {
+		return want, nil
+	}
+	theirs, err := u.sys.readSysctl(gradual)
+	if err != nil {
+		return nil, err
+	}
+	if e := record.find(gradual); e >= 0 && record.Entries[e].expects(theirs) {
+		theirs = record.Entries[e].Earlier
+	}
+	now, err := strconv.Atoi(theirs)
+	least, errLeast := strconv.Atoi(want[i].Value)
+	if err == nil && errLeast == nil && now > least {
+		want = slices.Clone(want)
+		want[i].Value = theirs
 	}
 	return want, nil
 }
