@@ -52,9 +52,7 @@ func sick(t *testing.T, node string, host *facts.Host) doctor.Input {
 }
 
 func has(ifname, prefix string, proto uint8) facts.Address {
-	return facts.Address{Scope: "global", PresentAddress: netif.PresentAddress{
-		Address: netif.Address{Interface: ifname, Prefix: netip.MustParsePrefix(prefix)}, Proto: proto,
-	}}
+	return facts.Address{Scope: "global", Address: netif.Address{Interface: ifname, Prefix: netip.MustParsePrefix(prefix)}, Proto: proto}
 }
 
 func sickDirector(t *testing.T) doctor.Input {

@@ -40,6 +40,7 @@ func NewKernel(runDir string, log *slog.Logger) *Kernel {
 	return &Kernel{
 		sysctls:   filepath.Join(runDir, "sysctls.json"),
 		addresses: addresses,
+		Director:  netif.NewDirector(),
 		Announcer: arp.NewAnnouncer(arp.Open, log),
 		ipvs:      ipvsnl.New(),
 		log:       log,

@@ -29,16 +29,16 @@ var (
 func onSegment(change func(*facts.Host)) *facts.Host {
 	return directorFacts(func(h *facts.Host) {
 		h.Links[0].MAC = ownMAC
-		h.Addresses = []facts.Address{{PresentAddress: netif.PresentAddress{
-			Address: netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.2/24")}}, Scope: "global"}}
+		h.Addresses = []facts.Address{{
+			Address: netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.2/24")}, Scope: "global"}}
 		h.Neighbours = []facts.Neighbour{{Interface: "eth0", Address: real, MAC: realMAC}, {Interface: "eth0", Address: peerAddr, MAC: peerMAC}}
 		change(h)
 	})
 }
 
 func holdsVIP(h *facts.Host) {
-	h.Addresses = append(h.Addresses, facts.Address{PresentAddress: netif.PresentAddress{
-		Address: netif.Address{Interface: "eth0", Prefix: netip.PrefixFrom(vip, 24)}, Ours: true, Proto: netif.Protocol}})
+	h.Addresses = append(h.Addresses, facts.Address{
+		Address: netif.Address{Interface: "eth0", Prefix: netip.PrefixFrom(vip, 24)}, Ours: true, Proto: netif.Protocol})
 }
 
 func answered(macs ...net.HardwareAddr) *facts.Segment {

@@ -62,7 +62,7 @@ type Unknown struct {
 }
 
 // Address is an address of this host.
-type Address = netif.AddressDetails
+type Address = netif.PresentAddress
 
 // Neighbour is an entry of the kernel's neighbour table that has a MAC.
 type Neighbour struct {

@@ -25,7 +25,7 @@ func Read(ctx context.Context, want Wants) *Host {
 	h := &Host{}
 	files := cmp.Or(want.Files, os.DirFS("/"))
 	h.try("interfaces", func() (err error) { h.Links, err = netif.Links(ctx); return err })
-	h.try("addresses", func() (err error) { h.Addresses, err = netif.NewAddresses().ReadDetails(ctx); return err })
+	h.try("addresses", func() (err error) { h.Addresses, err = netif.NewAddresses().Read(ctx); return err })
 	h.try("default routes", func() (err error) { h.Routes, err = netif.DefaultRoutes(ctx); return err })
 	h.readWays(ctx, want.WaysTo)
 	h.try("the routes of replies", func() error { return h.readReplies(ctx) })

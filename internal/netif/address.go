@@ -48,15 +48,10 @@ type PresentAddress struct {
 	// Tentative means that an IPv6 address cannot be a source yet, because duplicate
 	// address detection is running or has failed.
 	Tentative bool `json:"tentative,omitempty"`
-}
-
-// AddressDetails is a PresentAddress with further properties.
-type AddressDetails struct {
-	PresentAddress
-	Scope string // "global", "link", "host", "site" or a number
 	// Refused means that duplicate address detection found another owner, so that the
 	// kernel does not use the address (RFC 4862, section 5.4).
-	Refused bool
+	Refused bool   `json:"-"`
+	Scope   string `json:"-"` // "global", "link", "host", "site" or a number
 }
 
 // AddressResult is the result of a Reconcile.
@@ -141,7 +136,6 @@ type heldAddress struct {
 	secondary bool         // IPv4: the kernel removes it together with its primary address
 	peer      netip.Prefix // of a point-to-point address
 	has       Attributes
-	refused   bool // see AddressDetails
 	byMetric  bool // tagged by its metric only
 }
 
@@ -152,20 +146,6 @@ func (a *Addresses) Read(ctx context.Context) ([]PresentAddress, error) {
 		return nil, err
 	}
 	return table.present(), nil
-}
-
-// ReadDetails lists all addresses with further properties.
-func (a *Addresses) ReadDetails(ctx context.Context) ([]AddressDetails, error) {
-	table, err := a.read(ctx)
-	if err != nil {
-		return nil, err
-	}
-	list := make([]AddressDetails, len(table.held))
-	for i, h := range table.held {
-		list[i] = AddressDetails{h.PresentAddress, h.has.Scope, h.refused}
-	}
-	slices.SortStableFunc(list, func(a, b AddressDetails) int { return a.Address.Compare(b.Address) })
-	return list, nil
 }
 
 func (a *Addresses) read(ctx context.Context) (addressTable, error) {

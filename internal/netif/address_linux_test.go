@@ -39,7 +39,7 @@ func TestKernelAddressesHaveTag(t *testing.T) {
 
 	result := apply(t, vip, adopted)
 	must(t, result.Err())
-	if !slices.Equal(result.Added, []Address{vip}) || !slices.Contains(result.Present, PresentAddress{Address: adopted}) {
+	if !slices.Equal(result.Added, []Address{vip}) || !slices.Contains(result.Present, PresentAddress{Address: adopted, Scope: "global"}) {
 		t.Errorf("added %v, present %v, want %v, and %v without our tag", result.Added, result.Present, vip, adopted)
 	}
 	added := kernelAddresses(t, link)["192.0.2.9/24"]

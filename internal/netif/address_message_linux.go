@@ -41,7 +41,8 @@ func decodeAddress(data []byte) (heldAddress, bool) {
 		return heldAddress{}, false
 	}
 	h := heldAddress{index: int(index)}
-	h.has.Scope = cmp.Or(scopeNames[scope], strconv.Itoa(scope))
+	h.Scope = cmp.Or(scopeNames[scope], strconv.Itoa(scope))
+	h.has.Scope = h.Scope
 	var local, address netip.Addr
 	for _, a := range attrs {
 		switch {
@@ -72,7 +73,7 @@ func decodeAddress(data []byte) (heldAddress, bool) {
 	h.Ours = h.Proto == Protocol
 	h.Tentative = flags&unix.IFA_F_TENTATIVE != 0 && flags&unix.IFA_F_OPTIMISTIC == 0
 	h.secondary = h.Prefix.Addr().Is4() && flags&unix.IFA_F_SECONDARY != 0
-	h.refused = flags&unix.IFA_F_DADFAILED != 0
+	h.Refused = flags&unix.IFA_F_DADFAILED != 0
 	h.has.NoRoute = flags&unix.IFA_F_NOPREFIXROUTE != 0
 	return h, h.Prefix.IsValid()
 }

@@ -53,8 +53,14 @@ func (l VirtualLink) String() string {
 	return fmt.Sprintf("%s (%s on %s)", l.Name, net.HardwareAddr(l.MAC[:]), l.Parent)
 }
 
-// Director changes the virtual interfaces, routes and rules of a director in the network namespace of this process.
-type Director struct{}
+// Director changes the virtual interfaces, routes and rules of a director.
+type Director struct {
+	virtualKernel
+	routingKernel
+}
+
+// NewDirector returns a Director for this process's network namespace.
+func NewDirector() Director { return Director{kernelLinks{}, routingOf{}} }
 
 // VirtualLinkResult lists the changes and failures of a call.
 type VirtualLinkResult struct {
@@ -73,21 +79,7 @@ func (r *VirtualLinkResult) note(op, past string, l VirtualLink, err error) {
 	r.Changed = append(r.Changed, past+" "+l.String())
 }
 
-// PrepareLinks adds the desired links, removes our other ones, and sets links down that
-// should be down. It sets no link up. It does not add a link that should be down while its parent
-// is missing. A link that is down does not answer for its addresses, so set it down before you
-// remove them.
-func (Director) PrepareLinks(ctx context.Context, desired []VirtualLink) (VirtualLinkResult, error) {
-	return virtualLinks{kernelLinks{}}.prepare(ctx, desired)
-}
-
-// RaiseLinks sets the desired links up. When it returns, this host accepts packets for
-// their addresses.
-func (Director) RaiseLinks(ctx context.Context, desired []VirtualLink) (VirtualLinkResult, error) {
-	return virtualLinks{kernelLinks{}}.raise(ctx, desired)
-}
-
-// virtualKernel is what virtualLinks needs from the kernel.
+// virtualKernel is what a Director needs from the kernel for its links.
 type virtualKernel interface {
 	links(ctx context.Context) ([]Link, error)
 	add(parent Link, l VirtualLink) error
@@ -102,8 +94,6 @@ type virtualKernel interface {
 	writeSysctl(path, value string) error
 }
 
-type virtualLinks struct{ virtualKernel }
-
 var (
 	errTaken = errors.New("another program added an interface with that name (remedy: delete it with ip link delete, or use a " +
 		"different router_id)")
@@ -113,7 +103,11 @@ var (
 		"address (remedy: use the interface below, or vmac = false)")
 )
 
-func (v virtualLinks) prepare(ctx context.Context, desired []VirtualLink) (VirtualLinkResult, error) {
+// PrepareLinks adds the desired links, removes our other ones, and sets links down that
+// should be down. It sets no link up. It does not add a link that should be down while its parent
+// is missing. A link that is down does not answer for its addresses, so set it down before you
+// remove them.
+func (v Director) PrepareLinks(ctx context.Context, desired []VirtualLink) (VirtualLinkResult, error) {
 	var result VirtualLinkResult
 	links, err := v.links(ctx)
 	if err != nil {
@@ -154,7 +148,7 @@ func (v virtualLinks) prepare(ctx context.Context, desired []VirtualLink) (Virtu
 }
 
 // setMuted mutes or unmutes a link that is up. It sets a link down that it cannot mute.
-func (v virtualLinks) setMuted(d VirtualLink, l Link, result *VirtualLinkResult) {
+func (v Director) setMuted(d VirtualLink, l Link, result *VirtualLinkResult) {
 	switch changed, err := v.ensureMuted(l, d.Muted); {
 	case err == nil && !changed:
 	case err == nil && d.Muted:
@@ -169,14 +163,14 @@ func (v virtualLinks) setMuted(d VirtualLink, l Link, result *VirtualLinkResult)
 }
 
 // ensureMuted mutes or unmutes a link, and reports whether that was necessary.
-func (v virtualLinks) ensureMuted(l Link, want bool) (changed bool, err error) {
+func (v Director) ensureMuted(l Link, want bool) (changed bool, err error) {
 	if muted, err := v.muted(l.Index); err != nil || muted == want {
 		return false, err
 	}
 	return true, v.mute(l.Index, want)
 }
 
-func (v virtualLinks) addTo(d VirtualLink, links []Link) error {
+func (v Director) addTo(d VirtualLink, links []Link) error {
 	parent, found := find(links, d.Parent)
 	switch {
 	case !found:
@@ -187,7 +181,9 @@ func (v virtualLinks) addTo(d VirtualLink, links []Link) error {
 	return v.add(parent, d)
 }
 
-func (v virtualLinks) raise(ctx context.Context, desired []VirtualLink) (VirtualLinkResult, error) {
+// RaiseLinks sets the desired links up. When it returns, this host accepts packets for
+// their addresses.
+func (v Director) RaiseLinks(ctx context.Context, desired []VirtualLink) (VirtualLinkResult, error) {
 	var result VirtualLinkResult
 	links, err := v.links(ctx)
 	if err != nil {
@@ -232,7 +228,7 @@ func virtualOf(l Link, links []Link) VirtualLink {
 
 // setParameters sets the sysctls that make a link answer only for its own addresses, with its own
 // MAC address. They disappear with the link.
-func (v virtualLinks) setParameters(d VirtualLink) error {
+func (v Director) setParameters(d VirtualLink) error {
 	want, err := v.parameters(d)
 	if err != nil {
 		return err
@@ -256,7 +252,7 @@ func (v virtualLinks) setParameters(d VirtualLink) error {
 	return nil
 }
 
-func (v virtualLinks) parameters(d VirtualLink) ([]Sysctl, error) {
+func (v Director) parameters(d VirtualLink) ([]Sysctl, error) {
 	four, six := "net/ipv4/conf/"+d.Name+"/", "net/ipv6/conf/"+d.Name+"/"
 	conf := "net/ipv4/conf/"
 	if d.IPv6 {

@@ -26,8 +26,8 @@ func TestVirtualLinksOnTheKernel(t *testing.T) {
 		four.Up, six.Up, four.Muted, six.Muted = up, up, muted, muted
 		desired := []VirtualLink{four, six}
 		for _, step := range []func() (VirtualLinkResult, error){
-			func() (VirtualLinkResult, error) { return (Director{}).PrepareLinks(t.Context(), desired) },
-			func() (VirtualLinkResult, error) { return (Director{}).RaiseLinks(t.Context(), desired) },
+			func() (VirtualLinkResult, error) { return NewDirector().PrepareLinks(t.Context(), desired) },
+			func() (VirtualLinkResult, error) { return NewDirector().RaiseLinks(t.Context(), desired) },
 		} {
 			result, err := step()
 			must(t, err)
@@ -90,7 +90,7 @@ func TestVirtualLinksOnTheKernel(t *testing.T) {
 	bring(false, false)
 	foreign := &netlink.Macvlan{LinkAttrs: netlink.LinkAttrs{Name: "other", ParentIndex: mustLink(t, "va").Attrs().Index}, Mode: netlink.MACVLAN_MODE_BRIDGE}
 	must(t, netlink.LinkAdd(foreign))
-	done, err := (Director{}).PrepareLinks(t.Context(), nil)
+	done, err := NewDirector().PrepareLinks(t.Context(), nil)
 	must(t, err)
 	must(t, done.Err())
 	if len(done.Changed) != 2 {
@@ -107,7 +107,7 @@ func TestVirtualLinkReportsARPFilter(t *testing.T) {
 	t.Cleanup(func() { must(t, WriteSysctl(all, "0")) })
 	for _, test := range []struct{ value, want string }{{"1", "arp_filter prevents ARP replies"}, {"0", ""}} {
 		must(t, WriteSysctl(all, test.value))
-		result, err := (Director{}).PrepareLinks(t.Context(), []VirtualLink{NewVirtualLink("va", 51, false)})
+		result, err := NewDirector().PrepareLinks(t.Context(), []VirtualLink{NewVirtualLink("va", 51, false)})
 		must(t, err)
 		if got := fmt.Sprint(result.Err()); !strings.Contains(got, test.want) || (test.want == "") != (result.Err() == nil) {
 			t.Errorf("%s = %s: %s, want %q", all, test.value, got, test.want)
@@ -125,7 +125,7 @@ func TestVirtualLinkIsInTheVRFOfItsParent(t *testing.T) {
 	t.Cleanup(func() { _ = netlink.LinkDel(vrf) })
 	must(t, netlink.LinkSetMaster(mustLink(t, "va"), vrf))
 	link := NewVirtualLink("va", 51, false)
-	result, err := (Director{}).PrepareLinks(t.Context(), []VirtualLink{link})
+	result, err := NewDirector().PrepareLinks(t.Context(), []VirtualLink{link})
 	must(t, err)
 	must(t, result.Err())
 	if got := mustLink(t, link.Name).Attrs().MasterIndex; got != mustLink(t, "red").Attrs().Index {

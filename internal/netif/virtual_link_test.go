@@ -99,7 +99,7 @@ func (f *fakeLinks) writeSysctl(path, value string) error { f.sysctls[path] = va
 func (f *fakeLinks) bring(t *testing.T, desired ...VirtualLink) []string {
 	t.Helper()
 	f.did = nil
-	for _, step := range []func(context.Context, []VirtualLink) (VirtualLinkResult, error){virtualLinks{f}.prepare, virtualLinks{f}.raise} {
+	for _, step := range []func(context.Context, []VirtualLink) (VirtualLinkResult, error){Director{virtualKernel: f}.PrepareLinks, Director{virtualKernel: f}.RaiseLinks} {
 		result, err := step(t.Context(), desired)
 		if err = errors.Join(err, result.Err()); err != nil {
 			t.Fatal(err)
@@ -171,7 +171,7 @@ func TestVirtualLinksKeepLinksOfOtherPrograms(t *testing.T) {
 		{orphan, ErrNoInterface},
 		{NewVirtualLink("mv0", 53, false), errOnMacvlan},
 	} {
-		result, err := virtualLinks{f}.prepare(t.Context(), []VirtualLink{test.want})
+		result, err := Director{virtualKernel: f}.PrepareLinks(t.Context(), []VirtualLink{test.want})
 		if err != nil || !errors.Is(result.Err(), test.reason) || len(f.did) != 0 {
 			t.Errorf("%s: %v, %v, did %q; want %v", test.want, err, result.Err(), f.did, test.reason)
 		}

@@ -211,20 +211,16 @@ type routingKernel interface {
 
 // SetRouting adds the desired routes and rules and removes our other ones. It does not change
 // those of other programs. A failure of one does not affect the others.
-func (Director) SetRouting(ctx context.Context, desired Routing) (RoutingResult, error) {
-	return reconcileRouting(ctx, routingOf{}, desired)
-}
-
-func reconcileRouting(ctx context.Context, kernel routingKernel, desired Routing) (RoutingResult, error) {
+func (v Director) SetRouting(ctx context.Context, desired Routing) (RoutingResult, error) {
 	var result RoutingResult
-	routes, rules, err := kernel.readRouting(ctx)
+	routes, rules, err := v.readRouting(ctx)
 	if err != nil {
 		return result, fmt.Errorf("reading routes and rules: %w", err)
 	}
 	changes, failed := planRouting(desired, routes, rules)
 	result.Failed = failed
 	for _, c := range changes {
-		err := c.do(kernel)
+		err := c.do(v)
 		switch {
 		case err != nil:
 			result.Failed = append(result.Failed, &ChangeError{Op: c.op, What: c.what, Err: explain(err)})
@@ -237,7 +233,7 @@ func reconcileRouting(ctx context.Context, kernel routingKernel, desired Routing
 	if len(changes) == 0 {
 		return result, nil
 	}
-	if routes, rules, err = kernel.readRouting(ctx); err != nil {
+	if routes, rules, err = v.readRouting(ctx); err != nil {
 		return result, fmt.Errorf("reading routes and rules back: %w", err)
 	}
 	left, _ := planRouting(desired, routes, rules)

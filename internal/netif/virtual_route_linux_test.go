@@ -46,7 +46,7 @@ func route(s string) VirtualRoute {
 
 func routing(t *testing.T, desired Routing) RoutingResult {
 	t.Helper()
-	result, err := (Director{}).SetRouting(t.Context(), desired)
+	result, err := NewDirector().SetRouting(t.Context(), desired)
 	must(t, err)
 	return result
 }

@@ -102,7 +102,7 @@ func TestRoutingMatchesDesired(t *testing.T) {
 		}
 		before := foreign()
 		desired := Routing{Routes: rapid.SliceOfN(drawRoute, 0, 5).Draw(t, "wanted"), Rules: rapid.SliceOfN(drawRule, 0, 3).Draw(t, "rules")}
-		result, err := reconcileRouting(t.Context(), kernel, desired)
+		result, err := (Director{routingKernel: kernel}).SetRouting(t.Context(), desired)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -125,7 +125,7 @@ func TestRoutingMatchesDesired(t *testing.T) {
 				t.Errorf("left over: %s", h)
 			}
 		}
-		again, err := reconcileRouting(t.Context(), kernel, desired)
+		again, err := (Director{routingKernel: kernel}).SetRouting(t.Context(), desired)
 		if err != nil || len(again.Added)+len(again.Removed) != 0 {
 			t.Errorf("the second time: %+v, %v", again, err)
 		}
@@ -135,7 +135,7 @@ func TestRoutingMatchesDesired(t *testing.T) {
 func TestLostRoutingChangeIsReported(t *testing.T) {
 	kernel := &fakeRouting{lose: true}
 	d := VirtualRoute{Destination: netip.MustParsePrefix("203.0.113.0/24"), Interface: "eth0"}
-	result, err := reconcileRouting(t.Context(), kernel, Routing{Routes: []VirtualRoute{d}})
+	result, err := (Director{routingKernel: kernel}).SetRouting(t.Context(), Routing{Routes: []VirtualRoute{d}})
 	if err != nil || len(result.Failed) != 1 || !strings.Contains(result.Failed[0].Error(), "did not keep") {
 		t.Errorf("result %+v, %v, want the error that the route did not stay", result, err)
 	}

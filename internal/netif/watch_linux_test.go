@@ -136,7 +136,7 @@ func TestWatchReportsAddresses(t *testing.T) {
 	wait(t, events, "the first reading", of(Synced, ""))
 	must(t, apply(t, vip).Err())
 	added := wait(t, events, "the address", of(AddressNew, "eth0"))
-	if want := (PresentAddress{Address: vip, Ours: true, Proto: Protocol}); added.Address != want {
+	if want := (PresentAddress{Address: vip, Ours: true, Proto: Protocol, Scope: "global"}); added.Address != want {
 		t.Errorf("new address %+v, want %+v", added.Address, want)
 	}
 	must(t, netlink.AddrDel(link, &netlink.Addr{IPNet: ipNet("192.0.2.9/24")}))
@@ -250,7 +250,7 @@ func TestDecodeAddress(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			got, ok := decodeAddress(test.data)
-			got.has = Attributes{}
+			got.has, got.Scope = Attributes{}, ""
 			if ok != test.ok || ok && got != test.want {
 				t.Errorf("got %+v, %v, want %+v, %v", got, ok, test.want, test.ok)
 			}

@@ -24,7 +24,7 @@ var virtualRouting = Routing{
 
 func setRouting(t *testing.T, desired Routing) {
 	t.Helper()
-	result, err := (Director{}).SetRouting(t.Context(), desired)
+	result, err := NewDirector().SetRouting(t.Context(), desired)
 	must(t, err)
 	must(t, result.Err())
 }

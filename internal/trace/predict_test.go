@@ -43,7 +43,7 @@ func mac(t *testing.T, text string) net.HardwareAddr {
 func master(t *testing.T, forward ipvsctl.Forward, port uint16) Input {
 	t.Helper()
 	held := func(prefix string) facts.Address {
-		return facts.Address{PresentAddress: netif.PresentAddress{Address: netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix(prefix)}}}
+		return facts.Address{Address: netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix(prefix)}}
 	}
 	host := &facts.Host{
 		Links:     []netif.Link{{Name: "lo", Loopback: true, Up: true}, {Name: "eth0", Up: true, MAC: mac(t, directorMAC)}},
