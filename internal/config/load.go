@@ -81,10 +81,9 @@ type document struct {
 	vrrp     []*vrrpBlock
 	groups   []*groupBlock
 	services []*serviceBlock
-	sync     *syncBlock // or nil
-	config   Config     // the result
-	named    []named
-	programs []program
+	sync     *syncBlock                // or nil
+	config   Config                    // the result
+	deferred []rule                    // checks of single values against this host
 	unread   findings                  // secrets whose files or credentials could not be read
 	networks []HostAddress             // see ownNetworks
 	holders  map[netip.Addr]*vrrpBlock // by virtual address

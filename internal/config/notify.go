@@ -38,13 +38,6 @@ func ServiceNotifyStates() []string {
 	return []string{"quorum_lost", "quorum_regained", "real_down", "real_up"}
 }
 
-// program is a program of a notification.
-type program struct {
-	place
-	command []string
-	user    string
-}
-
 func (l *loader) decodeNotify(t *table, keys *section, states []string) *Notify {
 	c := t.table("notify")
 	if c == nil {
@@ -118,14 +111,8 @@ func (l *loader) decodeProgram(t *table, key, user string) (command []string) {
 	if user == "nobody" && slices.Contains([]string{"systemctl", "service"}, filepath.Base(command[0])) {
 		t.found.warn(words[0].as(theBlock), problem{message: "this runs as nobody, who may not start or stop units", legal: `user = "root" in the same table`})
 	}
-	l.programs = append(l.programs, program{words[0].place, command, user})
+	l.deferred = append(l.deferred, func(doc *document) { doc.checkProgram(words[0].place, command, user, isFault) })
 	return command
-}
-
-func (doc *document) checkPrograms() {
-	for _, p := range doc.programs {
-		doc.checkProgram(p.place, p.command, p.user, isFault)
-	}
 }
 
 // canonicalNotify returns the form of the file.

@@ -28,7 +28,7 @@ func rules() []rule {
 	return []rule{
 		(*document).checkNames, (*document).checkRouterIDs, (*document).checkVIPs, (*document).checkRouting, (*document).checkListeners,
 		(*document).checkMarks, (*document).checkGroups, (*document).checkSync, (*document).checkMember, (*document).checkInterfaces,
-		(*document).checkEmpty, (*document).checkTracks, (*document).checkPrograms, (*document).warnMissing, (*document).warnNodes,
+		(*document).checkEmpty, (*document).checkTracks, (*document).checkDeferred, (*document).warnNodes,
 		(*document).warnOwnName,
 		routers((*document).checkPeers), routers((*document).checkRouterFamilies), routers((*document).checkOwnPeer),
 		routers((*document).checkDevices), routers((*document).checkTrackedAddress), routers((*document).warnEqual),
@@ -65,6 +65,13 @@ func services(check func(*document, *serviceBlock)) rule {
 		for _, b := range doc.services {
 			check(doc, b)
 		}
+	}
+}
+
+// checkDeferred applies the rules that were recorded during reading, when it was still unknown whether this host is a director.
+func (doc *document) checkDeferred() {
+	for _, rule := range doc.deferred {
+		rule(doc)
 	}
 }
 

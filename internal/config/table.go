@@ -234,7 +234,7 @@ func (p place) header() string {
 	return strings.TrimPrefix(header, ".")
 }
 
-func (v value) elements() []value { return each(v.node.children, v.inner) }
+func (v value) elements() []value { return each(v.node.children, v.below) }
 
-// inner returns the value of a node below v.
-func (v value) inner(n *node) value { return value{place{src: v.src, node: n}, v.found} }
+// below returns the value of a node inside v.
+func (v value) below(n *node) value { return value{place{src: v.src, node: n}, v.found} }

@@ -270,7 +270,7 @@ func (doc *document) checkTrack(blocks []trackBlock, primary string) {
 			}
 			doc.report.warn(b.subject, what)
 		case b.Kind == TrackInterface:
-			doc.warnLacking(named{b.subject, b.Subject, "the tracker is down"})
+			doc.warnLacking(b.subject, b.Subject, "the tracker is down")
 		case b.Kind == TrackService:
 			doc.checkTrackedService(b)
 		case b.Kind == TrackScript:
