@@ -13,6 +13,7 @@ var (
 	digest  = node.labelled(func(s *control.Status) []string { return []string{s.Config.Digest} }, "digest")
 
 	connected = node.where(func(s *control.Status) bool { return s.Pair.State != "" && s.Pair.State != "cut off" })
+	judged    = connected.where(func(s *control.Status) bool { return s.Pair.State != "unknown" })
 	drills    = optional(node, func(s *control.Status) *control.DrillStatus { return s.Drill })
 	passed    = drills.where(func(d *control.DrillStatus) bool { return !d.Passed.IsZero() })
 
@@ -26,7 +27,7 @@ var nodeFamilies = []family{
 	release.gauge("haldir_info", "Always 1.", one),
 	node.gauge("haldir_problems", "Number of problems that haldir status shows.", func(s *control.Status) float64 { return float64(len(s.Problems)) }),
 	connected.gauge("haldir_served", "1 while every virtual address is held by a director whose trackers of servers are up, and every service has enough real servers; absent if this node is cut off.", func(s *control.Status) float64 { return boolean(s.Pair.Served) }),
-	node.gauge("haldir_redundant", "1 if another director can take over, 0 if none can; absent if that is unknown.", redundant),
+	judged.gauge("haldir_redundant", "1 if another director can take over, 0 if none can; absent if that is unknown.", redundant),
 	node.gauge("haldir_unknown", "Number of parts of the status that could not be read.", func(s *control.Status) float64 { return float64(len(s.Unknown)) }),
 	node.gauge("haldir_maintenance", "1 while an operator keeps this node from becoming master.", func(s *control.Status) float64 { return boolean(s.Maintenance != nil) }),
 	passed.gauge("haldir_drill_last_passed_timestamp_seconds", "When a drill last passed on this node; absent if none did.", func(d *control.DrillStatus) float64 { return timestamp(d.Passed) }),
@@ -46,13 +47,7 @@ var nodeFamilies = []family{
 func one(*control.Status) float64 { return 1 }
 
 func redundant(s *control.Status) float64 {
-	switch s.Pair.State {
-	case "ok", "differs":
-		return 1
-	case "not redundant", "two masters", "not served":
-		return 0
-	}
-	return absent
+	return boolean(s.Pair.State == "ok" || s.Pair.State == "differs")
 }
 
 // newestDirectors returns the newest director of each name. After a restart a director is listed twice for some

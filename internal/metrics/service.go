@@ -5,6 +5,7 @@ import "github.com/haldir-lb/haldir/internal/control"
 var (
 	services = listed(node, func(s *control.Status) []control.ServiceStatus { return s.Services }).
 			labelled(func(s *control.ServiceStatus) []string { return []string{s.Name, s.Listen, s.Protocol} }, "service", "listen", "protocol")
+	loaded       = optional(services, func(s *control.ServiceStatus) *bool { return s.Loaded })
 	serviceStats = optional(services, func(s *control.ServiceStatus) *control.Stats { return s.Stats })
 
 	reals = listed(services, func(s *control.ServiceStatus) []control.RealStatus { return s.Real }).
@@ -17,7 +18,7 @@ var (
 )
 
 var serviceFamilies = []family{
-	services.gauge("haldir_service_loaded", "1 if the kernel has the IPVS service.", func(s *control.ServiceStatus) float64 { return ifKnown(s.Loaded) }),
+	loaded.gauge("haldir_service_loaded", "1 if the kernel has the IPVS service.", truth),
 	serviceStats.counter("haldir_service_connections_total", "Connections to the service, counted by IPVS.", func(s *control.Stats) float64 { return float64(s.Connections) }),
 	serviceStats.counter("haldir_service_in_packets_total", "Packets to the service, counted by IPVS.", func(s *control.Stats) float64 { return float64(s.InPackets) }),
 	serviceStats.counter("haldir_service_out_packets_total", "Packets from the service, counted by IPVS (NAT only).", func(s *control.Stats) float64 { return float64(s.OutPackets) }),

@@ -17,6 +17,7 @@ var (
 	trackers  = keyed(routers, trackersUp, "tracker")
 	addresses = listed(routers, func(r *control.RouterStatus) []control.AddressStatus { return r.Addresses }).
 			labelled(func(a *control.AddressStatus) []string { return []string{a.Address, a.Interface} }, "address", "interface")
+	present = optional(addresses, func(a *control.AddressStatus) *bool { return a.Present })
 
 	live        = routers.where(func(r *control.RouterStatus) bool { return r.State != "unknown" })
 	transitions = keyed(live, func(r *control.RouterStatus) map[string]uint64 { return r.Transitions }, "to")
@@ -49,7 +50,7 @@ var vrrpFamilies = []family{
 	live.gauge("haldir_vrrp_timer_lateness_max_seconds", "Greatest delay in handling a timer of the virtual router.", func(r *control.RouterStatus) float64 { return seconds(r.MaxLate) }),
 	{"haldir_vrrp_advert_lateness_seconds", "histogram", "Delay of adverts after the time when they were due.", nil, latenessHistogram},
 	lateness.gauge("haldir_vrrp_advert_lateness_max_seconds", "Greatest delay of an advert.", func(l *control.LatenessStatus) float64 { return seconds(l.Max) }),
-	addresses.gauge("haldir_vrrp_address_present", "1 if the kernel has the virtual address on the interface.", func(a *control.AddressStatus) float64 { return ifKnown(a.Present) }),
+	present.gauge("haldir_vrrp_address_present", "1 if the kernel has the virtual address on the interface.", truth),
 	addresses.counter("haldir_vrrp_announcements_total", "Frames that have announced the address since this node holds it.", func(a *control.AddressStatus) float64 { return float64(a.Announcements) }),
 }
 

@@ -6,7 +6,6 @@ import (
 	"bufio"
 	"fmt"
 	"io"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -23,9 +22,6 @@ func Write(w io.Writer, s *control.Status) error {
 	for _, f := range families {
 		headed := false
 		f.collect(s, func(suffix string, value float64, labels ...string) {
-			if math.IsNaN(value) {
-				return
-			}
 			if !headed {
 				headed = true
 				fmt.Fprintf(out, "# HELP %s %s\n# TYPE %[1]s %[3]s\n", f.name, f.help, f.kind)
@@ -65,15 +61,7 @@ type family struct {
 // families lists all metrics in the order of the output.
 var families = slices.Concat(nodeFamilies, vrrpFamilies, serviceFamilies)
 
-// absent is the value of a sample that is left out.
-var absent = math.NaN()
-
-func ifKnown(b *bool) float64 {
-	if b == nil {
-		return absent
-	}
-	return boolean(*b)
-}
+func truth(b *bool) float64 { return boolean(*b) }
 
 func number(n uint64) float64 { return float64(n) }
 
