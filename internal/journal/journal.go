@@ -94,10 +94,13 @@ func (j *Journal) Close(bound time.Duration) {
 }
 
 // recall inserts the events of earlier runs before those of this run. It raises the IDs of this run
-// if the clock was set back in the meantime.
-func (j *Journal) recall(earlier []Event) {
+// if the clock was set back in the meantime. err is the reason if some of them are missing.
+func (j *Journal) recall(earlier []Event, err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+	if err != nil {
+		j.damage = "earlier events are missing: " + err.Error()
+	}
 	if n := len(earlier); n > 0 && len(j.events) > 0 && j.events[0].ID <= earlier[n-1].ID {
 		behind := earlier[n-1].ID + 1 - j.events[0].ID
 		for i := range j.events {
@@ -113,14 +116,6 @@ func (j *Journal) recall(earlier []Event) {
 	j.events = append(slices.Clip(earlier), j.events...)
 }
 
-// unwritten returns the events that are not on disk yet.
-func (j *Journal) unwritten() []Event {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	i, _ := slices.BinarySearchFunc(j.events, j.written+1, func(e Event, id uint64) int { return cmp.Compare(e.ID, id) })
-	return slices.Clone(j.events[i:])
-}
-
 // Pauses between two attempts to write.
 const (
 	firstRetry = time.Second
@@ -130,13 +125,7 @@ const (
 // run owns the files.
 func (j *Journal) run() {
 	defer close(j.stopped)
-	earlier, err := read(j.path, setAside)
-	if err != nil {
-		j.mu.Lock()
-		j.damage = "earlier events are missing: " + err.Error()
-		j.mu.Unlock()
-	}
-	j.recall(earlier)
+	j.recall(read(j.path, setAside))
 	close(j.recalled)
 	for pause := firstRetry; ; {
 		added, retry := j.wake, (<-chan time.Time)(nil)
@@ -158,7 +147,7 @@ func (j *Journal) run() {
 
 // write writes the new events to the disk, and reports whether that succeeded.
 func (j *Journal) write() bool {
-	events := j.unwritten()
+	events, _ := j.After(j.written, time.Time{}) // only this goroutine changes written
 	if len(events) == 0 {
 		return true
 	}
