@@ -39,15 +39,9 @@ func (c *Client) GoOn(ctx context.Context) (before, after Status, err error) {
 	if before, err = c.Status(ctx); err != nil {
 		return before, before, err
 	}
-	for after, err = before, errLost; errors.Is(err, errLost); {
-		after, err = c.upgraded(ctx, after)
-	}
+	after, err = c.upgraded(ctx, before)
 	return before, after, err
 }
-
-// errLost means that the director died before the upgrade, perhaps before it had passed the request on.
-// Repeating the request does no harm.
-var errLost = errors.New("the director died before the upgrade")
 
 // upgraded requests an upgrade and waits until the supervisor has been replaced, which is the last step.
 func (c *Client) upgraded(ctx context.Context, before Status) (Status, error) {
@@ -70,7 +64,8 @@ func (c *Client) upgraded(ctx context.Context, before Status) (Status, error) {
 				return now, nil
 			}
 			if now.Process(process.Director).Restarts > before.Process(process.Director).Restarts {
-				return now, errLost
+				// The director died, perhaps before it had passed the request on. Repeating the request does no harm.
+				return c.upgraded(ctx, now)
 			}
 		}
 		if wake.After(ctx, upgradePoll) != nil {
