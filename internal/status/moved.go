@@ -1,7 +1,6 @@
 package status
 
 import (
-	"cmp"
 	"fmt"
 	"net/netip"
 	"time"
@@ -62,13 +61,4 @@ func (v *View) moved(r config.VRRP) *control.MovedStatus {
 	block, _ := lists.Find(v.Config.VRRP, func(b config.VRRP) bool { return b.Name == config.Block(r.Name) })
 	out.Addresses = lists.Map(block.Moved(), netip.Addr.String)
 	return out
-}
-
-// movedProblem returns why it is unknown whether the cloud still sends the addresses of a router here; empty if it is
-// known. The verdict reports a master without its addresses.
-func movedProblem(m *control.MovedStatus) string {
-	if m == nil || !m.Here || m.Problem == "" {
-		return ""
-	}
-	return fmt.Sprintf("unknown whether the cloud still sends %s here: %s", cmp.Or(m.Addresses...), m.Problem)
 }

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -169,8 +170,8 @@ func (v *View) routerProblems(addf func(string, ...any), r control.RouterStatus)
 			addf("virtual router %q: the clock of %s differs by %v: from %v on, keepalived drops the adverts of this node (remedy: synchronise the clocks)", r.Name, p.Address, ahead.Abs(), window)
 		}
 	}
-	if what := movedProblem(r.Moved); what != "" {
-		addf("virtual router %q: %s", r.Name, what)
+	if m := r.Moved; m != nil && m.Here && m.Problem != "" { // the verdict reports a master without its addresses
+		addf("virtual router %q: unknown whether the cloud still sends %s here: %s", r.Name, cmp.Or(m.Addresses...), m.Problem)
 	}
 	if what := virtualMACProblem(r, v.Roles[r.Name].Release.Pending); what != "" {
 		addf("virtual router %q: %s", r.Name, what)
