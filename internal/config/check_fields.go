@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/lazy"
 )
 
 // bytes reads the string called key, or the bytes of key_hex. Only one of them may be set.
@@ -109,8 +110,8 @@ func (t *table) statuses(key string) (ranges []healthcheck.StatusRange) {
 
 const hostNameLegal = "a host name of up to 253 letters, digits, '.', '_', '-'"
 
+var hostNamePattern = lazy.Regexp(`^[\w.-]{1,253}$`)
+
 func (t *table) hostName(key string) field[string] {
-	return read[string](t, key, matching(hostNameLegal, "not a host name", func(name string) bool {
-		return name != "" && len(name) <= 253 && !strings.ContainsFunc(name, func(r rune) bool { return r > 0x7f || !isBare(byte(r)) && r != '.' })
-	}))
+	return read[string](t, key, matching(hostNameLegal, "not a host name", hostNamePattern().MatchString))
 }

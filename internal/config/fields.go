@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/lazy"
 	"github.com/haldir-lb/haldir/internal/plain"
 )
 
@@ -87,15 +88,9 @@ func parseName(text string) (string, problem) {
 
 const nameLegal = "1 to 63 letters, digits, dots, underscores and hyphens, starting with a letter or digit"
 
-func isName(s string) bool {
-	for i := range len(s) {
-		c := s[i]
-		if !isBare(c) && c != '.' || i == 0 && (c == '-' || c == '_' || c == '.') {
-			return false
-		}
-	}
-	return 0 < len(s) && len(s) <= 63
-}
+var namePattern = lazy.Regexp(`^[A-Za-z0-9][\w.-]{0,62}$`)
+
+func isName(s string) bool { return namePattern().MatchString(s) }
 
 // choice reads one of several words.
 func (t *table) choice(key string, words oneOf) field[string] { return read[string](t, key, words) }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/pelletier/go-toml/v2/unstable"
 )
 
@@ -42,7 +43,7 @@ type node struct {
 	text       string // the content of a string, or the text of another single value
 	parent     *node
 	children   []*node          // of a table or a list
-	names      map[string]*node // the children of a table by their keys
+	names      map[string]*node // the children of a table after the first fewKeys, by their keys
 	keyAt      uint32           // offset of the key, or of the header of a table
 	start, end uint32           // offsets of the value; equal if the table has a header
 	index      uint32           // the position among the children of its parent
@@ -54,8 +55,16 @@ type node struct {
 // maxDepth limits the nesting of values. The schema needs less than 8.
 const maxDepth = 32
 
+// fewKeys is how many keys of a table are searched one by one. For so few, that is faster than a map.
+const fewKeys = 16
+
 // child returns the value with a key in a table, or nil.
-func (n *node) child(name string) *node { return n.names[name] }
+func (n *node) child(name string) *node {
+	if c, found := lists.Find(n.children[:min(len(n.children), fewKeys)], func(c *node) bool { return c.key == name }); found {
+		return c
+	}
+	return n.names[name]
+}
 
 // path returns the name of n for messages: its block, then the keys below that.
 func (n *node) path() string {
@@ -77,15 +86,14 @@ func (n *node) path() string {
 
 // keyText formats a key for a file.
 func keyText(key string) string {
-	if key == "" || strings.ContainsFunc(key, func(r rune) bool { return r > 0x7f || !isBare(byte(r)) }) {
+	if key == "" || strings.TrimLeft(key, bare) != "" {
 		return strconv.Quote(key)
 	}
 	return key
 }
 
-func isBare(c byte) bool {
-	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '_' || c == '-'
-}
+// bare has the characters of a key without quotes.
+const bare = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-"
 
 // whole returns the value of a whole number, and whether n is one.
 func (n *node) whole() (int64, bool) {
@@ -108,7 +116,7 @@ func (n *node) fraction() float64 {
 func (n *node) add(c *node) *node {
 	c.parent, c.index = n, uint32(len(n.children))
 	n.children = append(n.children, c)
-	if n.form == formTable {
+	if n.form == formTable && c.index >= fewKeys {
 		if n.names == nil {
 			n.names = map[string]*node{}
 		}

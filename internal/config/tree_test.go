@@ -220,3 +220,19 @@ func addCorpus(f *testing.F) {
 		}
 	}
 }
+
+func TestTableWithManyKeysFindsEach(t *testing.T) {
+	var text strings.Builder
+	for i := range 2 * fewKeys {
+		fmt.Fprintf(&text, "k%d = %[1]d\n", i)
+	}
+	root, slip := parseTree(text.String())
+	if slip != nil {
+		t.Fatal(slip.what.message)
+	}
+	for i := range 2 * fewKeys {
+		if c := root.child(fmt.Sprint("k", i)); c == nil || c.text != fmt.Sprint(i) {
+			t.Errorf("k%d is %+v", i, c)
+		}
+	}
+}

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/haldir-lb/haldir/internal/lazy"
 )
 
 const unitLegal = `a unit of systemd, as in "wg-quick@wg0.service"`
@@ -11,14 +13,13 @@ const unitLegal = `a unit of systemd, as in "wg-quick@wg0.service"`
 // unitTypes are the types of units that haldir can start and stop.
 func unitTypes() []string { return []string{"service", "target", "socket", "timer", "path", "mount"} }
 
+var unitPattern = lazy.Regexp(`^[\w:.\\@-]+$`)
+
 // parseUnit reads the name of a unit.
 func parseUnit(name string) (string, problem) {
-	illegal := func(r rune) bool {
-		return !strings.ContainsRune("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789:-_.\\@", r)
-	}
 	at := strings.LastIndexByte(name, '.')
 	switch {
-	case name == "" || strings.ContainsFunc(name, illegal) || strings.HasPrefix(name, "-"):
+	case !unitPattern().MatchString(name) || strings.HasPrefix(name, "-"):
 		return "", problem{message: "not the name of a unit", legal: unitLegal}
 	case at < 0 || !slices.Contains(unitTypes(), name[at+1:]):
 		return "", problem{message: "the type of the unit is missing", legal: unitLegal + "; the types are " + list(unitTypes()), suggestion: strconv.Quote(name + ".service")}
