@@ -148,10 +148,8 @@ func isTemplate(text string) bool {
 func isSample(root *statement) bool {
 	instances, servers := root.named("vrrp_instance"), root.named("virtual_server")
 	for _, i := range instances {
-		for _, list := range i.named("virtual_ipaddress") {
-			if slices.ContainsFunc(list.block, func(a *statement) bool { return !strings.HasPrefix(a.name, "192.168.200.1") }) {
-				return false
-			}
+		if slices.ContainsFunc(i.joined("virtual_ipaddress").block, func(a *statement) bool { return !strings.HasPrefix(a.name, "192.168.200.1") }) {
+			return false
 		}
 	}
 	known := []string{"192.168.200.100 443", "10.10.10.2 1358", "10.10.10.3 1358"}

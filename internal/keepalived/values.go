@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/lazy"
 	"github.com/haldir-lb/haldir/internal/lists"
 )
 
@@ -77,14 +78,11 @@ func prefix(s string) (p netip.Prefix, ok bool) {
 	return netip.PrefixFrom(a, a.BitLen()), true
 }
 
+var notInName = lazy.Regexp(`[^\w.-]`)
+
 // nameOf replaces the characters that a name in haldir cannot have.
 func nameOf(s string) string {
-	s = strings.TrimRight(strings.Map(func(r rune) rune {
-		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("._-", r) {
-			return r
-		}
-		return '-'
-	}, s), "-")
+	s = strings.TrimRight(notInName().ReplaceAllString(s, "-"), "-")
 	s = strings.TrimLeft(s, "-._")
 	return s[:min(len(s), 63)]
 }
