@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/netif"
 )
 
@@ -19,9 +20,7 @@ var link = Fault{
 	aim: func(given []string, s control.Status) ([]string, error) {
 		var all []string
 		for _, r := range s.Routers {
-			if !slices.Contains(all, r.Interface) {
-				all = append(all, r.Interface)
-			}
+			all = lists.Include(all, r.Interface)
 		}
 		switch {
 		case len(given) == 1 && !slices.Contains(all, given[0]):

@@ -98,11 +98,7 @@ func commandLine(blockers map[Path][]Blocker, accept ...Match) string {
 				continue
 			}
 			lasting = lasting && (b.Program == "firewalld" || b.Program == "ufw")
-			for _, c := range b.commands(p, accept) {
-				if !slices.Contains(all, c) {
-					all = append(all, c)
-				}
-			}
+			all = lists.Include(all, b.commands(p, accept)...)
 		}
 	}
 	text := strings.Join(all, "; ")

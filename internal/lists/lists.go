@@ -29,3 +29,13 @@ func Find[T any](values []T, matches func(T) bool) (first T, found bool) {
 	}
 	return first, false
 }
+
+// Include returns the values, followed by those of the further ones that they lack.
+func Include[T comparable](values []T, further ...T) []T {
+	for _, v := range further {
+		if !slices.Contains(values, v) {
+			values = append(slices.Clip(values), v)
+		}
+	}
+	return values
+}

@@ -33,3 +33,10 @@ func TestEmptyResultsAreNil(t *testing.T) {
 		t.Errorf("Find returns %d, %t", got, found)
 	}
 }
+
+func TestIncludeAddsEachValueOnce(t *testing.T) {
+	values := []int{1, 4, 0}
+	if got := Include(values[:2], 3, 4, 3); !slices.Equal(got, []int{1, 4, 3}) || values[2] != 0 {
+		t.Errorf("Include returns %v, and leaves %v", got, values)
+	}
+}
