@@ -1,9 +1,7 @@
 package guest
 
 import (
-	"bufio"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -43,11 +41,12 @@ func (f Files) addProgram(name string) error {
 	if _, there := f[path]; there || err != nil {
 		return err
 	}
-	interpreter, err := scriptInterpreter(path)
+	contents, err := os.ReadFile(path)
 	if err != nil {
 		return err
 	}
 	f[path] = path
+	interpreter := scriptInterpreter(string(contents))
 	if interpreter == nil {
 		return f.addLibraries(path)
 	}
@@ -60,24 +59,16 @@ func (f Files) addProgram(name string) error {
 }
 
 // scriptInterpreter returns the programs in the first line of a script: one for "#!/bin/sh", two
-// for "#!/usr/bin/env python3". It returns nil if path is not a script.
-func scriptInterpreter(path string) ([]string, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close()
-	line, err := bufio.NewReader(io.LimitReader(file, 4096)).ReadString('\n')
-	if err != nil && err != io.EOF {
-		return nil, err
-	}
+// for "#!/usr/bin/env python3". It returns nil for other files.
+func scriptInterpreter(contents string) []string {
+	line, _, _ := strings.Cut(contents, "\n")
 	rest, ok := strings.CutPrefix(line, "#!")
 	fields := strings.Fields(rest)
 	if !ok || len(fields) == 0 {
-		return nil, nil
+		return nil
 	}
 	if filepath.Base(fields[0]) == "env" && len(fields) > 1 {
-		return fields[:2], nil
+		return fields[:2]
 	}
-	return fields[:1], nil
+	return fields[:1]
 }

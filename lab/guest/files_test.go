@@ -88,15 +88,7 @@ func TestScriptInterpreter(t *testing.T) {
 		"":                         nil,
 		"#!\n":                     nil,
 	} {
-		file := filepath.Join(t.TempDir(), "script")
-		if err := os.WriteFile(file, []byte(text), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		got, err := scriptInterpreter(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if diff := cmp.Diff(want, got); diff != "" {
+		if diff := cmp.Diff(want, scriptInterpreter(text)); diff != "" {
 			t.Errorf("%q: unexpected programs (-want +got)\n%s", text, diff)
 		}
 	}

@@ -1,7 +1,7 @@
 package guest
 
 import (
-	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -38,16 +38,17 @@ var hostTables = [...]string{
 	"/etc/group", "/etc/ld.so.cache", "/etc/nsswitch.conf", "/etc/passwd", "/etc/protocols", "/etc/services",
 }
 
-// entry is a file, link or directory in the image. Exactly one source is set, or none for a
-// directory.
+// entry is a file, link or directory in the image.
 type entry struct {
-	mode   fs.FileMode
-	host   string // a file of the host
-	text   []byte // contents
-	target string // of a symbolic link
+	mode fs.FileMode
+	host string // the file of the host with the contents, if any
+	text string // otherwise the contents, or the target of a symbolic link
 }
 
-// image is the guest's root file system, by path.
+// symlink returns a symbolic link.
+func symlink(target string) entry { return entry{mode: fs.ModeSymlink | fs.ModePerm, text: target} }
+
+// image is the guest's root file system, by path. It has no entry for the root itself.
 type image map[string]entry
 
 // newImage creates the root file system: executable as init, the kernel's modules, the plan and the
@@ -57,14 +58,14 @@ func newImage(executable string, kernel Kernel, plan wire.Plan, files Files) (im
 	if err != nil {
 		return nil, err
 	}
-	img := image{"/": {mode: fs.ModeDir | 0o755}}
+	img := image{}
 	for _, dir := range merged {
-		img[dir] = entry{mode: fs.ModeSymlink, target: "usr" + dir}
+		img[dir] = symlink("usr" + dir)
 	}
 	for _, dir := range emptyDirs {
 		img.dir(dir)
 	}
-	img["/var/run"] = entry{mode: fs.ModeSymlink, target: "../run"}
+	img["/var/run"] = symlink("../run")
 	needs := Files{}
 	if err := needs.addLibraries(executable); err != nil {
 		return nil, err
@@ -83,10 +84,10 @@ func newImage(executable string, kernel Kernel, plan wire.Plan, files Files) (im
 			}
 		}
 	}
-	img[initPath] = entry{mode: fs.ModeSymlink, target: Self(executable)}
-	img[wire.PlanPath] = entry{mode: 0o644, text: text}
+	img[initPath] = symlink(Self(executable))
+	img[wire.PlanPath] = entry{mode: 0o644, text: string(text)}
 	if _, there := img["/etc/hosts"]; !there {
-		img["/etc/hosts"] = entry{mode: 0o644, text: []byte("127.0.0.1 localhost guest\n::1 localhost\n")}
+		img["/etc/hosts"] = entry{mode: 0o644, text: "127.0.0.1 localhost guest\n::1 localhost\n"}
 	}
 	return img, nil
 }
@@ -99,48 +100,39 @@ func (img image) add(at, host string) error {
 	if !path.IsAbs(at) {
 		return errors.New("not an absolute path")
 	}
-	at = inUsr(path.Clean(at))
 	root, err := filepath.EvalSymlinks(host)
 	if err != nil {
 		return err
 	}
-	return filepath.WalkDir(root, func(file string, d fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		rel, err := filepath.Rel(root, file)
-		if err != nil {
-			return err
-		}
-		return img.addOne(path.Join(at, filepath.ToSlash(rel)), file, d)
-	})
+	return img.copy(inUsr(path.Clean(at)), root)
 }
 
-func (img image) addOne(at, file string, d fs.DirEntry) error {
+// copy adds a file of the host, or a directory with everything below it. It follows no links.
+func (img image) copy(at, file string) error {
+	info, err := os.Lstat(file)
 	switch {
-	case d.IsDir():
-		img.dir(at)
-		return nil
-	case d.Type() == fs.ModeSymlink:
-		target, err := os.Readlink(file)
-		if err != nil {
-			return err
-		}
-		return img.put(at, entry{mode: fs.ModeSymlink, target: target})
-	case d.Type().IsRegular():
-		info, err := d.Info()
-		if err != nil {
-			return err
-		}
+	case err != nil:
+		return err
+	case info.Mode().IsRegular():
 		return img.put(at, entry{mode: info.Mode().Perm(), host: file})
+	case info.Mode().Type() == fs.ModeSymlink:
+		target, err := os.Readlink(file)
+		return cmp.Or(err, img.put(at, symlink(target)))
+	case info.IsDir():
+		img.dir(at)
+		children, err := os.ReadDir(file)
+		for _, child := range children {
+			err = errors.Join(err, img.copy(path.Join(at, child.Name()), filepath.Join(file, child.Name())))
+		}
+		return err
 	}
 	return nil // omit sockets and devices
 }
 
 // put adds an entry and its parents. Adding the same file twice is allowed.
 func (img image) put(at string, e entry) error {
-	if old, there := img[at]; there && (old.host != e.host || old.target != e.target) {
-		return fmt.Errorf("%s already exists, from %s%s", at, old.host, old.target)
+	if old, there := img[at]; there && old != e {
+		return fmt.Errorf("%s already exists, from %s%s", at, old.host, old.text)
 	}
 	img.dir(path.Dir(at))
 	img[at] = e
@@ -168,37 +160,25 @@ func inUsr(at string) string {
 // write writes the image as a cpio archive, parents first, and returns its size. It does not
 // compress the archive, because decompression on the emulated processor takes longer than
 // writing more data on the host.
-func (img image) write(w io.Writer) (int64, error) {
-	archive := cpio.NewWriter(w)
+func (img image) write(w io.Writer) (size int64, err error) {
 	for _, at := range slices.Sorted(maps.Keys(img)) {
-		if at == "/" {
-			continue
+		n, err := img[at].write(w, at)
+		if err != nil {
+			return 0, fmt.Errorf("adding %s to an archive: %w", at, err)
 		}
-		if err := img[at].write(archive, at); err != nil {
-			return 0, err
-		}
+		size += int64(n)
 	}
-	err := archive.Close()
-	return archive.Size(), err
+	n, err := cpio.Write(w, cpio.Trailer, 0, nil)
+	return size + int64(n), err
 }
 
-func (e entry) write(archive *cpio.Writer, at string) error {
-	switch {
-	case e.mode.IsDir():
-		return archive.Dir(at, e.mode)
-	case e.mode.Type() == fs.ModeSymlink:
-		return archive.Symlink(at, e.target)
-	case e.host == "":
-		return archive.File(at, e.mode, int64(len(e.text)), bytes.NewReader(e.text))
+func (e entry) write(w io.Writer, at string) (int, error) {
+	if e.host == "" {
+		return cpio.Write(w, at, e.mode, []byte(e.text))
 	}
-	f, err := os.Open(e.host)
+	contents, err := os.ReadFile(e.host)
 	if err != nil {
-		return err
+		return 0, err
 	}
-	defer f.Close()
-	info, err := f.Stat()
-	if err != nil {
-		return err
-	}
-	return archive.File(at, e.mode, info.Size(), f)
+	return cpio.Write(w, at, e.mode, contents)
 }

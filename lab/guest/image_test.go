@@ -52,14 +52,14 @@ func TestImageHasInitModulesPlanAndFiles(t *testing.T) {
 	}
 	self := Self(executable)
 	for at, want := range map[string]entry{
-		"/init":                                  {mode: os.ModeSymlink, target: self},
-		"/bin":                                   {mode: os.ModeSymlink, target: "usr/bin"},
+		"/init":                                  {mode: os.ModeSymlink | 0o777, text: self},
+		"/bin":                                   {mode: os.ModeSymlink | 0o777, text: "usr/bin"},
 		"/usr/bin/tool":                          {mode: 0o640, host: filepath.Join(data, "sub/file")},
 		"/data/sub":                              {mode: os.ModeDir | 0o755},
 		"/data/sub/file":                         {mode: 0o640, host: filepath.Join(data, "sub/file")},
-		"/data/link":                             {mode: os.ModeSymlink, target: "sub/file"},
+		"/data/link":                             {mode: os.ModeSymlink | 0o777, text: "sub/file"},
 		"/usr/lib/modules/6.1.0/kernel/net/a.ko": {mode: 0o640, host: filepath.Join(kernel.Modules, "kernel/net/a.ko")},
-		wire.PlanPath:                            {mode: 0o644, text: []byte(`{"Modules":["m"],"Hold":false,"Steps":null}`)},
+		wire.PlanPath:                            {mode: 0o644, text: `{"Modules":["m"],"Hold":false,"Steps":null}`},
 	} {
 		if diff := cmp.Diff(want, img[at], cmp.AllowUnexported(entry{})); diff != "" {
 			t.Errorf("%s: unexpected entry (-want +got)\n%s", at, diff)
@@ -69,7 +69,7 @@ func TestImageHasInitModulesPlanAndFiles(t *testing.T) {
 		t.Errorf("%s comes from %q, want %q", self, img[self].host, executable)
 	}
 	for at := range img {
-		if parent := filepath.Dir(at); !img[parent].mode.IsDir() {
+		if parent := filepath.Dir(at); parent != "/" && !img[parent].mode.IsDir() {
 			t.Errorf("%s has no directory", at)
 		}
 	}
@@ -77,7 +77,7 @@ func TestImageHasInitModulesPlanAndFiles(t *testing.T) {
 
 func TestImageRefusesTwoFilesAtOnePlace(t *testing.T) {
 	dir := hostTree(t, "a", "b")
-	img := image{"/": {mode: os.ModeDir}}
+	img := image{}
 	if err := img.add("/bin/x", filepath.Join(dir, "a")); err != nil {
 		t.Fatal(err)
 	}
@@ -97,7 +97,7 @@ func TestImageRefusesTwoFilesAtOnePlace(t *testing.T) {
 
 func TestImageIsTheSameEveryTime(t *testing.T) {
 	dir := hostTree(t, "a", "b", "c/d")
-	img := image{"/": {mode: os.ModeDir}}
+	img := image{}
 	if err := img.add("/x", dir); err != nil {
 		t.Fatal(err)
 	}
@@ -114,7 +114,7 @@ func TestImageIsTheSameEveryTime(t *testing.T) {
 	}
 	at := slices.Sorted(maps.Keys(img))
 	if last := 0; len(at) > 0 {
-		for _, name := range at[1:] {
+		for _, name := range at {
 			i := bytes.Index(first.Bytes(), []byte(name[1:]+"\x00"))
 			if i <= last {
 				t.Errorf("%s is at %d, want it after %d", name, i, last)

@@ -55,6 +55,7 @@ func newDebian(t *testing.T) *debian {
 	for _, program := range []string{"apt-get", "apt-cache", "dpkg-deb", "depmod", qemuProgram} {
 		d.write(t, program, script)
 	}
+	d.write(t, "sync", "#!/bin/sh\n")
 	t.Setenv("PATH", d.dir)
 	t.Setenv("FAKE", d.dir)
 	t.Setenv(CacheVariable, d.cache)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"strings"
 	"time"
@@ -27,13 +28,8 @@ type session struct {
 	ended   <-chan struct{}         // closed by end
 	begin   func() error            // starts the first program after Options.Begin
 
-	ready   bool
-	readyAt time.Time     // on the host's clock
-	guestAt time.Duration // the same time on the guest's clock
+	ready   bool // the guest has booted
 	results []Result
-
-	patience time.Duration // how much longer to wait for the guest; zero means without limit
-	hung     error         // the reason for ending the guest after that
 }
 
 // run boots the guest and returns when it has ended.
@@ -44,7 +40,6 @@ func (s *session) run(parent context.Context, initrd *os.File) ([]Result, error)
 	m := &machine{argv: s.options.qemu(s.kernel), initrd: initrd, kernelLog: s.options.KernelLog}
 	s.ended, s.begin = ctx.Done(), m.begin
 	s.options.Progress.begin("booting Linux " + s.kernel.Release + " under QEMU")
-	s.within(s.options.BootTimeout, fmt.Errorf("%w within %v", ErrBoot, s.options.BootTimeout))
 	err := m.run(ctx, s.converse)
 	switch {
 	case err == nil:
@@ -57,53 +52,69 @@ func (s *session) run(parent context.Context, initrd *os.File) ([]Result, error)
 	return s.results, err
 }
 
-// within sets how long to wait for the guest from now on, and the reason for ending it
-// after that. Zero means without limit.
-func (s *session) within(d time.Duration, reason error) { s.patience, s.hung = d, reason }
-
-// read waits for the next frame. Only this time counts against the guest, not the time
-// that the host takes for a frame, as it may be busy.
-func (s *session) read(frames *gob.Decoder) (f wire.Frame, err error) {
-	if s.patience > 0 {
-		started := time.Now()
-		deadline := time.AfterFunc(s.patience, func() { s.end(s.hung) })
-		defer func() {
-			deadline.Stop()
-			s.patience = max(1, s.patience-time.Since(started))
-		}()
-	}
-	err = frames.Decode(&f)
-	return f, err
-}
-
-// converse reads frames until the guest is done. It returns io.EOF if the guest ends too early.
+// converse follows the guest through its plan. It returns io.EOF if the guest ends too early.
 func (s *session) converse(from io.Reader) error {
 	frames := gob.NewDecoder(from)
-	for {
-		f, err := s.read(frames)
-		switch {
-		case err != nil || f.Done:
+	booted, err := s.await(frames, s.options.BootTimeout, fmt.Errorf("%w within %v", ErrBoot, s.options.BootTimeout))
+	if err != nil {
+		return err
+	}
+	s.ready = true
+	bootedAt := time.Now()
+	if err := s.hold(); err != nil {
+		return err
+	}
+	when := "before its first program"
+	for _, step := range s.plan.Steps {
+		if _, err := s.await(frames, grace, fmt.Errorf("%w %s", ErrHung, when)); err != nil {
 			return err
-		case f.Ready:
-			err = s.onReady(f.Clock)
-		case f.Start:
-			s.onStart()
+		}
+		s.options.OnStart(step)
+		timeout := step.Timeout
+		if timeout > 0 {
+			timeout += grace
+		}
+		ended, err := s.await(frames, timeout, fmt.Errorf("%w: %s has not ended %v after its start", ErrHung, step.Args[0], timeout))
+		if err != nil {
+			return err
+		}
+		s.results = append(s.results, ended.Result)
+		if err := checkClock(time.Since(bootedAt), ended.Clock-booted.Clock); err != nil {
+			return err
+		}
+		s.options.OnResult(ended.Result)
+		when = "after the end of a program"
+	}
+	return nil
+}
+
+// await passes on the guest's output, and returns the next frame that has none. It ends the guest with the reason hung if
+// that takes longer than patience; zero means no limit. Only the waiting counts against the guest, not the time that the
+// host takes for a frame, as it may be busy.
+func (s *session) await(frames *gob.Decoder, patience time.Duration, hung error) (wire.Frame, error) {
+	for patience = cmp.Or(patience, math.MaxInt64); ; {
+		var f wire.Frame
+		started, deadline := time.Now(), time.AfterFunc(patience, func() { s.end(hung) })
+		err := frames.Decode(&f)
+		deadline.Stop()
+		patience -= time.Since(started)
+		switch {
+		case err != nil:
 		case f.Stdout != nil:
 			_, err = s.options.Stdout.Write(f.Stdout)
 		case f.Stderr != nil:
 			_, err = s.options.Stderr.Write(f.Stderr)
-		case f.Exit != nil:
-			err = s.onExit(*f.Exit, f.Clock)
+		default:
+			return f, nil
 		}
 		if err != nil {
-			return err
+			return f, err
 		}
 	}
 }
 
-func (s *session) onReady(clock time.Duration) error {
-	s.ready, s.readyAt, s.guestAt = true, time.Now(), clock
-	s.within(grace, fmt.Errorf("%w before its first program", ErrHung))
+// hold waits for Options.Begin, and then lets the guest run its programs.
+func (s *session) hold() error {
 	if s.options.Begin == nil {
 		return nil
 	}
@@ -113,26 +124,6 @@ func (s *session) onReady(clock time.Duration) error {
 	case <-s.ended:
 		return context.Canceled
 	}
-}
-
-func (s *session) onStart() {
-	step := s.plan.Steps[len(s.results)]
-	timeout := step.Timeout
-	if timeout > 0 {
-		timeout += grace
-	}
-	s.within(timeout, fmt.Errorf("%w: %s has not ended %v after its start", ErrHung, step.Args[0], timeout))
-	s.options.OnStart(step)
-}
-
-func (s *session) onExit(r Result, clock time.Duration) error {
-	s.results = append(s.results, r)
-	if err := checkClock(time.Since(s.readyAt), clock-s.guestAt); err != nil {
-		return err
-	}
-	s.within(grace, fmt.Errorf("%w after the end of a program", ErrHung))
-	s.options.OnResult(r)
-	return nil
 }
 
 // checkClock returns an error if the guest's clock is faster than the host's. A slower one is

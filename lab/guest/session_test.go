@@ -30,10 +30,10 @@ func sent(t *testing.T, frames ...wire.Frame) *bytes.Buffer {
 }
 
 func ended(clock time.Duration, r Result) wire.Frame {
-	return wire.Frame{Exit: &r, Clock: clock}
+	return wire.Frame{Result: r, Clock: clock}
 }
 
-var ready, start = wire.Frame{Ready: true}, wire.Frame{Start: true}
+var ready, start = wire.Frame{}, wire.Frame{}
 
 func newSession(t *testing.T, stdout, stderr io.Writer) *session {
 	t.Helper()
@@ -48,7 +48,7 @@ func newSession(t *testing.T, stdout, stderr io.Writer) *session {
 func TestConverseCollectsOutputAndResults(t *testing.T) {
 	want := []Result{{Name: "first", Status: 3}, {Name: "second", Signal: 9, TimedOut: true, Took: 2 * time.Second}}
 	frames := sent(t, ready, start, wire.Frame{Stdout: []byte("\x1b[1mone\r")}, wire.Frame{Stderr: []byte("two\n")}, ended(0, want[0]),
-		start, wire.Frame{Stdout: []byte("three")}, ended(0, want[1]), wire.Frame{Done: true})
+		start, wire.Frame{Stdout: []byte("three")}, ended(0, want[1]))
 	var stdout, stderr bytes.Buffer
 	s := newSession(t, &stdout, &stderr)
 	if err := s.converse(frames); err != nil {
@@ -70,12 +70,11 @@ func TestConverseRefuses(t *testing.T) {
 		"an early end": {sent(t, ready), io.EOF},
 		"a cut frame":  {bytes.NewBuffer(sent(t, ready).Bytes()[:20]), io.ErrUnexpectedEOF},
 		"a clock that is fast": {
-			sent(t, wire.Frame{Ready: true, Clock: time.Second}, start, ended(11*time.Second, Result{})), ErrClock,
+			sent(t, wire.Frame{Clock: time.Second}, start, ended(11*time.Second, Result{})), ErrClock,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSession(t, nil, nil)
-			s.readyAt = time.Now()
 			if err := s.converse(test.frames); !errors.Is(err, test.want) {
 				t.Errorf("converse = %v, want %v", err, test.want)
 			}
@@ -180,7 +179,7 @@ func TestGuestWaitsForBegin(t *testing.T) {
 			t.Error("the plan does not make the guest wait")
 		}
 		result := make(chan error)
-		boot := func() { result <- s.onReady(0) }
+		boot := func() { result <- s.hold() }
 		go boot()
 		synctest.Wait()
 		if started {

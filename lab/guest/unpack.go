@@ -75,7 +75,9 @@ func unpackKernel(ctx context.Context, deb, dir string) error {
 	if _, err := run(ctx, "", depmod, "-b", dir, release); err != nil {
 		return err
 	}
-	return syncDir(dir)
+	// Write the files to the disk, so that a later rename never exposes a partial tree.
+	_, err = run(ctx, "", "sync", "--file-system", dir)
+	return err
 }
 
 // wanted reports whether to keep a file of the modules.
@@ -101,19 +103,4 @@ func simplify(ctx context.Context, file string) error {
 		return err
 	}
 	return os.Truncate(file, int64(len(withoutSignature(module))))
-}
-
-// syncDir writes all files below dir to the disk, so that a later rename never exposes a partial
-// tree.
-func syncDir(dir string) error {
-	return filepath.WalkDir(dir, func(file string, _ fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		f, err := os.Open(file)
-		if err != nil {
-			return err
-		}
-		return errors.Join(f.Sync(), f.Close())
-	})
 }

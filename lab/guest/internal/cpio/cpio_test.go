@@ -3,6 +3,8 @@ package cpio_test
 import (
 	"bytes"
 	"io"
+	"io/fs"
+	"math"
 	"os/exec"
 	"strings"
 	"testing"
@@ -15,27 +17,25 @@ import (
 func archive(t *testing.T) []byte {
 	t.Helper()
 	var out bytes.Buffer
-	w := cpio.NewWriter(&out)
-	for _, err := range []error{
-		w.Dir("/etc", 0o755),
-		w.File("/etc/odd", 0o640, 5, strings.NewReader("hello")),
-		w.Symlink("/link", "etc/odd"),
-		w.Close(),
-	} {
-		if err != nil {
+	write := func(name string, mode fs.FileMode, contents string) {
+		if _, err := cpio.Write(&out, name, mode, []byte(contents)); err != nil {
 			t.Fatal(err)
 		}
 	}
+	write("/etc", fs.ModeDir|0o755, "")
+	write("/etc/odd", 0o640, "hello")
+	write("/link", fs.ModeSymlink|0o777, "etc/odd")
+	write(cpio.Trailer, 0, "")
 	return out.Bytes()
 }
 
 func TestWriterWritesTheseBytes(t *testing.T) {
 	field := func(values ...string) string { return "070701" + strings.Join(values, "") }
 	const zero = "00000000"
-	want := field("00000001", "000041ed", zero, zero, "00000002", zero, "00000000", zero, zero, zero, zero, "00000004", zero) + "etc\x00\x00\x00" +
-		field("00000002", "000081a0", zero, zero, "00000001", zero, "00000005", zero, zero, zero, zero, "00000008", zero) + "etc/odd\x00\x00\x00" + "hello\x00\x00\x00" +
-		field("00000003", "0000a1ff", zero, zero, "00000001", zero, "00000007", zero, zero, zero, zero, "00000005", zero) + "link\x00\x00" + "etc/odd\x00" +
-		field(zero, zero, zero, zero, "00000001", zero, zero, zero, zero, zero, zero, "0000000b", zero) + "TRAILER!!!\x00" + "\x00\x00\x00"
+	want := field(zero, "000041ed", zero, zero, "00000001", zero, "00000000", zero, zero, zero, zero, "00000004", zero) + "etc\x00\x00\x00" +
+		field(zero, "000081a0", zero, zero, "00000001", zero, "00000005", zero, zero, zero, zero, "00000008", zero) + "etc/odd\x00\x00\x00" + "hello\x00\x00\x00" +
+		field(zero, "0000a1ff", zero, zero, "00000001", zero, "00000007", zero, zero, zero, zero, "00000005", zero) + "link\x00\x00" + "etc/odd\x00" +
+		field(zero, "00008000", zero, zero, "00000001", zero, zero, zero, zero, zero, zero, "0000000b", zero) + "TRAILER!!!\x00" + "\x00\x00\x00"
 	if diff := cmp.Diff(want, string(archive(t))); diff != "" {
 		t.Errorf("unexpected archive (-want +got)\n%s", diff)
 	}
@@ -60,11 +60,13 @@ func TestCpioProgramAgrees(t *testing.T) {
 	}
 }
 
-func TestFileRefusesAShortReaderAndAHugeSize(t *testing.T) {
-	if err := cpio.NewWriter(io.Discard).File("a", 0o644, 6, strings.NewReader("short")); err == nil {
-		t.Error("a reader with 5 of 6 bytes was accepted")
+func TestWriteRefusesAHugeFile(t *testing.T) {
+	size := int64(1 << 32)
+	if size > math.MaxInt {
+		t.Skip("a slice cannot be that long")
 	}
-	if err := cpio.NewWriter(io.Discard).File("a", 0o644, 1<<32, strings.NewReader("")); err == nil || !strings.Contains(err.Error(), "4294967295") {
+	// The slice is never touched, so it takes no memory.
+	if _, err := cpio.Write(io.Discard, "a", 0o644, make([]byte, size)); err == nil || !strings.Contains(err.Error(), "4294967295") {
 		t.Errorf("a file of 4 GiB = %v, want the limit named", err)
 	}
 }

@@ -51,7 +51,7 @@ func run() error {
 		return err
 	}
 	host := gob.NewEncoder(file)
-	if err := host.Encode(wire.Frame{Ready: true, Clock: clock()}); err != nil {
+	if err := host.Encode(wire.Frame{Clock: clock()}); err != nil {
 		return err
 	}
 	if plan.Hold {
@@ -60,9 +60,6 @@ func run() error {
 		}
 	}
 	if err := runSteps(host, plan.Steps); err != nil {
-		return err
-	}
-	if err := host.Encode(wire.Frame{Done: true}); err != nil {
 		return err
 	}
 	time.Sleep(endWait)

@@ -19,12 +19,12 @@ const quitGrace = 3 * time.Second
 // runSteps runs the steps in order, and continues after a failed one.
 func runSteps(host *gob.Encoder, steps []wire.Step) error {
 	for _, step := range steps {
-		if err := host.Encode(wire.Frame{Start: true}); err != nil {
+		if err := host.Encode(wire.Frame{Clock: clock()}); err != nil {
 			return err
 		}
 		result := runStep(host, step)
 		result.Name = step.Name
-		if err := host.Encode(wire.Frame{Exit: &result, Clock: clock()}); err != nil {
+		if err := host.Encode(wire.Frame{Result: result, Clock: clock()}); err != nil {
 			return err
 		}
 	}

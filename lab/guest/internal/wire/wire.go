@@ -35,15 +35,12 @@ type Step struct {
 	Timeout time.Duration // 0 means no limit
 }
 
-// Frame is a message of init. One of its fields is set, besides Clock.
+// Frame is a message of init. Apart from output, init sends one when it has booted and loaded its modules, and one at the
+// start and at the end of each step.
 type Frame struct {
-	Ready          bool    // the guest has booted and loaded its modules
-	Start          bool    // the next step begins
-	Stdout, Stderr []byte  // of the step
-	Exit           *Result // the step has ended
-	Done           bool    // all steps have ended
-
-	Clock time.Duration // with Ready and Exit, the guest's monotonic clock
+	Stdout, Stderr []byte        // of the running step
+	Result         Result        // at the end of a step
+	Clock          time.Duration // the guest's monotonic clock, except with output
 }
 
 // Result is the result of a step.
