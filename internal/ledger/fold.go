@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 )
@@ -139,7 +140,7 @@ func (l *Ledger) endEpisode() {
 // Reports books all open requests, pending ones as lost, and returns the report of every phase. The ledger must
 // not be used afterwards.
 func (l *Ledger) Reports() []Report {
-	l.bookOldest(len(l.open))
+	l.settle(math.MaxInt64)
 	if l.episode != nil {
 		l.endEpisode()
 	}

@@ -5,6 +5,7 @@ package ledger
 
 import (
 	"slices"
+	"sync"
 	"time"
 )
 
@@ -21,16 +22,16 @@ const (
 	Wrong // an unexpected answer, such as an error page
 )
 
-// Ledger records the requests of one stream. Its methods must be called in the order of the events, and not
-// concurrently. Times are offsets from the beginning of the ledger. Requests are numbered from 0.
+// Ledger records the requests of one stream. Its methods are safe for concurrent use.
+// Times are offsets from the beginning of the ledger. Requests are numbered from 0.
 type Ledger struct {
 	stream  string
 	begin   time.Time
 	timeout time.Duration
 
-	open    []record // requests from number first on, which are not booked yet
-	first   uint64
-	servers map[string]bool
+	mu    sync.Mutex
+	open  []record // requests from number first on, which are not booked yet
+	first uint64
 
 	phases  []*phase
 	booking int           // index of the phase of the last booked request
@@ -51,83 +52,73 @@ type record struct {
 
 // New returns an empty ledger in the phase "start". Requests without an answer after the timeout are lost.
 func New(stream string, begin time.Time, timeout time.Duration) *Ledger {
-	l := &Ledger{stream: stream, begin: begin, timeout: timeout, servers: make(map[string]bool), good: -1}
+	l := &Ledger{stream: stream, begin: begin, timeout: timeout, good: -1}
 	l.Mark("start")
 	return l
 }
 
-// Sent records the next request, which was sent late by the given time, and returns its number.
-func (l *Ledger) Sent(at, late time.Duration) uint64 {
-	seq := l.Next()
+// Sent records the next request and returns its number. late is how late it was sent, and skipped how many requests
+// were not sent at all for that reason.
+func (l *Ledger) Sent(at, late time.Duration, skipped uint64) uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	seq := l.next()
 	l.open = append(l.open, record{sent: at, late: late})
+	l.current().Skipped += skipped
 	t := l.tick(at)
 	t.Sent++
 	t.Late = max(t.Late, late)
 	return seq
 }
 
-// Next returns the number of the next request.
-func (l *Ledger) Next() uint64 { return l.first + uint64(len(l.open)) }
+// next returns the number of the next request.
+func (l *Ledger) next() uint64 { return l.first + uint64(len(l.open)) }
 
-// Answer records an answer of a server to request seq. ttl is 0 if it is unknown.
-func (l *Ledger) Answer(seq uint64, at time.Duration, server string, ttl uint8) {
+// Done records the outcome of request seq. server and ttl describe an answer; ttl is 0 if it is unknown.
+func (l *Ledger) Done(seq uint64, at time.Duration, outcome Outcome, server string, ttl uint8) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	r := l.record(seq)
 	switch {
-	case r == nil && seq >= l.first:
-		// Ignore it: there was no such request.
-	case r == nil || at-r.sent > l.timeout:
+	case outcome == Pending, seq >= l.next():
+		// Ignore it: there is no outcome, or no such request.
+	case outcome == Answered && (r == nil || at-r.sent > l.timeout):
 		l.current().TooLate++
+	case r == nil:
+		// The request was already booked as lost.
 	case r.outcome != Pending:
 		l.current().Duplicates++
-	default:
-		if !l.servers[server] && len(l.servers) >= maxServers {
-			server = "(others)"
-		}
-		l.servers[server] = true
+	case outcome == Answered:
 		r.outcome, r.done, r.server, r.ttl = Answered, at, server, ttl
 		l.tick(r.sent).Answered[server]++
-	}
-}
-
-// Fail records that request seq has failed.
-func (l *Ledger) Fail(seq uint64, at time.Duration, outcome Outcome) {
-	if r := l.record(seq); r != nil && r.outcome == Pending {
-		r.outcome, r.done = outcome, at
+	default:
+		r.outcome = outcome
 		l.tick(r.sent).Failed++
 	}
 }
 
-// Skip records that n requests were not sent at all.
-func (l *Ledger) Skip(n uint64) { l.current().Skipped += n }
-
 // Mark starts a new phase with the next request.
 func (l *Ledger) Mark(name string) {
-	l.phases = append(l.phases, &phase{Report: Report{Stream: l.stream, Phase: name}, first: l.Next()})
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.phases = append(l.phases, &phase{Report: Report{Stream: l.stream, Phase: name}, first: l.next()})
 }
 
-// Settle books the requests whose timeout has passed. Answered requests wait for that too, so that duplicate
+// settle books the requests whose timeout has passed. Answered requests wait for that too, so that duplicate
 // answers are recognised.
-func (l *Ledger) Settle(now time.Duration) {
-	n := 0
-	for n < len(l.open) && now-l.open[n].sent > l.timeout {
-		n++
+func (l *Ledger) settle(now time.Duration) {
+	for len(l.open) > 0 && now-l.open[0].sent > l.timeout {
+		l.book(l.open[0])
+		l.open, l.first = l.open[1:], l.first+1
 	}
-	l.bookOldest(n)
 }
 
-// bookOldest books the first n open requests.
-func (l *Ledger) bookOldest(n int) {
-	for _, r := range l.open[:n] {
-		l.book(r)
-		l.first++
-	}
-	l.open = slices.Delete(l.open, 0, n)
-}
-
-// Waiting reports whether a request with a number below next is still pending.
-func (l *Ledger) Waiting(next uint64) bool {
+// Waiting reports whether a request before the latest Mark is still pending.
+func (l *Ledger) Waiting() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	i := slices.IndexFunc(l.open, func(r record) bool { return r.outcome == Pending })
-	return i >= 0 && l.first+uint64(i) < next
+	return i >= 0 && l.first+uint64(i) < l.phases[len(l.phases)-1].first
 }
 
 // record returns an open request, or nil.
@@ -137,9 +128,6 @@ func (l *Ledger) record(seq uint64) *record {
 	}
 	return &l.open[seq-l.first]
 }
-
-// maxServers limits the number of names, because other hosts could invent any number of them.
-const maxServers = 250
 
 // current returns the phase of the last booked request.
 func (l *Ledger) current() *phase { return l.phases[l.booking] }

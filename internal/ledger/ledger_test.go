@@ -15,17 +15,17 @@ func story(l *Ledger, script string) {
 	at := time.Duration(0)
 	for _, c := range script {
 		if c != ' ' {
-			seq := l.Sent(at, 0)
+			seq := l.Sent(at, 0, 0)
 			switch c {
 			case '.':
 			case 'r':
-				l.Fail(seq, at+ms, Refused)
+				l.Done(seq, at+ms, Refused, "", 0)
 			case 'x':
-				l.Fail(seq, at+ms, Reset)
+				l.Done(seq, at+ms, Reset, "", 0)
 			case 'u':
-				l.Fail(seq, at, Unsent)
+				l.Done(seq, at, Unsent, "", 0)
 			default:
-				l.Answer(seq, at+ms/2, string(c), 63)
+				l.Done(seq, at+ms/2, Answered, string(c), 63)
 			}
 		}
 		at += ms
@@ -131,9 +131,9 @@ func TestPhasesDivideTheRequests(t *testing.T) {
 		if i == 20 {
 			l.Mark("after")
 		}
-		seq := l.Sent(time.Duration(i)*ms, 0)
+		seq := l.Sent(time.Duration(i)*ms, 0, 0)
 		if i < 8 || i >= 22 {
-			l.Answer(seq, time.Duration(i)*ms, "a", 0)
+			l.Done(seq, time.Duration(i)*ms, Answered, "a", 0)
 		}
 	}
 	l.Mark("empty")
@@ -162,16 +162,16 @@ func TestPhasesDivideTheRequests(t *testing.T) {
 
 func TestLateAndDuplicateAnswersAreCounted(t *testing.T) {
 	l := New("udp", begin, 10*ms)
-	a := l.Sent(0, 0)
-	b := l.Sent(ms, 0)
-	c := l.Sent(2*ms, 0)
-	l.Answer(b, 3*ms, "x", 0)
-	l.Answer(a, 4*ms, "x", 0) // arrives after the answer to a later request
-	l.Answer(a, 5*ms, "x", 0) // a duplicate
-	l.Answer(c, 13*ms, "x", 0)
-	l.Settle(20 * ms)
-	l.Answer(c, 21*ms, "x", 0)
-	l.Answer(99, 21*ms, "x", 0) // an unknown request
+	a := l.Sent(0, 0, 0)
+	b := l.Sent(ms, 0, 0)
+	c := l.Sent(2*ms, 0, 0)
+	l.Done(b, 3*ms, Answered, "x", 0)
+	l.Done(a, 4*ms, Answered, "x", 0) // arrives after the answer to a later request
+	l.Done(a, 5*ms, Answered, "x", 0) // a duplicate
+	l.Done(c, 13*ms, Answered, "x", 0)
+	l.Ticks(20 * ms)
+	l.Done(c, 21*ms, Answered, "x", 0)
+	l.Done(99, 21*ms, Answered, "x", 0) // an unknown request
 	r := only(t, l)
 	if r.Answered != 2 || r.Lost != 1 || r.Duplicates != 1 || r.TooLate != 2 {
 		t.Errorf("account = %+v, want 2 answered, 1 lost, 1 duplicate, 2 too late", r)
@@ -185,8 +185,8 @@ func TestLedgerForgetsCompletedRequests(t *testing.T) {
 	l := New("udp", begin, 10*ms)
 	for i := range 10_000 {
 		at := time.Duration(i) * ms
-		l.Answer(l.Sent(at, 0), at, "a", 0)
-		l.Settle(at)
+		l.Done(l.Sent(at, 0, 0), at, Answered, "a", 0)
+		l.Ticks(at)
 		if len(l.open) > 11 {
 			t.Fatalf("%d requests are kept, want those of the last 10 ms", len(l.open))
 		}
@@ -196,28 +196,17 @@ func TestLedgerForgetsCompletedRequests(t *testing.T) {
 	}
 }
 
-func TestNumberOfServerNamesIsLimited(t *testing.T) {
-	l := New("udp", begin, time.Second)
-	for i := range 1000 {
-		l.Answer(l.Sent(0, 0), 0, string(rune('a'+i)), 0)
-	}
-	r := only(t, l)
-	if len(r.Servers) > 256 || r.Answered != 1000 {
-		t.Errorf("%d servers for %d answers, want at most 256 for 1000", len(r.Servers), r.Answered)
-	}
-}
-
 func TestTicksReportEachTenthOfASecondOnce(t *testing.T) {
 	l := New("udp", begin, time.Second)
-	x := l.Sent(10*ms, ms)
-	y := l.Sent(20*ms, 3*ms)
-	z := l.Sent(110*ms, 0)
-	l.Answer(x, 11*ms, "a", 0)
-	l.Fail(y, 21*ms, Refused)
+	x := l.Sent(10*ms, ms, 0)
+	y := l.Sent(20*ms, 3*ms, 0)
+	z := l.Sent(110*ms, 0, 0)
+	l.Done(x, 11*ms, Answered, "a", 0)
+	l.Done(y, 21*ms, Refused, "", 0)
 	if got := l.Ticks(199 * ms); len(got) != 0 {
 		t.Errorf("ticks at 199 ms = %+v, want none yet", got)
 	}
-	l.Answer(z, 150*ms, "b", 0)
+	l.Done(z, 150*ms, Answered, "b", 0)
 	got := l.Ticks(350 * ms)
 	if len(got) != 2 {
 		t.Fatalf("ticks at 350 ms = %+v, want two", got)

@@ -11,7 +11,6 @@ type Pacer struct {
 	period  time.Duration
 	due     time.Duration // of the next request
 	soonest time.Duration // half a period after the last request
-	skipped uint64
 }
 
 // NewPacer returns a pacer for rate requests per second, at least 1. The first request is due at begin.
@@ -23,18 +22,15 @@ func NewPacer(begin time.Duration, rate int) *Pacer {
 func (p *Pacer) Next() time.Duration { return max(p.due, p.soonest) }
 
 // Sent records that the next request was sent at now, and returns how late that was. If it is more than a second
-// late, the requests that were due in the meantime are skipped.
-func (p *Pacer) Sent(now time.Duration) (late time.Duration) {
+// late, the requests that were due in the meantime are skipped, and it returns their number too.
+func (p *Pacer) Sent(now time.Duration) (late time.Duration, skipped uint64) {
 	late = max(now-p.due, 0)
 	p.due += p.period
 	p.soonest = now + p.period/2
 	if behind := now - p.due; behind > maxBacklog {
 		missed := behind / p.period
-		p.skipped += uint64(missed)
+		skipped = uint64(missed)
 		p.due += missed * p.period
 	}
-	return late
+	return late, skipped
 }
-
-// Skipped returns how many requests were skipped.
-func (p *Pacer) Skipped() uint64 { return p.skipped }

@@ -13,7 +13,7 @@ func TestPacerKeepsToTheClockWithoutDrift(t *testing.T) {
 			t.Fatalf("request %d is due at %v, want %v", i, got, want)
 		}
 		// Delays do not add up: each request stays due at its original time.
-		if late := p.Sent(want + 300*time.Microsecond); late != 300*time.Microsecond {
+		if late, _ := p.Sent(want + 300*time.Microsecond); late != 300*time.Microsecond {
 			t.Fatalf("lateness of request %d = %v, want 300µs", i, late)
 		}
 	}
@@ -24,7 +24,10 @@ func TestPacerCatchesUpAtTwiceThePace(t *testing.T) {
 	p.Sent(0)
 	now := 50 * time.Millisecond // after a delay, requests 1 to 50 are overdue
 	sent := 0
-	for late := p.Sent(now); late > 0; late = p.Sent(now) {
+	for late, skipped := p.Sent(now); late > 0; late, skipped = p.Sent(now) {
+		if skipped != 0 {
+			t.Errorf("skipped = %d, want 0", skipped)
+		}
 		next := p.Next()
 		if d := next - now; d != 500*time.Microsecond {
 			t.Fatalf("next request %v after one that was late by %v, want 500µs", d, late)
@@ -38,19 +41,17 @@ func TestPacerCatchesUpAtTwiceThePace(t *testing.T) {
 	if sent < 95 || sent > 100 {
 		t.Errorf("caught up after %d requests, want twice the 50 overdue less a few", sent)
 	}
-	if p.Skipped() != 0 {
-		t.Errorf("skipped = %d, want 0", p.Skipped())
-	}
 }
 
 func TestPacerSkipsRequestsAfterLongDelay(t *testing.T) {
 	p := NewPacer(0, 1000)
 	p.Sent(0)
-	if late := p.Sent(3 * time.Second); late != 3*time.Second-time.Millisecond {
+	late, skipped := p.Sent(3 * time.Second)
+	if late != 3*time.Second-time.Millisecond {
 		t.Errorf("lateness = %v, want 2.999s", late)
 	}
-	if p.Skipped() != 2998 {
-		t.Errorf("skipped = %d, want 2998: those due at 2 ms to 2999 ms", p.Skipped())
+	if skipped != 2998 {
+		t.Errorf("skipped = %d, want 2998: those due at 2 ms to 2999 ms", skipped)
 	}
 	p.Sent(p.Next())
 	if got, want := p.Next(), 3*time.Second+time.Millisecond; got != want {

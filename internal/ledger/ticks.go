@@ -18,8 +18,11 @@ func (l *Ledger) tick(sent time.Duration) *Tick {
 	return &l.ticks[i]
 }
 
-// Ticks returns the ticks that were completed since the last call.
+// Ticks returns the ticks that were completed since the last call. It also books old requests, which frees their memory.
 func (l *Ledger) Ticks(now time.Duration) []Tick {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.settle(now)
 	l.tick(now) // there are also ticks without requests
 	n := max(0, int(now/TickLength)-1-l.ticked)
 	done := l.ticks[:n:n]

@@ -15,64 +15,9 @@ import (
 // request is the payload of each UDP request. Responders answer nothing else, and so never one another's answers.
 const request = "haldir lab: who are you?"
 
-// stream records the requests that a probe sends.
-type stream struct {
-	begin time.Time
-
-	mu      sync.Mutex
-	ledger  *ledger.Ledger
-	skipped uint64
-}
-
-// elapsed returns the current time as an offset in the ledger.
-func (s *stream) elapsed() time.Duration { return time.Since(s.begin) }
-
-// Sent implements probe.Recorder.
-func (s *stream) Sent(at, late time.Duration, skipped uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.ledger.Sent(at, late)
-	s.ledger.Skip(skipped - s.skipped)
-	s.skipped = skipped
-}
-
-// Done implements probe.Recorder.
-func (s *stream) Done(seq uint64, at time.Duration, outcome ledger.Outcome, server string, ttl uint8) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if outcome == ledger.Answered {
-		s.ledger.Answer(seq, at, server, ttl)
-	} else {
-		s.ledger.Fail(seq, at, outcome)
-	}
-}
-
-// ticked returns the ticks that were completed since the last call.
-func (s *stream) ticked() []Tick {
-	now := s.elapsed()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.ledger.Settle(now)
-	return s.ledger.Ticks(now)
-}
-
-// mark begins a phase and returns the number of its first request.
-func (s *stream) mark(phase string) uint64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.ledger.Mark(phase)
-	return s.ledger.Next()
-}
-
-func (s *stream) waiting(next uint64) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.ledger.Waiting(next)
-}
-
 // Client is a running client. Its methods are safe for concurrent use.
 type Client struct {
-	streams []*stream
+	streams []*ledger.Ledger
 	sending context.Context // ends with Close, Stop or an error
 	end     context.CancelCauseFunc
 	ended   chan struct{} // closed when every request has an outcome
@@ -94,7 +39,7 @@ func Start(cfg ClientConfig, namespace string, watch func(Tick)) (*Client, error
 	var running sync.WaitGroup
 	for _, to := range cfg.Streams {
 		// The probe applies the timeout. The ledger allows more time, because a delayed probe reads answers late.
-		s := &stream{ledger: ledger.New(to.Name(), begin, 2*cfg.Timeout), begin: begin}
+		s := ledger.New(to.Name(), begin, 2*cfg.Timeout)
 		c.streams = append(c.streams, s)
 		target := probe.Target{Address: to.Target, Protocol: to.Protocol, Rate: to.Rate, Who: "line"}
 		if to.Protocol == "udp" {
@@ -107,7 +52,7 @@ func Start(cfg ClientConfig, namespace string, watch func(Tick)) (*Client, error
 			}
 		})
 	}
-	running.Go(func() { c.report(watch) })
+	running.Go(func() { c.report(begin, watch) })
 	go func() {
 		running.Wait()
 		close(c.ended)
@@ -116,10 +61,10 @@ func Start(cfg ClientConfig, namespace string, watch func(Tick)) (*Client, error
 }
 
 // report reports ticks until the client ends.
-func (c *Client) report(watch func(Tick)) {
+func (c *Client) report(begin time.Time, watch func(Tick)) {
 	for wake.After(c.sending, ledger.TickLength/2) == nil {
 		for _, s := range c.streams {
-			for _, t := range s.ticked() {
+			for _, t := range s.Ticks(time.Since(begin)) {
 				if watch != nil {
 					watch(t)
 				}
@@ -161,12 +106,11 @@ func (c *Client) Until(ctx context.Context, stream, what string, condition func(
 func (c *Client) Mark(ctx context.Context, phase string) error {
 	ctx, cancel := context.WithTimeout(ctx, ledger.Calm)
 	defer cancel()
-	first := make([]uint64, len(c.streams))
-	for i, s := range c.streams {
-		first[i] = s.mark(phase)
+	for _, s := range c.streams {
+		s.Mark(phase)
 	}
-	for i, s := range c.streams {
-		for s.waiting(first[i]) && ctx.Err() == nil {
+	for _, s := range c.streams {
+		for s.Waiting() && ctx.Err() == nil {
 			time.Sleep(ledger.TickLength / 10)
 		}
 	}
@@ -193,7 +137,7 @@ func (c *Client) Stop(ctx context.Context) ([]Report, error) {
 	}
 	var reports []Report
 	for _, s := range c.streams {
-		reports = append(reports, s.ledger.Reports()...)
+		reports = append(reports, s.Reports()...)
 	}
 	return reports, nil
 }

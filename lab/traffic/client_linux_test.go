@@ -22,15 +22,15 @@ func TestMarkWaitsForPendingRequests(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				now := time.Now()
-				s := &stream{ledger: ledger.New("udp", now, time.Second), begin: now}
-				seq := s.ledger.Sent(0, 0)
+				s := ledger.New("udp", now, time.Second)
+				seq := s.Sent(0, 0, 0)
 				if test.answered != 0 {
-					time.AfterFunc(test.answered, func() { s.Done(seq, s.elapsed(), ledger.Answered, "a", 0) })
+					time.AfterFunc(test.answered, func() { s.Done(seq, time.Since(now), ledger.Answered, "a", 0) })
 				}
-				if err := (&Client{streams: []*stream{s}}).Mark(t.Context(), "next"); err != nil {
+				if err := (&Client{streams: []*ledger.Ledger{s}}).Mark(t.Context(), "next"); err != nil {
 					t.Error(err)
 				}
-				if got := s.elapsed(); got < test.want || got > test.want+ledger.TickLength/10 {
+				if got := time.Since(now); got < test.want || got > test.want+ledger.TickLength/10 {
 					t.Errorf("Mark returns after %v, want %v", got, test.want)
 				}
 			})

@@ -26,8 +26,8 @@ const (
 type record struct {
 	sent, late, done time.Duration
 	outcome          ledger.Outcome
-	server           uint8 // index of servers, from 1; 0 if unknown
-	ttl              uint8 // of a UDP answer, if there is a recorder
+	server           string // empty if unknown
+	ttl              uint8  // of a UDP answer, if there is a ledger
 }
 
 // book records all requests to one target.
@@ -37,26 +37,16 @@ type book struct {
 	errors  []string // one of each kind
 }
 
-func (b *book) server(name string) uint8 {
-	if name == "" {
-		return 0
+// server returns the name under which to count the answers of a server. All its records share that string.
+func (b *book) server(name string) string {
+	if i := slices.Index(b.servers, name); i >= 0 {
+		return b.servers[i]
 	}
-	if len(b.servers) >= maxServers && !slices.Contains(b.servers, name) {
-		name = "others"
+	if name != "" && len(b.servers) >= maxServers {
+		return "others"
 	}
-	i := slices.Index(b.servers, name)
-	if i < 0 {
-		i, b.servers = len(b.servers), append(b.servers, name)
-	}
-	return uint8(i + 1)
-}
-
-// name returns the name of the server with this index.
-func (b *book) name(server uint8) string {
-	if server == 0 {
-		return ""
-	}
-	return b.servers[server-1]
+	b.servers = append(b.servers, name)
+	return name
 }
 
 func (b *book) explain(why string) {
@@ -112,13 +102,7 @@ func (b *book) account(t Target, begin time.Time, times []blind) report.Stream {
 			s.Unmeasured++
 			continue
 		}
-		switch seq := l.Sent(r.sent, r.late); r.outcome {
-		case ledger.Pending:
-		case ledger.Answered:
-			l.Answer(seq, r.done, b.name(r.server), 0)
-		default:
-			l.Fail(seq, r.done, r.outcome)
-		}
+		l.Done(l.Sent(r.sent, r.late, 0), r.done, r.outcome, r.server, 0)
 	}
 	s.Add(l.Reports()[0])
 	s.Sent += s.Unmeasured

@@ -120,3 +120,13 @@ func TestAnswers(t *testing.T) {
 		})
 	}
 }
+
+func TestNumberOfServerNamesIsLimited(t *testing.T) {
+	b := &book{}
+	for i := range 1000 {
+		b.records = append(b.records, record{outcome: ledger.Answered, server: b.server(string(rune('a' + i)))})
+	}
+	if s := b.account(Target{}, begin, nil); len(s.Servers) != maxServers+1 || s.Answered != 1000 {
+		t.Errorf("%d servers for %d answers, want %d for 1000", len(s.Servers), s.Answered, maxServers+1)
+	}
+}

@@ -6,12 +6,12 @@ import (
 	"io"
 	"net"
 	"slices"
-	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/internal/drill/report"
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 const (
@@ -20,18 +20,13 @@ const (
 	mute       = 3 * time.Second
 )
 
-// lasting watches connections that stay open. They carry no data: the kernel's keepalive packets are enough to test the path to
-// the server and back.
-type lasting struct {
-	mu     sync.Mutex
-	open   map[net.Conn]bool
-	result report.Lasting
-	all    sync.WaitGroup
-}
+// lasting are connections that stay open. They carry no data: the kernel's keepalive packets are enough to test the path to
+// the server and back. Each has a channel that gets the reason for its end, which is nil if the server has closed it normally.
+type lasting map[net.Conn]chan error
 
 // openLasting opens the connections to a target that stay open.
-func openLasting(ctx context.Context, t Target, timeout time.Duration) (*lasting, error) {
-	l := &lasting{open: make(map[net.Conn]bool)}
+func openLasting(ctx context.Context, t Target, timeout time.Duration) (lasting, error) {
+	l := make(lasting)
 	dialer := net.Dialer{
 		Timeout:         timeout,
 		KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: aliveEvery, Interval: aliveEvery, Count: 10},
@@ -42,54 +37,39 @@ func openLasting(ctx context.Context, t Target, timeout time.Duration) (*lasting
 			l.stop()
 			return nil, fmt.Errorf("opening a connection to keep: %w", err)
 		}
-		l.mu.Lock()
-		l.open[conn] = true
-		l.result.Opened++
-		l.mu.Unlock()
-		l.all.Go(func() { l.watch(conn) })
+		ended := make(chan error, 1)
+		l[conn] = ended
+		go func() {
+			_, err := io.Copy(io.Discard, conn)
+			ended <- err
+			_ = conn.Close()
+		}()
 	}
 	return l, nil
 }
 
-// watch waits for the end of a connection.
-func (l *lasting) watch(conn net.Conn) {
-	_, err := io.Copy(io.Discard, conn)
-	_ = conn.Close()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if !l.open[conn] {
-		return // closed by stop
-	}
-	delete(l.open, conn)
-	if err == nil {
-		l.result.Ended++
-		return
-	}
-	l.broke(reason(err))
-}
-
-func (l *lasting) broke(why string) {
-	l.result.Broken++
-	if !slices.Contains(l.result.Errors, why) {
-		l.result.Errors = append(l.result.Errors, why)
-	}
-}
-
-// stop closes the connections and returns the result.
-func (l *lasting) stop() report.Lasting {
-	l.mu.Lock()
-	for conn := range l.open {
-		if silentFor(conn) > mute {
-			l.broke("the other end is silent")
-		} else {
-			l.result.Kept++
-		}
+// stop closes the connections and returns the result. A second call does nothing.
+func (l lasting) stop() report.Lasting {
+	result := report.Lasting{Opened: len(l)}
+	for conn, ended := range l {
+		open, silent := len(ended) == 0, silentFor(conn) > mute
 		_ = conn.Close()
+		switch err := <-ended; {
+		case open && !silent:
+			result.Kept++
+		case open:
+			result.Broken++
+			result.Errors = lists.Include(result.Errors, "the other end is silent")
+		case err != nil:
+			result.Broken++
+			result.Errors = lists.Include(result.Errors, reason(err))
+		default:
+			result.Ended++
+		}
 	}
-	clear(l.open)
-	l.mu.Unlock()
-	l.all.Wait()
-	return l.result
+	clear(l)
+	slices.Sort(result.Errors)
+	return result
 }
 
 // silentFor returns the time since the other end last acknowledged a packet.

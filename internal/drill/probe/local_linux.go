@@ -32,7 +32,7 @@ type local struct {
 	begin   time.Time
 	options Options
 	streams []*stream
-	lasting []*lasting
+	lasting []lasting
 	// untested has a sentence for each target without a route.
 	untested []string
 

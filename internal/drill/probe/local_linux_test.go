@@ -211,9 +211,11 @@ func TestLastingCountsBrokenConnections(t *testing.T) {
 	_ = broken.SetLinger(0)
 	_ = broken.Close()
 	testenv.Await(t, "two ends", func() bool {
-		opened.mu.Lock()
-		defer opened.mu.Unlock()
-		return len(opened.open) == 1
+		ends := 0
+		for _, ended := range opened {
+			ends += len(ended)
+		}
+		return ends == 2
 	})
 	if r := opened.stop(); r.Opened != 3 || r.Kept != 1 || r.Ended != 1 || r.Broken != 1 || r.Errors[0] != "connection reset by peer" {
 		t.Errorf("lasting connections: %+v, want one kept, one ended and one broken", r)

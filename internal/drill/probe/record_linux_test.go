@@ -12,35 +12,18 @@ import (
 	"github.com/haldir-lb/haldir/internal/ledger"
 )
 
-// recorder keeps the number of requests, and the outcomes in order.
-type recorder struct {
-	sent uint64
-	done []uint64
-	ttl  uint8
-	stop func()
-}
-
-func (r *recorder) Sent(_, _ time.Duration, _ uint64) { r.sent++ }
-
-func (r *recorder) Done(seq uint64, _ time.Duration, outcome ledger.Outcome, server string, ttl uint8) {
-	if outcome == ledger.Answered && server == "rs1" {
-		r.done, r.ttl = append(r.done, seq), ttl
-	}
-	if len(r.done) == 20 {
-		r.stop()
-	}
-}
-
 func TestRecordUsesAllSources(t *testing.T) {
 	server, err := net.ListenPacket("udp4", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = server.Close() }()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
 	clients := make(chan map[netip.Addr]bool, 1)
 	go func() {
 		seen, buffer := make(map[netip.Addr]bool), make([]byte, 100)
-		for {
+		for n := 1; ; n++ {
 			_, from, err := server.ReadFrom(buffer)
 			if err != nil {
 				clients <- seen
@@ -48,21 +31,23 @@ func TestRecordUsesAllSources(t *testing.T) {
 			}
 			seen[addressOf(from).Addr()] = true
 			_, _ = server.WriteTo([]byte("rs1\n"), from)
+			if n == 20 {
+				cancel()
+			}
 		}
 	}()
-	ctx, cancel := context.WithCancel(t.Context())
-	r := &recorder{stop: cancel}
+	l := ledger.New("udp", time.Now(), time.Minute)
 	sources := []netip.Addr{netip.MustParseAddr("127.0.0.2"), netip.MustParseAddr("127.0.0.3")}
 	target := Target{Address: addressOf(server.LocalAddr()), Protocol: "udp", Rate: 200, Send: []byte("?"), Who: "line"}
-	if err := Record(ctx, target, sources, time.Minute, time.Now(), r); err != nil {
+	if err := Record(ctx, target, sources, time.Minute, time.Now(), l); err != nil {
 		t.Fatal(err)
 	}
 	_ = server.Close()
 	if seen := <-clients; len(seen) != 2 || !seen[sources[0]] || !seen[sources[1]] {
 		t.Errorf("requests came from %v, want %v", seen, sources)
 	}
-	if uint64(len(r.done)) != r.sent || r.ttl != 64 {
-		t.Errorf("%d of %d requests are answered, the last one with TTL %d; want all with TTL 64", len(r.done), r.sent, r.ttl)
+	if r := l.Reports()[0]; r.Sent < 20 || r.Server("rs1").TTLs[64] != r.Sent {
+		t.Errorf("%d requests are answered by %+v, want all by rs1 with TTL 64", r.Sent, r.Servers)
 	}
 }
 

@@ -43,8 +43,8 @@ type stream struct {
 	to      unix.Sockaddr
 	request []byte
 	// standby is set if this machine may take over the target's address. The stream then keeps its own source address.
-	standby  bool
-	recorder Recorder // may be nil
+	standby bool
+	ledger  *ledger.Ledger // for a live account; may be nil
 
 	open    map[int32]*attempt // by descriptor
 	poll    int                // an epoll instance with all of them
@@ -98,24 +98,14 @@ func newStreamFrom(sources []netip.Addr, t Target, timeout time.Duration, begin 
 	}, nil
 }
 
-// Recorder is notified of requests and their outcomes, for a live account. Requests are numbered from 0, and times are
-// offsets from the beginning.
-type Recorder interface {
-	// Sent reports the next request, how late it was sent, and how many were skipped so far because of delays.
-	Sent(at, late time.Duration, skipped uint64)
-	// Done reports the outcome of a request. It is not called for a request without an answer. ttl is the time to live
-	// of a UDP answer.
-	Done(seq uint64, at time.Duration, outcome ledger.Outcome, server string, ttl uint8)
-}
-
 // Record sends requests to a target from the given addresses in turn, until ctx ends and each request has an outcome. It
-// uses the calling thread and its network namespace.
-func Record(ctx context.Context, t Target, sources []netip.Addr, timeout time.Duration, begin time.Time, r Recorder) error {
+// adds each request and outcome to the ledger at once. It uses the calling thread and its network namespace.
+func Record(ctx context.Context, t Target, sources []netip.Addr, timeout time.Duration, begin time.Time, live *ledger.Ledger) error {
 	s, err := newStreamFrom(sources, t, timeout, begin)
 	if err != nil {
 		return err
 	}
-	s.recorder = r
+	s.ledger = live
 	s.pace(ctx)
 	return nil
 }
@@ -151,9 +141,9 @@ func (s *stream) pace(ctx context.Context) {
 		}
 		s.expire()
 		if ctx.Err() == nil && now >= pacer.Next() {
-			late := pacer.Sent(now)
-			if s.recorder != nil {
-				s.recorder.Sent(now, late, pacer.Skipped())
+			late, skipped := pacer.Sent(now)
+			if s.ledger != nil {
+				s.ledger.Sent(now, late, skipped)
 			}
 			s.send(now, late)
 		}
@@ -161,11 +151,11 @@ func (s *stream) pace(ctx context.Context) {
 }
 
 // wait waits for d, or until there is an event, and returns the events. At a high rate it always waits for d, because waking up
-// for each answer would cost more than everything else. With a recorder it does so for all UDP requests: a lab may run on an
+// for each answer would cost more than everything else. With a ledger it does so for all UDP requests: a lab may run on an
 // emulated processor.
 func (s *stream) wait(d time.Duration) []unix.EpollEvent {
 	ts := unix.NsecToTimespec(int64(d))
-	if s.target.Rate >= often || s.recorder != nil && s.target.Protocol == "udp" {
+	if s.target.Rate >= often || s.ledger != nil && s.target.Protocol == "udp" {
 		_ = unix.Nanosleep(&ts, nil)
 	} else {
 		_, _ = unix.Ppoll([]unix.PollFd{{Fd: int32(s.poll), Events: unix.POLLIN}}, &ts, nil)
@@ -243,7 +233,7 @@ func (s *stream) bind(fd, index int) error {
 		}
 		return os.NewSyscallError("bind", unix.Bind(fd, socketAddress(netip.AddrPortFrom(source, 0))))
 	}
-	if s.recorder != nil {
+	if s.ledger != nil {
 		level, option := unix.SOL_IP, unix.IP_RECVTTL
 		if source.Is6() {
 			level, option = unix.SOL_IPV6, unix.IPV6_RECVHOPLIMIT
@@ -265,9 +255,9 @@ func (s *stream) bind(fd, index int) error {
 	return errors.New("no free port")
 }
 
-// read reads from a socket, and the time to live of a UDP answer if there is a recorder.
+// read reads from a socket, and the time to live of a UDP answer if there is a ledger.
 func (s *stream) read(a *attempt) (n int, err error) {
-	if s.recorder == nil || s.target.Protocol != "udp" {
+	if s.ledger == nil || s.target.Protocol != "udp" {
 		return unix.Read(a.fd, s.buffer[:])
 	}
 	n, length, _, _, err := unix.Recvmsg(a.fd, s.buffer[:], s.control[:], 0)
@@ -341,9 +331,9 @@ func (s *stream) end(a *attempt, outcome ledger.Outcome, why string) {
 func (s *stream) finish(index int, outcome ledger.Outcome, why string) {
 	r := &s.records[index]
 	r.outcome, r.done = outcome, s.elapsed()
-	if s.recorder != nil && outcome != ledger.Pending {
+	if s.ledger != nil {
 		// An answer that arrived in time counts, even if this thread read it late.
-		s.recorder.Done(uint64(index), min(r.done, r.sent+s.timeout), outcome, s.name(r.server), r.ttl)
+		s.ledger.Done(uint64(index), min(r.done, r.sent+s.timeout), outcome, r.server, r.ttl)
 	}
 	if outcome == ledger.Answered {
 		s.counted.answered.Add(1)
