@@ -8,10 +8,11 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"sync"
+	"slices"
 	"time"
 
 	"golang.org/x/net/bpf"
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/internal/drill/report"
@@ -19,56 +20,30 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Listener captures the packets of one segment.
-type Listener struct {
-	fd     int
-	cancel context.CancelFunc
-	heard  sync.WaitGroup
-	err    error
-
-	mu  sync.Mutex
-	ear *ear // guarded by mu
-}
-
-// wait is the longest wait for a packet, so that the listener notices Stop.
+// wait is the longest wait for a packet, so that listen notices the end of its context.
 const wait = 50 * time.Millisecond
 
-// Listen starts to capture packets.
-func Listen(s Segment) (*Listener, error) {
-	fd, err := open(s.Interface)
-	if err != nil {
-		return nil, fmt.Errorf("listening on %s: %w", s.Interface, err)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	l := &Listener{fd: fd, cancel: cancel, ear: newEar(s)}
-	l.heard.Go(func() { l.err = l.listen(ctx) })
-	return l, nil
-}
-
-// Stop ends the capture and returns its results. They are incomplete if there is an error.
-func (l *Listener) Stop() ([]report.Moment, error) {
-	l.cancel()
-	l.heard.Wait()
-	return l.ear.moments, errors.Join(l.err, os.NewSyscallError("close", unix.Close(l.fd)))
-}
-
-// ListenAll captures packets on several segments. The returned function stops that and returns the results.
+// ListenAll captures packets on several segments. The returned function stops that and returns the results, which are
+// incomplete if there is an error. It may be called twice.
 func ListenAll(segments []Segment) (stop func() ([]report.Moment, error), err error) {
-	var all []*Listener
-	stop = func() (moments []report.Moment, errs error) {
-		for _, l := range all {
-			heard, err := l.Stop()
-			moments, errs = append(moments, heard...), errors.Join(errs, err)
-		}
-		return moments, errs
+	ctx, cancel := context.WithCancel(context.Background())
+	var listening errgroup.Group
+	heard := make([][]report.Moment, len(segments))
+	stop = func() ([]report.Moment, error) {
+		cancel()
+		err := listening.Wait()
+		return slices.Concat(heard...), err
 	}
-	for _, s := range segments {
-		l, err := Listen(s)
+	for i, s := range segments {
+		fd, err := open(s.Interface)
 		if err != nil {
 			_, _ = stop()
-			return nil, err
+			return nil, fmt.Errorf("listening on %s: %w", s.Interface, err)
 		}
-		all = append(all, l)
+		listening.Go(func() (err error) {
+			heard[i], err = listen(ctx, fd, s)
+			return errors.Join(err, os.NewSyscallError("close", unix.Close(fd)))
+		})
 	}
 	return stop, nil
 }
@@ -113,27 +88,27 @@ var filter = []bpf.Instruction{
 	bpf.RetConstant{Val: 256},
 }
 
-func (l *Listener) listen(ctx context.Context) error {
+// listen captures the packets of a segment until ctx ends.
+func listen(ctx context.Context, fd int, s Segment) ([]report.Moment, error) {
+	e := newEar(s)
 	packet, control := make([]byte, 256), make([]byte, 128)
 	for {
 		flags := 0
 		if ctx.Err() != nil {
 			flags = unix.MSG_DONTWAIT // read the packets that have already arrived
 		}
-		n, controlLength, _, from, err := unix.Recvmsg(l.fd, packet, control, flags)
+		n, controlLength, _, from, err := unix.Recvmsg(fd, packet, control, flags)
 		switch {
 		case errors.Is(err, unix.EAGAIN) && flags != 0:
-			return nil
+			return e.moments, nil
 		case errors.Is(err, unix.EAGAIN), errors.Is(err, unix.EINTR), errors.Is(err, unix.ENETDOWN):
 			continue
 		case err != nil:
-			return fmt.Errorf("listening on %s: %w", l.ear.Interface, os.NewSyscallError("recvmsg", err))
+			return e.moments, fmt.Errorf("listening on %s: %w", s.Interface, os.NewSyscallError("recvmsg", err))
 		}
 		sender := from.(*unix.SockaddrLinklayer)
 		protocol := binary.BigEndian.Uint16(binary.NativeEndian.AppendUint16(nil, sender.Protocol))
-		l.mu.Lock()
-		l.ear.hear(arrival(control[:controlLength]), protocol, [6]byte(sender.Addr[:6]), sender.Pkttype == unix.PACKET_OUTGOING, packet[:n])
-		l.mu.Unlock()
+		e.hear(arrival(control[:controlLength]), protocol, [6]byte(sender.Addr[:6]), sender.Pkttype == unix.PACKET_OUTGOING, packet[:n])
 	}
 }
 

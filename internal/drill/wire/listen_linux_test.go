@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"net"
@@ -68,33 +69,27 @@ func send(t *testing.T, name string, protocol uint16, b []byte) {
 func TestListenCapturesBothDirections(t *testing.T) {
 	here, there := cable(t)
 	before := time.Now()
-	l, err := Listen(segment(here))
-	if err != nil {
-		t.Fatal(err)
-	}
-	heard := func(n int) {
+	// The kernel passes a packet to the oldest socket last, so the listener has it when this one does.
+	witness, err := open(here)
+	testenv.Must(t, err)
+	defer func() { _ = unix.Close(witness) }()
+	stop, err := ListenAll([]Segment{segment(here)})
+	testenv.Must(t, err)
+	arrives := func(sent []byte) {
 		t.Helper()
-		ticker := time.NewTicker(time.Millisecond)
-		defer ticker.Stop()
-		for until := time.Now().Add(testenv.Patience); ; <-ticker.C {
-			l.mu.Lock()
-			got := len(l.ear.moments)
-			l.mu.Unlock()
-			if got >= n {
-				return
-			}
-			if time.Now().After(until) {
-				t.Fatalf("heard %d moments within %v, want %d", got, testenv.Patience, n)
-			}
-		}
+		buffer := make([]byte, 256)
+		testenv.Await(t, "a packet to arrive", func() bool {
+			n, err := unix.Read(witness, buffer)
+			return err == nil && bytes.Equal(buffer[:n], sent)
+		})
 	}
 	send(t, there, rawip.EtherIPv4, make([]byte, 40)) // not VRRP
 	send(t, there, rawip.EtherIPv4, advert(t, lvs1, 150))
-	heard(2)
+	arrives(advert(t, lvs1, 150))
 	send(t, here, rawip.EtherIPv4, advert(t, lvs2, 100))
 	send(t, here, rawip.EtherARP, gratuitous(mac2, vip))
-	heard(5)
-	moments, err := l.Stop()
+	arrives(gratuitous(mac2, vip))
+	moments, err := stop()
 	if err != nil {
 		t.Fatal(err)
 	}
