@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/haldir-lb/haldir/arp"
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // Directory maps Ethernet addresses to the names of machines.
@@ -51,7 +52,7 @@ func NewDirectory(in Input) *Directory {
 }
 
 func (d *Directory) add(p *examination, addr netip.Addr, name string) {
-	switch mac := p.Host.MACOf(addr); {
+	switch mac := p.Host.Neighbours[addr]; {
 	case len(p.Host.Has(addr)) > 0: // this host
 	case mac != nil:
 		d.Learn(mac, name)
@@ -66,7 +67,7 @@ func (d *Directory) Ask() map[netip.Addr]string { return d.ask }
 
 // Learn adds a name for a MAC.
 func (d *Directory) Learn(mac net.HardwareAddr, name string) {
-	d.names[mac.String()] = include(d.names[mac.String()], name)
+	d.names[mac.String()] = lists.Include(d.names[mac.String()], name)
 }
 
 // Name returns the names of the machine with this MAC, or "" if it is unknown.

@@ -154,7 +154,7 @@ func (p *examination) neighbour(ifname string, like netip.Addr) netip.Addr {
 		host[i] |= 0xa5 & (0xff >> min(8, max(0, network.Bits()-8*i)))
 	}
 	addr, _ := netip.AddrFromSlice(host)
-	for len(p.Host.Has(addr)) > 0 || p.Host.MACOf(addr) != nil {
+	for len(p.Host.Has(addr)) > 0 || p.Host.Neighbours[addr] != nil {
 		addr = addr.Next()
 	}
 	if !network.Contains(addr) {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/netif"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -82,7 +83,7 @@ func (p *examination) replyInterfaces(four bool) []string {
 		for _, real := range servers(s) {
 			way, ok := p.Host.Ways[real.Address]
 			if s.Forward == "nat" && ok && !way.Local && real.Address.Is4() == four {
-				names = include(names, way.Interface)
+				names = lists.Include(names, way.Interface)
 			}
 		}
 	}

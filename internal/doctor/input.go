@@ -97,7 +97,7 @@ func Roles(in Input) []string {
 	p := newExamination(in)
 	roles := lists.Map(slices.Concat(p.routers, p.absent), func(v config.VRRP) string { return "director of " + v.Name })
 	for _, d := range p.duties {
-		roles = include(roles, "real server of "+d.service.Name)
+		roles = lists.Include(roles, "real server of "+d.service.Name)
 	}
 	return roles
 }
@@ -112,7 +112,7 @@ func (p *examination) active() bool {
 func (p *examination) interfaces() []string {
 	var names []string
 	for _, v := range p.routers {
-		names = include(names, v.Interfaces()...)
+		names = lists.Include(names, v.Interfaces()...)
 	}
 	return names
 }

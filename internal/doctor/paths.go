@@ -51,7 +51,7 @@ func (p *examination) entrances() []string {
 	}
 	for _, d := range p.duties {
 		if d.service.Forward == "dr" && d.real.Address.Is4() {
-			names = include(names, d.ifname)
+			names = lists.Include(names, d.ifname)
 		}
 	}
 	return names

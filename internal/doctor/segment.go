@@ -122,7 +122,7 @@ func (p *examination) owners(ifname string, vip netip.Addr, directory *Directory
 		p.found("vip-unanswered", fmt.Sprintf("no station on %s answered for %s within %s", ifname, vip, p.Segment.Listened),
 			"run haldir status on the directors", "no station has %s", vip)
 	case !here:
-		if mac := p.Host.MACOf(vip); mac != nil && mac.String() != stations[0].MAC.String() {
+		if mac := p.Host.Neighbours[vip]; mac != nil && mac.String() != stations[0].MAC.String() {
 			p.found("neighbour-wrong", fmt.Sprintf("the neighbour table has %s, but %s answers", mac, who[0]),
 				fmt.Sprintf("ip neigh del %s dev %s; the usual causes are arp_announce on a real server and a lost announcement", vip, ifname),
 				"this host has the wrong MAC address for %s", vip)
@@ -162,7 +162,7 @@ func (p *examination) adverts(v config.VRRP) {
 				"use the same version and interval on both directors; keepalived calls them vrrp_version and advert_int", "the adverts of %s for %s differ from this host's configuration", a.Source, v.Name)
 		}
 		if a.Priority != 0 {
-			masters = include(masters, a.Source.String())
+			masters = lists.Include(masters, a.Source.String())
 		}
 	}
 	if len(masters) > 1 {
@@ -202,7 +202,7 @@ func (p *examination) foreignAdverts() {
 	var foreign []string
 	for _, a := range p.Segment.Adverts {
 		if !slices.ContainsFunc(p.Config.VRRP, func(v config.VRRP) bool { return v.RouterID == a.VRID && v.Interface == a.Interface }) {
-			foreign = include(foreign, fmt.Sprintf("virtual router %d of %s on %s", a.VRID, a.Source, a.Interface))
+			foreign = lists.Include(foreign, fmt.Sprintf("virtual router %d of %s on %s", a.VRID, a.Source, a.Interface))
 		}
 	}
 	if len(foreign) > 0 {

@@ -31,7 +31,7 @@ func onSegment(change func(*facts.Host)) *facts.Host {
 		h.Links[0].MAC = ownMAC
 		h.Addresses = []facts.Address{{
 			Address: netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.2/24")}, Scope: "global"}}
-		h.Neighbours = []facts.Neighbour{{Interface: "eth0", Address: real, MAC: realMAC}, {Interface: "eth0", Address: peerAddr, MAC: peerMAC}}
+		h.Neighbours = map[netip.Addr]net.HardwareAddr{real: realMAC, peerAddr: peerMAC}
 		change(h)
 	})
 }
@@ -95,7 +95,7 @@ func TestFindingsOnTheSegment(t *testing.T) {
 		{"this host has it on another interface", onSegment(nothing), status("master"), answeredBy(arp.Answer{MAC: realMAC, Own: true}), nil, ""},
 		{"a real server has it", onSegment(nothing), status("backup"), answered(realMAC), []string{"vip-answered-by-real-server"}, "real server 192.0.2.11"},
 		{"a neighbour that is wrong", onSegment(func(h *facts.Host) {
-			h.Neighbours = append(h.Neighbours, facts.Neighbour{Interface: "eth0", Address: vip, MAC: realMAC})
+			h.Neighbours[vip] = realMAC
 		}), status("backup"), answered(peerMAC), []string{"neighbour-wrong"}, "the neighbour table has 02:00:00:00:00:11, but 02:00:00:00:00:03 answers"},
 		{"the peer's adverts", onSegment(nothing), status("backup"), heard(advert(nil)), nil, ""},
 		{"a change of the priority is no second master", onSegment(nothing), status("backup"),

@@ -23,8 +23,9 @@ type Host struct {
 	Ways map[netip.Addr]netif.Route
 	// Replies are the routes of replies from this host's addresses to clients, as
 	// netif.ReplyWays returns them.
-	Replies    map[netip.Addr][]netif.Route
-	Neighbours []Neighbour
+	Replies map[netip.Addr][]netif.Route
+	// Neighbours has the MACs in the kernel's neighbour table.
+	Neighbours map[netip.Addr]net.HardwareAddr
 	// Sysctls has the kernel parameters that matter to a director or a real server, by path:
 	// "net/ipv4/conf/all/arp_ignore". Parameters that the kernel lacks are absent.
 	Sysctls   map[string]string
@@ -63,13 +64,6 @@ type Unknown struct {
 
 // Address is an address of this host.
 type Address = netif.PresentAddress
-
-// Neighbour is an entry of the kernel's neighbour table that has a MAC.
-type Neighbour struct {
-	Interface string
-	Address   netip.Addr
-	MAC       net.HardwareAddr
-}
 
 // Listener is a socket that waits for connections or datagrams.
 type Listener struct {
@@ -122,10 +116,4 @@ func (h *Host) Larger(name, key string) (int, bool) {
 	all, ok := h.Conf("ipv4", "all", key)
 	own, okOwn := h.Conf("ipv4", name, key)
 	return max(all, own), ok && okOwn
-}
-
-// MACOf returns the MAC of an address in the neighbour table.
-func (h *Host) MACOf(addr netip.Addr) net.HardwareAddr {
-	n, _ := lists.Find(h.Neighbours, func(n Neighbour) bool { return n.Address == addr })
-	return n.MAC
 }

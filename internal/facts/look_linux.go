@@ -14,8 +14,6 @@ import (
 
 	"github.com/mdlayher/packet"
 	"golang.org/x/net/bpf"
-	"golang.org/x/net/ipv4"
-	"golang.org/x/net/ipv6"
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/arp"
@@ -102,18 +100,15 @@ func listenVRRP(ctx context.Context, name string, family vrrp.Family, wait time.
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = conn.Close() }()
-	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
-	defer stop()
-	if err := conn.SetReadDeadline(time.Now().Add(wait)); err != nil {
-		return nil, err
-	}
+	listening, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	context.AfterFunc(listening, func() { _ = conn.Close() })
 	var heard []Advert
 	buffer := make([]byte, maxAdvert)
 	for {
 		n, _, err := conn.ReadFrom(buffer)
 		if err != nil {
-			return heard, ctx.Err() // the deadline has passed
+			return heard, ctx.Err() // nil if the time is over
 		}
 		a, ok := parseAdvert(buffer[:n])
 		a.Interface = name
@@ -155,18 +150,9 @@ func (s *Segment) observeFirewall(ctx context.Context, packets []nftrace.Packet)
 // joinGroup makes the interface accept the packets of a multicast group. If that fails, adverts
 // to unicast peers still arrive.
 func joinGroup(ifi *net.Interface, group netip.Addr) (leave func()) {
-	network := "udp4"
-	if group.Is6() {
-		network = "udp6"
-	}
-	conn, err := net.ListenPacket(network, ":0")
+	conn, err := net.ListenMulticastUDP("udp", ifi, &net.UDPAddr{IP: group.AsSlice()})
 	if err != nil {
 		return func() {}
-	}
-	if to := (&net.UDPAddr{IP: group.AsSlice()}); group.Is6() {
-		_ = ipv6.NewPacketConn(conn).JoinGroup(ifi, to)
-	} else {
-		_ = ipv4.NewPacketConn(conn).JoinGroup(ifi, to)
 	}
 	return func() { _ = conn.Close() }
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"net"
 	"net/netip"
 	"os"
 	"slices"
@@ -74,26 +75,15 @@ func (h *Host) readReplies(ctx context.Context) error {
 }
 
 func (h *Host) readNeighbours(ctx context.Context) error {
-	names := map[int]string{}
-	for _, l := range h.Links {
-		names[l.Index] = l.Name
-	}
 	list, err := dump.Whole(ctx, func() ([]netlink.Neigh, error) { return netlink.NeighList(0, unix.AF_UNSPEC) })
-	if err != nil {
-		return err
-	}
+	h.Neighbours = make(map[netip.Addr]net.HardwareAddr, len(list))
 	for _, n := range list {
-		addr, ok := netip.AddrFromSlice(n.IP)
 		const useless = netlink.NUD_FAILED | netlink.NUD_INCOMPLETE | netlink.NUD_NOARP
-		if !ok || len(n.HardwareAddr) == 0 || n.State&useless != 0 {
-			continue
+		if addr, ok := netip.AddrFromSlice(n.IP); ok && len(n.HardwareAddr) > 0 && n.State&useless == 0 {
+			h.Neighbours[addr.Unmap()] = n.HardwareAddr
 		}
-		h.Neighbours = append(h.Neighbours, Neighbour{names[n.LinkIndex], addr.Unmap(), n.HardwareAddr})
 	}
-	slices.SortFunc(h.Neighbours, func(a, b Neighbour) int {
-		return cmp.Or(a.Address.Compare(b.Address), cmp.Compare(a.Interface, b.Interface))
-	})
-	return nil
+	return err
 }
 
 // readTable opens no handle if IPVS is not loaded, because that would load the module.

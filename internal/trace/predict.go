@@ -104,9 +104,9 @@ func (r *route) arrives() {
 	}
 	switch way := r.Host.Ways[r.Client.Addr()]; {
 	case r.near(r.ifname, r.Client.Addr()):
-		hop.SourceMAC = r.Host.MACOf(r.Client.Addr()).String()
+		hop.SourceMAC = r.Host.Neighbours[r.Client.Addr()].String()
 	case way.Gateway.IsValid():
-		hop.From, hop.SourceMAC = "router "+way.Gateway.String(), r.Host.MACOf(way.Gateway).String()
+		hop.From, hop.SourceMAC = "router "+way.Gateway.String(), r.Host.Neighbours[way.Gateway].String()
 	default:
 		hop.From = "the router between client and director"
 	}
@@ -168,12 +168,12 @@ func (r *route) forwarded(d ipvsctl.Dest) {
 	}
 	out, _ := r.Host.Link(way.Interface)
 	hop := Hop{
-		From: "director " + r.journey.Director, To: server, SourceMAC: out.MAC.String(), DestinationMAC: r.Host.MACOf(real.Addr()).String(),
+		From: "director " + r.journey.Director, To: server, SourceMAC: out.MAC.String(), DestinationMAC: r.Host.Neighbours[real.Addr()].String(),
 		Source: r.Client, Destination: r.Target, Note: r.example,
 	}
 	if way.Gateway.IsValid() {
 		hop.To = fmt.Sprintf("router %s on the way to %s", way.Gateway, server)
-		hop.DestinationMAC = r.Host.MACOf(way.Gateway).String()
+		hop.DestinationMAC = r.Host.Neighbours[way.Gateway].String()
 	}
 	switch d.Forward {
 	case ipvsctl.DR:

@@ -54,9 +54,9 @@ func master(t *testing.T, forward ipvsctl.Forward, port uint16) Input {
 			addr("192.0.2.11"):   {Interface: "eth0", Source: addr("192.0.2.2")},
 			addr("192.0.2.12"):   {Interface: "eth0", Source: addr("192.0.2.2")},
 		},
-		Neighbours: []facts.Neighbour{
-			{Interface: "eth0", Address: addr("192.0.2.1"), MAC: mac(t, routerMAC)}, {Interface: "eth0", Address: addr("192.0.2.11"), MAC: mac(t, realMAC)},
-			{Interface: "eth0", Address: addr("192.0.2.77"), MAC: mac(t, clientMAC)},
+		Neighbours: map[netip.Addr]net.HardwareAddr{
+			addr("192.0.2.1"): mac(t, routerMAC), addr("192.0.2.11"): mac(t, realMAC),
+			addr("192.0.2.77"): mac(t, clientMAC),
 		},
 		Table: ipvsctl.LiveTable{{
 			Service: ipvsctl.Service{Key: ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: addr("192.0.2.100"), Port: 80}, Scheduler: "wlc"},
