@@ -11,6 +11,7 @@ import (
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/haldir-lb/haldir/internal/nft"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/rawip"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -34,13 +35,8 @@ type chain struct {
 	rules    [][]expr.Any
 }
 
-// match returns expressions for packets with these bytes.
-func match(base expr.PayloadBase, offset uint32, value ...byte) []expr.Any {
-	return []expr.Any{&expr.Payload{DestRegister: 1, Base: base, Offset: offset, Len: uint32(len(value))}, &expr.Cmp{Register: 1, Data: value}}
-}
-
 func matchMeta(key expr.MetaKey, value ...byte) []expr.Any {
-	return []expr.Any{&expr.Meta{Key: key, Register: 1}, &expr.Cmp{Register: 1, Data: value}}
+	return []expr.Any{&expr.Meta{Key: key, Register: 1}, nft.Equals(value)}
 }
 
 func setMeta(key expr.MetaKey, value byte) []expr.Any {
@@ -57,11 +53,11 @@ func (s signs) chains() map[nftables.TableFamily][]chain {
 		}
 		return list
 	}
-	received := match(link, 6, s.mac[:5]...)
+	received := nft.MatchBytes(link, 6, s.mac[:5])
 	sent := matchMeta(expr.MetaKeyPRIORITY, binary.NativeEndian.AppendUint32(nil, s.priority)...)
 	hidden := matchMeta(expr.MetaKeyPRIORITY, binary.NativeEndian.AppendUint32(nil, s.priority+1)...)
 	directors := rules(trace, matchMeta(expr.MetaKeyL4PROTO, vrrp.Protocol),
-		append(matchMeta(expr.MetaKeyL4PROTO, rawip.UDP), match(transport, 2, binary.BigEndian.AppendUint16(nil, peer.Port)...)...))
+		append(matchMeta(expr.MetaKeyL4PROTO, rawip.UDP), nft.MatchBytes(transport, 2, binary.BigEndian.AppendUint16(nil, peer.Port))...))
 	number := binary.BigEndian.AppendUint32(nil, s.sequence)
 	twice, next := append(number, number...), binary.BigEndian.AppendUint32(nil, s.sequence+1)
 	arpInput := nftables.ChainHookRef(0) // NF_ARP_IN
@@ -71,7 +67,7 @@ func (s signs) chains() map[nftables.TableFamily][]chain {
 			{testOf + "received", nftables.ChainHookPrerouting, first, rules(trace, received)},
 			{realOf + "received", nftables.ChainHookPrerouting, first + 1, directors},
 			// The kernel does not forward packets of this type, and sends no ICMP error if a later rule rejects them.
-			{"received", nftables.ChainHookPrerouting, last, rules(setMeta(expr.MetaKeyPKTTYPE, unix.PACKET_OTHERHOST), match(link, 6, s.mac[:]...))},
+			{"received", nftables.ChainHookPrerouting, last, rules(setMeta(expr.MetaKeyPKTTYPE, unix.PACKET_OTHERHOST), nft.MatchBytes(link, 6, s.mac[:]))},
 			{endOf + "input", nftables.ChainHookInput, beforeIPVS, rules(drop, received)},
 			{endOf + "forward", nftables.ChainHookForward, beforeIPVS, rules(drop, received)},
 			{testOf + "sent", nftables.ChainHookOutput, first, append(rules(trace, sent), rules(append(trace, &expr.Notrack{}), hidden)...)},
@@ -79,10 +75,10 @@ func (s signs) chains() map[nftables.TableFamily][]chain {
 			// This chain comes before the last priority, at which connection tracking would record the
 			// packets.
 			{endOf + "sent", nftables.ChainHookPostrouting, last - 1, rules(drop, sent, hidden,
-				match(transport, 8, number...), // if another rule has changed the priority
+				nft.MatchBytes(transport, 8, number), // if another rule has changed the priority
 				// Replies of rules that reject TCP: resets, and ICMP errors with the segment.
-				match(transport, 4, append(number, 0, 0, 0, 0, 0x50, flagRST)...), match(transport, 8, append(next, 0x50, flagRST|flagACK)...),
-				match(transport, 8+rawip.Header4+4, twice...), match(transport, 8+rawip.Header6+4, twice...))},
+				nft.MatchBytes(transport, 4, append(number, 0, 0, 0, 0, 0x50, flagRST)), nft.MatchBytes(transport, 8, append(next, 0x50, flagRST|flagACK)),
+				nft.MatchBytes(transport, 8+rawip.Header4+4, twice), nft.MatchBytes(transport, 8+rawip.Header6+4, twice))},
 		},
 	}
 }
@@ -115,7 +111,7 @@ func (s signs) load(conn *nftables.Conn, socket *netlink.Conn) error {
 
 // remove removes a table, also one that a killed process left on an older kernel.
 func remove(conn *nftables.Conn, family nftables.TableFamily) error {
-	conn.DelTable(conn.AddTable(&nftables.Table{Family: family, Name: tableName})) // deleting a missing table would fail
+	nft.Remove(conn, &nftables.Table{Family: family, Name: tableName})
 	err := conn.Flush()
 	if errors.Is(err, unix.EPERM) {
 		return fmt.Errorf("table %s belongs to another process (remedy: wait until the other haldir doctor ends): %w", tableName, err)
