@@ -3,6 +3,7 @@ package lab
 import (
 	"context"
 
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
@@ -21,10 +22,5 @@ func (c *Cluster) StartClient(_ context.Context, watch func(traffic.Tick)) (*Cli
 
 // Find returns the report of a stream and phase.
 func Find(reports []traffic.Report, stream, phase string) (traffic.Report, bool) {
-	for _, r := range reports {
-		if r.Stream == stream && r.Phase == phase {
-			return r, true
-		}
-	}
-	return traffic.Report{}, false
+	return lists.Find(reports, func(r traffic.Report) bool { return r.Stream == stream && r.Phase == phase })
 }

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
@@ -29,11 +30,7 @@ func (s Spec) clientConfig() traffic.ClientConfig {
 
 // streams returns the names of the client's streams.
 func (s Spec) streams() []string {
-	var names []string
-	for _, stream := range s.clientConfig().Streams {
-		names = append(names, stream.Name())
-	}
-	return names
+	return lists.Map(s.clientConfig().Streams, traffic.StreamConfig.Name)
 }
 
 // clientSources returns the addresses of the client.
@@ -46,11 +43,7 @@ func (f networks) clientSources() []netip.Addr {
 }
 
 func (s Spec) service(protocol string) (Service, bool) {
-	i := slices.IndexFunc(s.Services, func(service Service) bool { return service.Protocol == protocol && !service.Stream })
-	if i < 0 {
-		return Service{}, false
-	}
-	return s.Services[i], true
+	return lists.Find(s.Services, func(service Service) bool { return service.Protocol == protocol && !service.Stream })
 }
 
 // realPorts returns the ports of the real servers: those of services with Stream, or those of all others.

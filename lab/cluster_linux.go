@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // Options configures a lab in addition to its Spec.
@@ -78,11 +80,7 @@ func (c *Cluster) Node(name string) *Node {
 
 // Nodes returns the nodes of a kind, in order.
 func (c *Cluster) Nodes(kind Kind) []*Node {
-	return c.those(func(k Kind) bool { return k == kind })
-}
-
-func (c *Cluster) those(of func(Kind) bool) []*Node {
-	return slices.DeleteFunc(slices.Clone(c.order), func(n *Node) bool { return !of(n.Kind) })
+	return lists.Filter(c.order, func(n *Node) bool { return n.Kind == kind })
 }
 
 // Start starts the servers and the directors. It does not wait for an election.
@@ -122,7 +120,7 @@ func (c *Cluster) servers() []*Node {
 	if c.Spec.Lab.Forward == ForwardNone {
 		return c.Nodes(KindDirector)
 	}
-	return c.those(c.Spec.serves)
+	return lists.Filter(c.order, func(n *Node) bool { return c.Spec.serves(n.Kind) })
 }
 
 // Close kills the processes and removes the namespaces and the folder. It may be

@@ -5,6 +5,8 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 // networks are the networks of the lab in one IP family.
@@ -105,11 +107,7 @@ func (s Spec) VIP() netip.Addr { return host(ipv4.segment, hostVIP) }
 
 // VIPs returns the virtual addresses of all families, IPv4 first.
 func (s Spec) VIPs() []netip.Addr {
-	var vips []netip.Addr
-	for _, f := range s.families() {
-		vips = append(vips, host(f.segment, hostVIP))
-	}
-	return vips
+	return lists.Map(s.families(), func(f networks) netip.Addr { return host(f.segment, hostVIP) })
 }
 
 // place is the position of a node in the networks.

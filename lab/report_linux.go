@@ -14,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/drill/report"
 	"github.com/haldir-lb/haldir/internal/drill/wire"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
@@ -71,7 +72,7 @@ func (r *recorder) begin(ctx context.Context) {
 	}
 }
 
-// stop stops listening, unless finish has already done so.
+// stop stops listening.
 func (r *recorder) stop() {
 	if r.heard != nil {
 		_, _ = r.heard()
@@ -126,16 +127,11 @@ func (r *recorder) finish(ctx context.Context, accounts []traffic.Report) (repor
 	defer cancel()
 	_ = r.cluster.AwaitWell(wait) // otherwise the report shows the problem
 	heard, err := r.heard()
-	r.heard = nil
 	if err != nil {
 		return r.report, err
 	}
 	spec := r.cluster.Spec
-	var names []string
-	for _, s := range r.steps {
-		names = append(names, s.String())
-	}
-	r.report.Fault.Text = "In turn: " + strings.Join(names, ", ") + "."
+	r.report.Fault.Text = "In turn: " + strings.Join(lists.Map(r.steps, Step.String), ", ") + "."
 	r.report.Announced.Text = fmt.Sprintf("No answer for up to %s, by the timers.", report.Duration(r.report.Announced.Outage))
 	r.report.To = time.Now()
 	r.report.After = r.cluster.states(ctx)
