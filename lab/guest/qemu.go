@@ -14,7 +14,6 @@ import (
 	"sync"
 
 	"github.com/haldir-lb/haldir/lab/guest/internal/tsc"
-	"github.com/haldir-lb/haldir/lab/guest/internal/wire"
 )
 
 // logLines is the number of lines of the kernel log in an error.
@@ -41,7 +40,7 @@ func (o Options) qemu(kernel Kernel) []string {
 		"-machine", "q35", "-accel", "tcg,thread=multi", "-cpu", "max",
 		"-smp", "2", "-m", strconv.Itoa(o.Memory),
 		"-chardev", "stdio,id=frames,signal=off",
-		"-device", "virtio-serial-pci", "-device", "virtserialport,chardev=frames,name=" + wire.PortName,
+		"-device", "virtio-serial-pci", "-device", "virtserialport,chardev=frames",
 		"-chardev", "file,id=console,path=" + consoleFD, "-serial", "chardev:console",
 		"-kernel", kernel.Image, "-initrd", initrdFD,
 		// A panic resets the machine, and -no-reboot then ends QEMU. The root is a ramfs,

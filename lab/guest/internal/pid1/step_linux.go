@@ -2,11 +2,8 @@ package pid1
 
 import (
 	"encoding/gob"
-	"errors"
-	"io"
 	"os"
 	"os/exec"
-	"sync"
 	"syscall"
 	"time"
 
@@ -36,30 +33,21 @@ func runStep(host *gob.Encoder, step wire.Step) wire.Result {
 	cmd := exec.Command(step.Args[0], step.Args[1:]...)
 	cmd.Dir, cmd.Env = step.Dir, append(os.Environ(), step.Env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // so that its process group can be signalled
-	stdout, outErr := cmd.StdoutPipe()
-	stderr, errErr := cmd.StderrPipe()
+	cmd.Stdout = writer(func(data []byte) error { return host.Encode(wire.Frame{Stdout: data}) })
+	cmd.Stderr = writer(func(data []byte) error { return host.Encode(wire.Frame{Stderr: data}) })
 	started := time.Now()
-	if err := errors.Join(outErr, errErr, cmd.Start()); err != nil {
+	if err := cmd.Start(); err != nil {
 		return wire.Result{Problem: err.Error()}
 	}
-	var copied sync.WaitGroup
-	copied.Go(func() { send(stdout, func(data []byte) error { return host.Encode(wire.Frame{Stdout: data}) }) })
-	copied.Go(func() { send(stderr, func(data []byte) error { return host.Encode(wire.Frame{Stderr: data}) }) })
 	result := wait(cmd.Process.Pid, step.Timeout)
 	result.Took = time.Since(started)
-	_ = cmd.Process.Release()
 	_ = syscall.Kill(-1, syscall.SIGKILL)
 	reap(0)
-	copied.Wait()
+	_ = cmd.Wait() // only for the rest of the output: the process is already collected
 	return result
 }
 
-// send passes on everything from a pipe immediately, until all writers have closed it.
-func send(from io.ReadCloser, to func([]byte) error) {
-	_, _ = io.Copy(writer(to), from)
-	_ = from.Close()
-}
-
+// writer passes on output immediately.
 type writer func([]byte) error
 
 // Write implements io.Writer.

@@ -11,8 +11,6 @@ import (
 const (
 	// PlanPath is the file with the Plan, as JSON.
 	PlanPath = "/etc/haldir-guest.json"
-	// PortName is the name of the virtio-serial port that carries the frames.
-	PortName = "haldir.guest"
 	// MarkVariable is the environment variable with the release of the guest's kernel. Every
 	// program in the guest has it.
 	MarkVariable = "HALDIR_GUEST"
