@@ -12,6 +12,7 @@ import (
 	"os/signal"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 
 	"gotest.tools/gotestsum/testjson"
@@ -60,10 +61,13 @@ func (r *runner) run(ctx context.Context, kernels []string) error {
 		heading = "Lint, and the tests on this machine's kernel with the race detector"
 	}
 	r.heading(heading)
-	linted, fetched := r.lint(ctx), r.fetch(ctx, kernels)
+	linted := make(chan outcomes, 1)
+	go func() { linted <- r.lint(ctx) }()
+	var fetching sync.WaitGroup
+	fetching.Go(func() { r.fetch(ctx, kernels) })
 	lacking, err := r.tested(ctx, here{short: !r.all}, nil)
 	if err == nil && len(lacking) > 0 {
-		<-fetched
+		fetching.Wait()
 		err = r.guests(ctx, kernels, lacking)
 	}
 	r.found.merge(<-linted) // late, because a guest uses only one processor

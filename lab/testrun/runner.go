@@ -58,39 +58,27 @@ func (r *runner) prepare(ctx context.Context) error {
 	return errors.Join(installed, built)
 }
 
-// fetch downloads the kernels of the guests in the background, and closes the channel at the end. It
-// ignores errors, because starting a guest reports them.
-func (r *runner) fetch(ctx context.Context, kernels []string) <-chan struct{} {
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		for _, kernel := range kernels {
-			_, _ = guest.Prepare(ctx, kernel, r.progress)
-		}
-	}()
-	return done
+// fetch downloads the kernels of the guests. It ignores errors, because starting a guest reports them.
+func (r *runner) fetch(ctx context.Context, kernels []string) {
+	for _, kernel := range kernels {
+		_, _ = guest.Prepare(ctx, kernel, r.progress)
+	}
 }
 
 // progress prints the steps of preparing the guest.
 func (r *runner) progress(step string) { r.printf("      guest: %s\n", step) }
 
-// lint lints everything in the background, unless make test runs or only some packages are tested.
+// lint lints everything, unless make test runs or only some packages are tested.
 // With empty caches, building the linters and their results takes as long as testing.
-func (r *runner) lint(ctx context.Context) <-chan outcomes {
-	found := make(chan outcomes, 1)
-	if !r.all || len(r.packages) > 0 {
-		found <- nil
-		return found
-	}
+func (r *runner) lint(ctx context.Context) outcomes {
 	const target = "lint-all"
-	go func() {
-		how := passed
-		if r.tool(ctx, "make", target) != nil {
-			how = failed
-		}
-		found <- outcomes{{pkg: target}: how}
-	}()
-	return found
+	if !r.all || len(r.packages) > 0 {
+		return nil
+	}
+	if r.tool(ctx, "make", target) != nil {
+		return outcomes{{pkg: target}: failed}
+	}
+	return outcomes{{pkg: target}: passed}
 }
 
 // tool runs a program without cgo. It prints the program's stderr immediately, and its stdout only if
