@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/drill/report"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/process"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
@@ -100,10 +101,7 @@ func (d *demo) tick(t traffic.Tick) {
 	if d.ticks++; d.ticks%10 != 0 {
 		return
 	}
-	var parts []string
-	for _, n := range d.cluster.servers() {
-		parts = append(parts, fmt.Sprintf("%s %d", n.Name, d.answered[n.Name]))
-	}
+	parts := lists.Map(d.cluster.servers(), func(n *Node) string { return fmt.Sprintf("%s %d", n.Name, d.answered[n.Name]) })
 	d.say("requests of the last second: %s, no answer %d", strings.Join(parts, ", "), d.failed)
 	d.failed = 0
 	clear(d.answered)

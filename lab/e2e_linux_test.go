@@ -1,11 +1,15 @@
 package lab
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netlink"
+
+	"github.com/haldir-lb/haldir/internal/dump"
 	"github.com/haldir-lb/haldir/internal/process"
 	"github.com/haldir-lb/haldir/internal/testenv"
 	"github.com/haldir-lb/haldir/lab/guest"
@@ -224,7 +228,7 @@ func TestRemoveRestoresTheRealServer(t *testing.T) {
 func hostState(t *testing.T, n *Node) string {
 	t.Helper()
 	state := ""
-	addresses, err := n.ns.links.AddrList(nil, 2)
+	addresses, err := dump.Whole(context.Background(), func() ([]netlink.Addr, error) { return n.ns.links.AddrList(nil, 2) })
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -80,16 +80,13 @@ func (n *Node) Reboot(ctx context.Context) error {
 		return err
 	}
 	err := Await(ctx, n.Name+" to give up the address it had", func(context.Context) error {
+		present, err := n.addresses("")
 		for _, vip := range n.cluster.Spec.VIPs() {
-			has, err := n.Has(vip)
-			if err != nil {
-				return err
-			}
-			if has {
+			if slices.Contains(present, vip) {
 				return fmt.Errorf("it still has %s", vip)
 			}
 		}
-		return nil
+		return err
 	})
 	return errors.Join(err, n.Restore())
 }
@@ -118,7 +115,7 @@ func (n *Node) port(change func(*netlink.Handle, netlink.Link) error) error {
 		return fmt.Errorf("%s has no port at the switch", n.Name)
 	}
 	ns := n.cluster.Node(Switch).ns
-	return ns.change("changing the switch port of", n.Name, func(link netlink.Link) error { return change(ns.links.Handle, link) })
+	return ns.change("changing the switch port of", n.Name, func(link netlink.Link) error { return change(ns.links, link) })
 }
 
 func isolate(links *netlink.Handle, link netlink.Link, on bool) error {

@@ -1,7 +1,6 @@
 package lab
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -11,7 +10,6 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/dump"
 	"github.com/haldir-lb/haldir/internal/thread"
 )
 
@@ -20,25 +18,9 @@ import (
 type namespace struct {
 	name  string // below netnsRoot
 	fd    netns.NsHandle
-	links links
+	links *netlink.Handle
 	calls chan func()
 	ended chan struct{}
-}
-
-// links reads and changes the network of a namespace. Its lists are complete even if the network changes while it reads
-// them.
-type links struct{ *netlink.Handle }
-
-func (l links) LinkList() ([]netlink.Link, error) {
-	return dump.Whole(context.Background(), l.Handle.LinkList)
-}
-
-func (l links) AddrList(link netlink.Link, family int) ([]netlink.Addr, error) {
-	return dump.Whole(context.Background(), func() ([]netlink.Addr, error) { return l.Handle.AddrList(link, family) })
-}
-
-func (l links) NeighList(index, family int) ([]netlink.Neigh, error) {
-	return dump.Whole(context.Background(), func() ([]netlink.Neigh, error) { return l.Handle.NeighList(index, family) })
 }
 
 // newNamespace creates a named namespace with lo up.
@@ -78,7 +60,7 @@ func (n *namespace) enter() (err error) {
 	if n.fd, err = netns.NewNamed(n.name); err != nil {
 		return err
 	}
-	if n.links.Handle, err = netlink.NewHandle(); err != nil {
+	if n.links, err = netlink.NewHandle(); err != nil {
 		return fmt.Errorf("opening netlink: %w", err)
 	}
 	return setUp(n, "lo")
@@ -123,7 +105,7 @@ func (n *namespace) sysctl(settings ...[2]string) error {
 func (n *namespace) close() {
 	close(n.calls)
 	<-n.ended
-	if n.links.Handle != nil {
+	if n.links != nil {
 		n.links.Close()
 	}
 	if n.fd.IsOpen() {

@@ -2,17 +2,19 @@ package lab
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
-	"syscall"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/haldir-lb/haldir/internal/dump"
+	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
@@ -61,18 +63,28 @@ func (n *Node) Has(address netip.Addr) (bool, error) { return n.HasOn("", addres
 
 // HasOn is like Has for one interface, or all if it is empty.
 func (n *Node) HasOn(name string, address netip.Addr) (bool, error) {
+	present, err := n.addresses(name)
+	return slices.Contains(present, address), err
+}
+
+// addresses returns the addresses on an interface, or on all if name is empty. The list is complete even if the network
+// changes while it is read.
+func (n *Node) addresses(name string) ([]netip.Addr, error) {
 	var link netlink.Link
 	if name != "" {
 		var err error
 		if link, err = n.ns.links.LinkByName(name); err != nil {
-			return false, fmt.Errorf("finding %s of %s: %w", name, n.Name, err)
+			return nil, fmt.Errorf("finding %s of %s: %w", name, n.Name, err)
 		}
 	}
-	present, err := n.ns.links.AddrList(link, syscall.AF_UNSPEC)
+	present, err := dump.Whole(context.Background(), func() ([]netlink.Addr, error) { return n.ns.links.AddrList(link, netlink.FAMILY_ALL) })
 	if err != nil {
-		return false, fmt.Errorf("listing addresses of %s: %w", n.Name, err)
+		return nil, fmt.Errorf("listing addresses of %s: %w", n.Name, err)
 	}
-	return slices.ContainsFunc(present, func(a netlink.Addr) bool { return a.IP.Equal(address.AsSlice()) }), nil
+	return lists.Map(present, func(a netlink.Addr) netip.Addr {
+		address, _ := netip.AddrFromSlice(a.IP)
+		return address.Unmap()
+	}), nil
 }
 
 func (n *Node) close() error {

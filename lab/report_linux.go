@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/control"
@@ -42,14 +41,12 @@ func (c *Cluster) record(wanted bool) (*recorder, error) {
 		segment.Addresses[vip] = true
 	}
 	for _, n := range c.Nodes(KindDirector) {
-		own, err := n.ns.links.AddrList(nil, syscall.AF_UNSPEC) // adverts over IPv6 have the link-local one
+		own, err := n.addresses("") // adverts over IPv6 have the link-local one
 		if err != nil {
-			return nil, fmt.Errorf("listing addresses of %s: %w", n.Name, err)
+			return nil, err
 		}
-		for _, a := range own {
-			if address, ok := netip.AddrFromSlice(a.IP); ok {
-				segment.Nodes[address.Unmap()] = n.Name
-			}
+		for _, address := range own {
+			segment.Nodes[address] = n.Name
 		}
 	}
 	err := c.Node(Switch).Do(func() (err error) {
@@ -173,12 +170,7 @@ func (r *recorder) happened(ctx context.Context) (all []report.Moment) {
 // allowed returns the allowed outage of clients and number of lost requests after a step, according to the
 // timers. It adds a tenth for a busy machine.
 func (s Spec) allowed(step Step) (outage time.Duration, lost uint64) {
-	slowest := 0
-	for _, rate := range []int{s.Client.UDP, s.Client.TCP} {
-		if rate > 0 {
-			slowest = min(cmp.Or(slowest, rate), rate)
-		}
-	}
+	slowest := cmp.Or(min(s.Client.UDP, s.Client.TCP), s.Client.UDP, s.Client.TCP) // of the streams with a rate
 	if slowest == 0 {
 		return 0, 0
 	}

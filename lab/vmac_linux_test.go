@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/dump"
 )
 
 // The virtual router's MAC addresses and interfaces (RFC 9568, section 7.3).
@@ -146,7 +147,7 @@ func parseVirtual(b []byte) (vframe, bool) {
 // portOf returns the port where the switch has learned a MAC address, or "".
 func (p *pair) portOf(mac net.HardwareAddr) (string, error) {
 	links := p.Node(Switch).ns.links
-	entries, err := links.NeighList(0, unix.AF_BRIDGE)
+	entries, err := dump.Whole(context.Background(), func() ([]netlink.Neigh, error) { return links.NeighList(0, unix.AF_BRIDGE) })
 	if err != nil {
 		return "", err
 	}
@@ -192,7 +193,7 @@ func (p *pair) neighbour(a netip.Addr) string {
 	if a.Is6() {
 		family = unix.AF_INET6
 	}
-	entries, err := p.Node(Router).ns.links.NeighList(0, family)
+	entries, err := dump.Whole(context.Background(), func() ([]netlink.Neigh, error) { return p.Node(Router).ns.links.NeighList(0, family) })
 	p.must(err)
 	for _, e := range entries {
 		if e.IP.Equal(a.AsSlice()) {
@@ -332,7 +333,7 @@ func (p *pair) settled(master, backup *Node) {
 // without checks that a node has no interfaces and kernel parameters for virtual MAC addresses left.
 func (n *Node) without(t *testing.T) {
 	t.Helper()
-	links, err := n.ns.links.LinkList()
+	links, err := dump.Whole(t.Context(), n.ns.links.LinkList)
 	if err != nil {
 		t.Fatal(err)
 	}
