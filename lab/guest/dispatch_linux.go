@@ -4,7 +4,6 @@ import (
 	"os"
 
 	"github.com/haldir-lb/haldir/lab/guest/internal/pid1"
-	"github.com/haldir-lb/haldir/lab/guest/internal/wire"
 )
 
 // Dispatch runs the guest's init if this process was started as that, and returns its exit status
@@ -15,10 +14,7 @@ import (
 //		os.Exit(status)
 //	}
 func Dispatch() (status int, ok bool) {
-	if os.Getpid() != 1 || os.Args[0] != initPath {
-		return 0, false
-	}
-	if _, err := os.Stat(wire.PlanPath); err != nil { // only guests have a plan
+	if _, inside := Inside(); !inside || os.Getpid() != 1 || os.Args[0] != initPath {
 		return 0, false
 	}
 	pid1.Run() // the guest ends with process 1

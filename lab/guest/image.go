@@ -2,7 +2,6 @@ package guest
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -15,7 +14,6 @@ import (
 	"strings"
 
 	"github.com/haldir-lb/haldir/lab/guest/internal/cpio"
-	"github.com/haldir-lb/haldir/lab/guest/internal/wire"
 )
 
 const (
@@ -51,13 +49,9 @@ func symlink(target string) entry { return entry{mode: fs.ModeSymlink | fs.ModeP
 // image is the guest's root file system, by path. It has no entry for the root itself.
 type image map[string]entry
 
-// newImage creates the root file system: executable as init, the kernel's modules, the plan and the
+// newImage creates the root file system: executable as init, the kernel's modules and the
 // caller's files.
-func newImage(executable string, kernel Kernel, plan wire.Plan, files Files) (image, error) {
-	text, err := json.Marshal(plan)
-	if err != nil {
-		return nil, err
-	}
+func newImage(executable string, kernel Kernel, files Files) (image, error) {
 	img := image{}
 	for _, dir := range merged {
 		img[dir] = symlink("usr" + dir)
@@ -85,7 +79,6 @@ func newImage(executable string, kernel Kernel, plan wire.Plan, files Files) (im
 		}
 	}
 	img[initPath] = symlink(Self(executable))
-	img[wire.PlanPath] = entry{mode: 0o644, text: string(text)}
 	if _, there := img["/etc/hosts"]; !there {
 		img["/etc/hosts"] = entry{mode: 0o644, text: "127.0.0.1 localhost guest\n::1 localhost\n"}
 	}

@@ -10,8 +10,6 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-
-	"github.com/haldir-lb/haldir/lab/guest/internal/wire"
 )
 
 // hostTree creates files that contain their own names.
@@ -46,7 +44,7 @@ func TestImageHasInitModulesPlanAndFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	kernel := fakeKernel(t)
-	img, err := newImage(executable, kernel, wire.Plan{Modules: []string{"m"}}, Files{"/bin/tool": filepath.Join(data, "link"), "/data": data})
+	img, err := newImage(executable, kernel, Files{"/bin/tool": filepath.Join(data, "link"), "/data": data})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +57,6 @@ func TestImageHasInitModulesPlanAndFiles(t *testing.T) {
 		"/data/sub/file":                         {mode: 0o640, host: filepath.Join(data, "sub/file")},
 		"/data/link":                             {mode: os.ModeSymlink | 0o777, text: "sub/file"},
 		"/usr/lib/modules/6.1.0/kernel/net/a.ko": {mode: 0o640, host: filepath.Join(kernel.Modules, "kernel/net/a.ko")},
-		wire.PlanPath:                            {mode: 0o644, text: `{"Modules":["m"],"Hold":false,"Steps":null}`},
 	} {
 		if diff := cmp.Diff(want, img[at], cmp.AllowUnexported(entry{})); diff != "" {
 			t.Errorf("%s: unexpected entry (-want +got)\n%s", at, diff)

@@ -14,6 +14,7 @@ import (
 	"sync"
 
 	"github.com/haldir-lb/haldir/lab/guest/internal/tsc"
+	"github.com/haldir-lb/haldir/lab/guest/internal/wire"
 )
 
 // logLines is the number of lines of the kernel log in an error.
@@ -29,7 +30,7 @@ const (
 	initrdFD  = "/dev/fd/4"
 )
 
-// qemu returns QEMU's command line. QEMU's stdin and stdout carry the frames.
+// qemu returns QEMU's command line. QEMU's stdin carries the steps, and its stdout the frames.
 func (o Options) qemu(kernel Kernel) []string {
 	verbosity := "quiet loglevel=5"
 	if o.KernelLog != nil {
@@ -45,7 +46,7 @@ func (o Options) qemu(kernel Kernel) []string {
 		"-kernel", kernel.Image, "-initrd", initrdFD,
 		// A panic resets the machine, and -no-reboot then ends QEMU. The root is a ramfs,
 		// because a tmpfs is limited to half of the memory.
-		"-append", strings.Join([]string{"console=ttyS0 panic=-1 rootfstype=ramfs", verbosity, quickBoot, clock()}, " "),
+		"-append", strings.Join([]string{"console=ttyS0 panic=-1 rootfstype=ramfs", verbosity, quickBoot, clock(), wire.MarkVariable + "=" + kernel.Release}, " "),
 	}
 }
 
@@ -66,21 +67,11 @@ type machine struct {
 	log, said strings.Builder // the kernel log and QEMU's messages; valid after run
 	kernelLog io.Writer       // also gets the whole log; may be nil
 	process   *os.Process
-	stdin     io.Writer // the guest's port
-}
-
-// begin gives QEMU normal priority, and makes a guest that waits run its programs.
-func (m *machine) begin() error {
-	foreground(m.process.Pid)
-	if _, err := m.stdin.Write([]byte{'\n'}); err != nil {
-		return fmt.Errorf("starting the guest's programs: %w", err)
-	}
-	return nil
 }
 
 // run starts QEMU, and ends it when ctx is done or converse returns. It returns the error of
 // converse, after QEMU has ended.
-func (m *machine) run(ctx context.Context, converse func(frames io.Reader) error) error {
+func (m *machine) run(ctx context.Context, converse func(steps io.Writer, frames io.Reader) error) error {
 	console, theirConsole, err := os.Pipe()
 	if err != nil {
 		return fmt.Errorf("starting QEMU: %w", err)
@@ -100,10 +91,10 @@ func (m *machine) run(ctx context.Context, converse func(frames io.Reader) error
 	if err != nil {
 		return fmt.Errorf("starting QEMU: %w", err)
 	}
-	m.process, m.stdin = cmd.Process, stdin
+	m.process = cmd.Process
 	var logging sync.WaitGroup
 	logging.Go(func() { _, _ = io.Copy(io.MultiWriter(&m.log, cmp.Or(m.kernelLog, io.Discard)), console) })
-	err = converse(frames)
+	err = converse(stdin, frames)
 	_ = cmd.Process.Kill()
 	_ = cmd.Wait() // converse returns the reason if QEMU ended by itself
 	logging.Wait()

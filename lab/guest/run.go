@@ -8,9 +8,6 @@ import (
 	"io"
 	"maps"
 	"os"
-	"path/filepath"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/haldir-lb/haldir/lab/guest/internal/wire"
@@ -78,12 +75,11 @@ func runAll(ctx context.Context, o Options, steps []Step) ([]Result, error) {
 		return nil, fmt.Errorf("creating the guest's image: %w", err)
 	}
 	defer initrd.Close()
-	plan := o.plan(steps)
-	if err := cmp.Or(os.Remove(initrd.Name()), o.pack(initrd, kernel, plan)); err != nil {
+	if err := cmp.Or(os.Remove(initrd.Name()), o.pack(initrd, kernel)); err != nil {
 		return nil, fmt.Errorf("creating the guest's image: %w", err)
 	}
 	return untilBooted(func() (bool, []Result, error) {
-		s := &session{options: o, plan: plan, kernel: kernel}
+		s := &session{options: o, steps: steps, kernel: kernel}
 		results, err := s.run(ctx, initrd)
 		return s.ready, results, err
 	})
@@ -118,23 +114,11 @@ func (o Options) withDefaults() (Options, error) {
 	return o, nil
 }
 
-func (o Options) plan(steps []Step) wire.Plan {
-	plan := wire.Plan{Hold: o.Begin != nil}
-	for _, s := range steps {
-		s.Env, s.Timeout = slices.Concat(o.Env, s.Env), cmp.Or(s.Timeout, o.Timeout)
-		plan.Steps = append(plan.Steps, s)
-	}
-	return plan
-}
-
 // pack writes the initramfs.
-func (o Options) pack(initrd *os.File, kernel Kernel, plan wire.Plan) error {
+func (o Options) pack(initrd *os.File, kernel Kernel) error {
 	executable, err := os.Executable()
 	if err != nil {
 		return fmt.Errorf("finding this executable: %w", err)
-	}
-	if plan.Modules, err = modulesOfIPVS(kernel); err != nil {
-		return err
 	}
 	files := Files{}
 	maps.Copy(files, o.Files)
@@ -142,7 +126,7 @@ func (o Options) pack(initrd *os.File, kernel Kernel, plan wire.Plan) error {
 		return err
 	}
 	o.Progress.begin("packing the guest's files")
-	img, err := newImage(executable, kernel, plan, files)
+	img, err := newImage(executable, kernel, files)
 	if err != nil {
 		return err
 	}
@@ -155,14 +139,4 @@ func (o Options) pack(initrd *os.File, kernel Kernel, plan wire.Plan) error {
 		return fmt.Errorf("files of %d MiB need a guest of at least %d MiB of memory, not %d", size>>20, need, o.Memory)
 	}
 	return nil
-}
-
-// modulesOfIPVS returns ip_vs and its schedulers.
-func modulesOfIPVS(kernel Kernel) ([]string, error) {
-	files, err := filepath.Glob(filepath.Join(kernel.Modules, "kernel/net/netfilter/ipvs/*.ko"))
-	all := []string{"ip_vs"}
-	for _, file := range files {
-		all = append(all, strings.TrimSuffix(filepath.Base(file), ".ko"))
-	}
-	return all, err
 }

@@ -9,6 +9,7 @@ import (
 	"io"
 	"math"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,11 +23,11 @@ const grace = 30 * time.Second
 // session is one boot: it reads the guest's frames and ends a guest that is silent for too long.
 type session struct {
 	options Options
-	plan    wire.Plan
+	steps   []Step
 	kernel  Kernel
 	end     context.CancelCauseFunc // ends the guest
 	ended   <-chan struct{}         // closed by end
-	begin   func() error            // starts the first program after Options.Begin
+	begin   func()                  // gives QEMU normal priority after Options.Begin
 
 	ready   bool // the guest has booted
 	results []Result
@@ -38,7 +39,7 @@ func (s *session) run(parent context.Context, initrd *os.File) ([]Result, error)
 	s.end = end
 	defer end(nil)
 	m := &machine{argv: s.options.qemu(s.kernel), initrd: initrd, kernelLog: s.options.KernelLog}
-	s.ended, s.begin = ctx.Done(), m.begin
+	s.ended, s.begin = ctx.Done(), func() { foreground(m.process.Pid) }
 	s.options.Progress.begin("booting Linux " + s.kernel.Release + " under QEMU")
 	err := m.run(ctx, s.converse)
 	switch {
@@ -52,9 +53,9 @@ func (s *session) run(parent context.Context, initrd *os.File) ([]Result, error)
 	return s.results, err
 }
 
-// converse follows the guest through its plan. It returns io.EOF if the guest ends too early.
-func (s *session) converse(from io.Reader) error {
-	frames := gob.NewDecoder(from)
+// converse waits for the guest to boot, and makes it run each step. It returns io.EOF if the guest ends too early.
+func (s *session) converse(to io.Writer, from io.Reader) error {
+	steps, frames := gob.NewEncoder(to), gob.NewDecoder(from)
 	booted, err := s.await(frames, s.options.BootTimeout, fmt.Errorf("%w within %v", ErrBoot, s.options.BootTimeout))
 	if err != nil {
 		return err
@@ -64,10 +65,10 @@ func (s *session) converse(from io.Reader) error {
 	if err := s.hold(); err != nil {
 		return err
 	}
-	when := "before its first program"
-	for _, step := range s.plan.Steps {
-		if _, err := s.await(frames, grace, fmt.Errorf("%w %s", ErrHung, when)); err != nil {
-			return err
+	for _, step := range s.steps {
+		step.Env, step.Timeout = slices.Concat(s.options.Env, step.Env), cmp.Or(step.Timeout, s.options.Timeout)
+		if err := steps.Encode(step); err != nil {
+			return fmt.Errorf("%w: sending it a program: %w", ErrStopped, err)
 		}
 		s.options.OnStart(step)
 		timeout := step.Timeout
@@ -83,7 +84,6 @@ func (s *session) converse(from io.Reader) error {
 			return err
 		}
 		s.options.OnResult(ended.Result)
-		when = "after the end of a program"
 	}
 	return nil
 }
@@ -113,14 +113,15 @@ func (s *session) await(frames *gob.Decoder, patience time.Duration, hung error)
 	}
 }
 
-// hold waits for Options.Begin, and then lets the guest run its programs.
+// hold waits for Options.Begin, if there is one.
 func (s *session) hold() error {
 	if s.options.Begin == nil {
 		return nil
 	}
 	select {
 	case <-s.options.Begin:
-		return s.begin()
+		s.begin()
+		return nil
 	case <-s.ended:
 		return context.Canceled
 	}

@@ -33,7 +33,7 @@ func ended(clock time.Duration, r Result) wire.Frame {
 	return wire.Frame{Result: r, Clock: clock}
 }
 
-var ready, start = wire.Frame{}, wire.Frame{}
+var ready = wire.Frame{}
 
 func newSession(t *testing.T, stdout, stderr io.Writer) *session {
 	t.Helper()
@@ -41,21 +41,28 @@ func newSession(t *testing.T, stdout, stderr io.Writer) *session {
 	if err != nil {
 		t.Fatal(err)
 	}
-	plan := o.plan([]Step{{Args: []string{"first"}}, {Args: []string{"second"}, Timeout: time.Second}})
-	return &session{options: o, plan: plan, end: func(error) {}}
+	steps := []Step{{Args: []string{"first"}}, {Args: []string{"second"}, Timeout: time.Second}}
+	return &session{options: o, steps: steps, end: func(error) {}}
 }
 
 func TestConverseCollectsOutputAndResults(t *testing.T) {
 	want := []Result{{Name: "first", Status: 3}, {Name: "second", Signal: 9, TimedOut: true, Took: 2 * time.Second}}
-	frames := sent(t, ready, start, wire.Frame{Stdout: []byte("\x1b[1mone\r")}, wire.Frame{Stderr: []byte("two\n")}, ended(0, want[0]),
-		start, wire.Frame{Stdout: []byte("three")}, ended(0, want[1]))
-	var stdout, stderr bytes.Buffer
+	frames := sent(t, ready, wire.Frame{Stdout: []byte("\x1b[1mone\r")}, wire.Frame{Stderr: []byte("two\n")}, ended(0, want[0]),
+		wire.Frame{Stdout: []byte("three")}, ended(0, want[1]))
+	var steps, stdout, stderr bytes.Buffer
 	s := newSession(t, &stdout, &stderr)
-	if err := s.converse(frames); err != nil {
+	if err := s.converse(&steps, frames); err != nil {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(want, s.results); diff != "" {
 		t.Errorf("unexpected results (-want +got)\n%s", diff)
+	}
+	received := gob.NewDecoder(&steps)
+	for _, want := range s.steps {
+		var got Step
+		if err := received.Decode(&got); err != nil || !cmp.Equal(want, got) {
+			t.Errorf("the guest received %+v, %v, want %+v", got, err, want)
+		}
 	}
 	if got := stdout.String() + "|" + stderr.String(); got != "\x1b[1mone\rthree|two\n" {
 		t.Errorf("output %q", got)
@@ -70,12 +77,12 @@ func TestConverseRefuses(t *testing.T) {
 		"an early end": {sent(t, ready), io.EOF},
 		"a cut frame":  {bytes.NewBuffer(sent(t, ready).Bytes()[:20]), io.ErrUnexpectedEOF},
 		"a clock that is fast": {
-			sent(t, wire.Frame{Clock: time.Second}, start, ended(11*time.Second, Result{})), ErrClock,
+			sent(t, wire.Frame{Clock: time.Second}, ended(11*time.Second, Result{})), ErrClock,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSession(t, nil, nil)
-			if err := s.converse(test.frames); !errors.Is(err, test.want) {
+			if err := s.converse(io.Discard, test.frames); !errors.Is(err, test.want) {
 				t.Errorf("converse = %v, want %v", err, test.want)
 			}
 		})
@@ -144,27 +151,27 @@ func newSilentGuest(t *testing.T, frames ...wire.Frame) (*session, io.Reader) {
 
 func TestSilentGuestIsEnded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, frames := newSilentGuest(t, ready, start, ended(0, Result{}))
+		s, frames := newSilentGuest(t, ready, ended(0, Result{}))
 		started := time.Now()
-		if err := s.converse(frames); !errors.Is(err, ErrHung) {
+		if err := s.converse(io.Discard, frames); !errors.Is(err, ErrHung) {
 			t.Errorf("converse = %v, want ErrHung", err)
 		}
-		if took := time.Since(started); took != grace {
-			t.Errorf("ended after %v, want %v", took, grace)
+		if took := time.Since(started); took != time.Second+grace {
+			t.Errorf("ended after %v, want %v", took, time.Second+grace)
 		}
 	})
 }
 
 func TestBusyHostDoesNotCountAgainstTheGuest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, frames := newSilentGuest(t, ready, start, ended(0, Result{}))
+		s, frames := newSilentGuest(t, ready, ended(0, Result{}))
 		s.options.OnResult = func(Result) { time.Sleep(2 * grace) }
 		started := time.Now()
-		if err := s.converse(frames); !errors.Is(err, ErrHung) {
+		if err := s.converse(io.Discard, frames); !errors.Is(err, ErrHung) {
 			t.Errorf("converse = %v, want ErrHung", err)
 		}
-		if took := time.Since(started); took != 3*grace {
-			t.Errorf("ended after %v, want the host's %v and then %v of silence", took, 2*grace, grace)
+		if took := time.Since(started); took != time.Second+3*grace {
+			t.Errorf("ended after %v, want the host's %v and then %v of silence", took, 2*grace, time.Second+grace)
 		}
 	})
 }
@@ -174,15 +181,13 @@ func TestGuestWaitsForBegin(t *testing.T) {
 		begin, ended, started := make(chan struct{}), make(chan struct{}), false
 		s := newSession(t, io.Discard, io.Discard)
 		s.options.Begin, s.ended = begin, ended
-		s.begin = func() error { started = true; return nil }
-		if !s.options.plan(nil).Hold {
-			t.Error("the plan does not make the guest wait")
-		}
+		s.begin = func() { started = true }
 		result := make(chan error)
-		boot := func() { result <- s.hold() }
+		var steps bytes.Buffer
+		boot := func() { result <- s.converse(&steps, sent(t, ready, wire.Frame{}, wire.Frame{})) }
 		go boot()
 		synctest.Wait()
-		if started {
+		if started || steps.Len() > 0 {
 			t.Error("the first program started before Begin was closed")
 		}
 		close(begin)

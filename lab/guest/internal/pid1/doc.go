@@ -1,3 +1,3 @@
 // Package pid1 implements the guest's init process, which mounts file systems, loads modules, runs
-// the steps of the plan one after another and reports to the host. It must run only in the guest.
+// the steps that the host sends, and reports their results. It must run only in the guest.
 package pid1

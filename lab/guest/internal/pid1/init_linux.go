@@ -2,11 +2,12 @@ package pid1
 
 import (
 	"encoding/gob"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -15,20 +16,16 @@ import (
 	"github.com/haldir-lb/haldir/lab/guest/internal/wire"
 )
 
-// endWait is how long a finished guest waits for the host to read the remaining frames and end it.
-const endWait = 10 * time.Second
-
-// Run is the init process. It powers the machine off at the end. Errors go to the console, whose
-// output the host receives as the kernel log.
+// Run is the init process. It runs steps until the host ends the guest, and powers the machine off after an error.
+// Errors go to the console, whose output the host receives as the kernel log.
 func Run() {
-	if err := run(); err != nil {
-		fmt.Fprintln(os.Stderr, "guest init:", err)
-	}
+	fmt.Fprintln(os.Stderr, "guest init:", run())
 	unix.Sync()
 	err := unix.Reboot(unix.LINUX_REBOOT_CMD_POWER_OFF)
 	fmt.Fprintln(os.Stderr, "guest init: powering off:", err)
 }
 
+// run returns only after an error.
 func run() error {
 	if err := mountAll(); err != nil {
 		return err
@@ -36,55 +33,39 @@ func run() error {
 	if err := configure(); err != nil {
 		return err
 	}
-	plan, err := readPlan()
+	if err := loadModules(); err != nil {
+		return err
+	}
+	port, err := openPort()
 	if err != nil {
 		return err
 	}
-	if err := load("virtio_pci", "virtio_console"); err != nil { // for the port to the host
-		return err
-	}
-	file, err := openPort()
-	if err != nil {
-		return err
-	}
-	if err := load(plan.Modules...); err != nil {
-		return err
-	}
-	host := gob.NewEncoder(file)
-	if err := host.Encode(wire.Frame{Clock: clock()}); err != nil {
-		return err
-	}
-	if plan.Hold {
-		if _, err := file.Read(make([]byte, 1)); err != nil {
+	steps, host := gob.NewDecoder(port), gob.NewEncoder(port)
+	var last wire.Result
+	for {
+		if err := host.Encode(wire.Frame{Result: last, Clock: clock()}); err != nil {
+			return err
+		}
+		var step wire.Step
+		if err := steps.Decode(&step); err != nil {
 			return fmt.Errorf("waiting for the host: %w", err)
 		}
+		last = runStep(host, step)
+		last.Name = step.Name
 	}
-	if err := runSteps(host, plan.Steps); err != nil {
-		return err
-	}
-	time.Sleep(endWait)
-	return nil
 }
 
-// load loads kernel modules with their dependencies.
-func load(modules ...string) error {
-	out, err := exec.Command("/sbin/modprobe", append([]string{"-a"}, modules...)...).CombinedOutput()
-	if err != nil {
+// loadModules loads the drivers of the port to the host, ip_vs and its schedulers, with their dependencies.
+func loadModules() error {
+	args := []string{"-a", "virtio_pci", "virtio_console", "ip_vs"}
+	files, _ := filepath.Glob("/lib/modules/*/kernel/net/netfilter/ipvs/*.ko") // fails only for an invalid pattern
+	for _, file := range files {
+		args = append(args, strings.TrimSuffix(filepath.Base(file), ".ko"))
+	}
+	if out, err := exec.Command("/sbin/modprobe", args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("loading kernel modules: %w: %s", err, out)
 	}
 	return nil
-}
-
-func readPlan() (wire.Plan, error) {
-	var plan wire.Plan
-	data, err := os.ReadFile(wire.PlanPath)
-	if err == nil {
-		err = json.Unmarshal(data, &plan)
-	}
-	if err != nil {
-		return plan, fmt.Errorf("reading the plan: %w", err)
-	}
-	return plan, nil
 }
 
 // clock returns the time since the kernel started.

@@ -13,21 +13,6 @@ import (
 // quitGrace is the time between SIGQUIT, which makes a Go program print its goroutines, and SIGKILL.
 const quitGrace = 3 * time.Second
 
-// runSteps runs the steps in order, and continues after a failed one.
-func runSteps(host *gob.Encoder, steps []wire.Step) error {
-	for _, step := range steps {
-		if err := host.Encode(wire.Frame{Clock: clock()}); err != nil {
-			return err
-		}
-		result := runStep(host, step)
-		result.Name = step.Name
-		if err := host.Encode(wire.Frame{Result: result, Clock: clock()}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // runStep runs a program, and kills its remaining processes.
 func runStep(host *gob.Encoder, step wire.Step) wire.Result {
 	cmd := exec.Command(step.Args[0], step.Args[1:]...)

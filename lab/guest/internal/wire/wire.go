@@ -1,5 +1,5 @@
-// Package wire defines the messages between the host and the guest's init: the plan, which the host
-// adds to the initramfs, and the frames, which init writes to the virtio-serial port with encoding/gob.
+// Package wire defines the messages between the host and the guest's init, which they exchange over the virtio-serial port
+// with encoding/gob. The host sends one step at a time, and init answers with frames.
 package wire
 
 import (
@@ -8,21 +8,9 @@ import (
 	"time"
 )
 
-const (
-	// PlanPath is the file with the Plan, as JSON.
-	PlanPath = "/etc/haldir-guest.json"
-	// MarkVariable is the environment variable with the release of the guest's kernel. Every
-	// program in the guest has it.
-	MarkVariable = "HALDIR_GUEST"
-)
-
-// Plan configures the guest's init.
-type Plan struct {
-	Modules []string // loaded before the first step; the guest ends if one cannot be loaded
-	// Hold makes the guest wait for a byte from the host before the first step.
-	Hold  bool
-	Steps []Step
-}
+// MarkVariable is the environment variable with the release of the guest's kernel. Every
+// program in the guest has it. Init gets it from the kernel's command line.
+const MarkVariable = "HALDIR_GUEST"
 
 // Step is one of several programs in the same guest. It starts when the previous one has ended.
 type Step struct {
@@ -34,7 +22,7 @@ type Step struct {
 }
 
 // Frame is a message of init. Apart from output, init sends one when it has booted and loaded its modules, and one at the
-// start and at the end of each step.
+// end of each step.
 type Frame struct {
 	Stdout, Stderr []byte        // of the running step
 	Result         Result        // at the end of a step
