@@ -46,9 +46,14 @@ func (e *LastError) Record(err error) (isNew bool) {
 }
 
 // Up wakes the receiver of c, now or when it next receives. The channel must have a buffer of one.
-func Up(c chan<- struct{}) {
+func Up(c chan<- struct{}) { Offer(c, struct{}{}) }
+
+// Offer queues a value unless the queue is full, and reports whether it did.
+func Offer[T any](queue chan<- T, value T) bool {
 	select {
-	case c <- struct{}{}:
+	case queue <- value:
+		return true
 	default:
+		return false
 	}
 }
