@@ -2,7 +2,6 @@ package peer
 
 import (
 	"cmp"
-	"hash/maphash"
 	"net/netip"
 	"slices"
 	"time"
@@ -26,19 +25,9 @@ const (
 type Book struct {
 	self  string // the run of this director, whose messages are ignored
 	peers map[string]*entry
-	// read has the latest datagrams, the oldest at index next.
-	read [4 * maxPages]reading
-	next int
-	seed maphash.Seed
 	// Expects reports whether a node with an address is known from the configuration or from VRRP. Expected nodes
 	// replace others if the book is full. It may be nil.
 	Expects func(node string, from netip.Addr) bool
-}
-
-type reading struct {
-	digest uint64
-	by     *entry // nil if the sender has no entry
-	seq    uint64 // of its message
 }
 
 type entry struct {
@@ -51,18 +40,6 @@ type entry struct {
 	seq      uint64    // of the incomplete message
 	began    time.Time // of its first page
 	pages    []*Message
-	missing  int // pages
-}
-
-// hear records the arrival of a datagram that is a part of message seq.
-func (e *entry) hear(now time.Time, d Datagram, seq uint64) {
-	e.heard = now
-	if d.Interface == e.peer.Interface {
-		e.onLink = now
-	}
-	if seq == e.peer.Seq {
-		e.peer.Last = now
-	}
 }
 
 // Peer is the last complete message of another director.
@@ -80,59 +57,37 @@ func (p *Peer) Silent(now time.Time) bool { return now.Sub(p.Last) > Silence }
 
 // NewBook returns an empty book for the director with the run self.
 func NewBook(self string) *Book {
-	return &Book{self: self, peers: make(map[string]*entry), seed: maphash.MakeSeed()}
+	return &Book{self: self, peers: make(map[string]*entry)}
 }
 
 // Hear adds a datagram. It reports whether a message is now complete.
 func (b *Book) Hear(now time.Time, d Datagram) bool {
-	digest := maphash.Bytes(b.seed, d.Payload)
-	if b.repeated(now, d, digest) {
-		return false
-	}
 	p, err := decode(d.Payload)
-	if err != nil {
-		return false // forged, or of another version
-	}
-	read := &b.read[b.next]
-	*read, b.next = reading{digest: digest}, (b.next+1)%len(b.read)
-	if p.Run == b.self {
-		return false
+	if err != nil || p.Run == b.self {
+		return false // forged, of another version, or our own
 	}
 	b.forget(now)
 	e := b.peers[p.Run]
 	if e == nil {
 		e = &entry{node: p.Node, expected: b.Expects != nil && b.Expects(p.Node, d.From), since: now}
 		if !b.makeRoom(now, e) {
-			*read = reading{} // there may be room for the next copy
 			return false
 		}
 		b.peers[p.Run] = e
 	}
-	read.by, read.seq = e, p.Seq
 	return e.add(now, d, p)
 }
 
-// repeated reports whether a datagram is a repetition without news. A datagram arrives again on each link that two
-// directors share, and its sender repeats it while nothing changes.
-func (b *Book) repeated(now time.Time, d Datagram, digest uint64) bool {
-	i := slices.IndexFunc(b.read[:], func(r reading) bool { return r.digest == digest })
-	if i < 0 {
-		return false
-	}
-	r := b.read[i]
-	if r.by == nil {
-		return true
-	}
-	r.by.hear(now, d, r.seq)
-	// If the director still repeats an older message, but the newer ones have stopped, the newer ones
-	// were forged.
-	forged := r.seq < r.by.peer.Seq && r.by.peer.Silent(now)
-	return !forged
-}
-
-// add adds a page to the message of a director. It reports whether the message is now complete.
+// add adds a page to the message of a director. It reports whether the message is now complete. A page arrives again
+// on each link that two directors share, and its sender repeats it while nothing changes.
 func (e *entry) add(now time.Time, d Datagram, p page) bool {
-	e.hear(now, d, p.Seq)
+	e.heard = now
+	if d.Interface == e.peer.Interface {
+		e.onLink = now
+	}
+	if p.Seq == e.peer.Seq {
+		e.peer.Last = now
+	}
 	if now.Sub(e.began) > Silence {
 		e.seq, e.pages = 0, nil // the other pages were lost
 	}
@@ -142,13 +97,13 @@ func (e *entry) add(now time.Time, d Datagram, p page) bool {
 		return false // late, or a copy
 	}
 	if p.Seq != e.seq || len(e.pages) != p.Pages {
-		e.seq, e.pages, e.missing, e.began = p.Seq, make([]*Message, p.Pages), p.Pages, now
+		e.seq, e.pages, e.began = p.Seq, make([]*Message, p.Pages), now
 	}
 	if e.pages[p.Page] != nil {
 		return false
 	}
 	e.pages[p.Page] = &p.Message
-	if e.missing--; e.missing > 0 {
+	if slices.Contains(e.pages, nil) {
 		return false
 	}
 	if d.Interface != e.peer.Interface && now.Sub(e.onLink) <= Silence {
@@ -181,24 +136,14 @@ func (b *Book) makeRoom(now time.Time, e *entry) bool {
 	}
 	switch {
 	case runs >= maxRuns:
-		b.drop(namesake)
+		delete(b.peers, namesake)
 	case len(b.peers) < maxPeers:
 	case oldest == "":
 		return false
 	default:
-		b.drop(oldest)
+		delete(b.peers, oldest)
 	}
 	return true
-}
-
-// drop removes a director that may still be sending, so that its next page counts as new.
-func (b *Book) drop(run string) {
-	for i := range b.read {
-		if b.read[i].by == b.peers[run] {
-			b.read[i] = reading{}
-		}
-	}
-	delete(b.peers, run)
 }
 
 // joined returns the message that consists of pages.
@@ -230,7 +175,7 @@ func (b *Book) forget(now time.Time) {
 		useless := e.peer.At.IsZero() || e.peer.At.Before(newest[e.peer.Node])
 		expected := b.Expects != nil && b.Expects(e.node, e.peer.From)
 		if silent > forgetAfter && !expected || useless && silent > Silence {
-			b.drop(run)
+			delete(b.peers, run)
 		}
 	}
 }
