@@ -6,6 +6,7 @@ import (
 	"testing"
 	"unsafe"
 
+	"github.com/mdlayher/netlink"
 	"golang.org/x/net/ipv6"
 	"golang.org/x/sys/unix"
 
@@ -54,20 +55,15 @@ func TestParseControl(t *testing.T) {
 }
 
 func TestParseAddressReply(t *testing.T) {
-	reply := func(kind uint16, flags byte, index uint32) []byte {
-		b := make([]byte, unix.SizeofNlMsghdr+unix.SizeofIfAddrmsg)
-		binary.NativeEndian.PutUint32(b, uint32(len(b)))
-		binary.NativeEndian.PutUint16(b[4:], kind)
-		b[unix.SizeofNlMsghdr+2] = flags
-		binary.NativeEndian.PutUint32(b[unix.SizeofNlMsghdr+4:], index)
-		return b
+	reply := func(kind netlink.HeaderType, flags byte, index uint32) []netlink.Message {
+		data := binary.NativeEndian.AppendUint32([]byte{unix.AF_INET6, 128, flags, 0}, index)
+		return []netlink.Message{{Header: netlink.Header{Type: kind}, Data: data}}
 	}
-	absent := reply(unix.NLMSG_ERROR, 0, 0)
-	missing := -int32(unix.EADDRNOTAVAIL)
-	binary.NativeEndian.PutUint32(absent[unix.SizeofNlMsghdr:], uint32(missing))
+	cut := reply(unix.RTM_NEWADDR, 0, 7)
+	cut[0].Data = cut[0].Data[:6]
 	for _, test := range []struct {
 		name string
-		give []byte
+		give []netlink.Message
 		want bool
 		bad  bool
 	}{
@@ -76,9 +72,9 @@ func TestParseAddressReply(t *testing.T) {
 		{"being checked, optimistic", reply(unix.RTM_NEWADDR, unix.IFA_F_TENTATIVE|unix.IFA_F_OPTIMISTIC, 7), true, false},
 		{"a duplicate", reply(unix.RTM_NEWADDR, unix.IFA_F_DADFAILED|unix.IFA_F_PERMANENT, 7), false, false},
 		{"of another interface", reply(unix.RTM_NEWADDR, 0, 8), false, false},
-		{"absent", absent, false, true},
+		{"an error", reply(unix.NLMSG_ERROR, 0, 7), false, true},
 		{"of another type", reply(unix.RTM_NEWROUTE, 0, 7), false, true},
-		{"cut", reply(unix.RTM_NEWADDR, 0, 7)[:22], false, true},
+		{"cut", cut, false, true},
 		{"empty", nil, false, true},
 	} {
 		if got, err := parseAddressReply(test.give, 7); got.usable != test.want || (err != nil) != test.bad {

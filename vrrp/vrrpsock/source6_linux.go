@@ -1,12 +1,12 @@
 package vrrpsock
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"net/netip"
-	"syscall"
+	"slices"
 
+	"github.com/mdlayher/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
@@ -25,53 +25,34 @@ type address6 struct {
 	created uint32 // in 1/100 s since the host was started
 }
 
-// usable6 reads one address of an interface. The netlink library can only list all of them, which
-// would produce much garbage every second with a thousand virtual addresses.
+// usable6 reads one address of an interface, and fails if the interface does not have it. Listing all
+// of them would produce much garbage every second with a thousand virtual addresses.
 func usable6(index int, a netip.Addr) (address6, error) {
-	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_ROUTE)
+	conn, err := netlink.Dial(unix.NETLINK_ROUTE, nil)
 	if err != nil {
 		return address6{}, fmt.Errorf("opening a netlink socket: %w", err)
 	}
-	defer unix.Close(fd)
+	defer conn.Close()
 	message := nl.NewIfAddrmsg(unix.AF_INET6)
 	message.Prefixlen, message.Index = 128, uint32(index)
-	request := nl.NewNetlinkRequest(unix.RTM_GETADDR, 0)
-	request.AddData(message)
-	request.AddData(nl.NewRtAttr(unix.IFA_ADDRESS, a.AsSlice()))
-	if err := unix.Sendto(fd, request.Serialize(), 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
+	data := slices.Concat(message.Serialize(), nl.NewRtAttr(unix.IFA_ADDRESS, a.AsSlice()).Serialize())
+	replies, err := conn.Execute(netlink.Message{Header: netlink.Header{Type: unix.RTM_GETADDR, Flags: netlink.Request}, Data: data})
+	if err != nil {
 		return address6{}, fmt.Errorf("asking for %s: %w", a, err)
 	}
-	// The kernel has answered when Sendto returns.
-	var reply [512]byte
-	n, _, err := unix.Recvfrom(fd, reply[:], unix.MSG_DONTWAIT)
-	if err != nil {
-		return address6{}, fmt.Errorf("receiving the state of %s: %w", a, err)
-	}
-	return parseAddressReply(reply[:n], index)
+	return parseAddressReply(replies, index)
 }
 
-// parseAddressReply reads the reply. If the interface does not have the address, the kernel
-// replies with an error.
-func parseAddressReply(b []byte, index int) (a address6, err error) {
-	messages, err := syscall.ParseNetlinkMessage(b)
-	if err != nil || len(messages) == 0 || len(messages[0].Data) < unix.SizeofIfAddrmsg {
-		return a, errors.New("reading a netlink reply: it is too short")
+// parseAddressReply reads the reply to the request of usable6.
+func parseAddressReply(replies []netlink.Message, index int) (a address6, err error) {
+	if len(replies) == 0 || replies[0].Header.Type != unix.RTM_NEWADDR || len(replies[0].Data) < unix.SizeofIfAddrmsg {
+		return a, errors.New("reading a netlink reply: it has no address")
 	}
-	m, native := &messages[0], binary.NativeEndian
-	switch m.Header.Type {
-	case unix.NLMSG_ERROR:
-		return a, unix.Errno(-int32(native.Uint32(m.Data)))
-	case unix.RTM_NEWADDR:
-	default:
-		return a, fmt.Errorf("reading a netlink reply: unexpected type %d", m.Header.Type)
-	}
-	a.usable = usableFlags(uint32(m.Data[2])) && int(native.Uint32(m.Data[4:])) == index
-	attributes, err := syscall.ParseNetlinkRouteAttr(m)
-	for _, attribute := range attributes {
-		// struct ifa_cacheinfo: preferred and valid lifetime, when created, when updated
-		if attribute.Attr.Type == unix.IFA_CACHEINFO && len(attribute.Value) >= 12 {
-			a.created = native.Uint32(attribute.Value[8:])
-		}
+	message := nl.DeserializeIfAddrmsg(replies[0].Data)
+	a.usable = usableFlags(uint32(message.Flags)) && int(message.Index) == index
+	attributes, err := nl.ParseRouteAttrAsMap(replies[0].Data[unix.SizeofIfAddrmsg:])
+	if info := attributes[unix.IFA_CACHEINFO].Value; len(info) >= unix.SizeofIfaCacheinfo {
+		a.created = nl.DeserializeIfaCacheInfo(info).Cstamp
 	}
 	return a, err
 }

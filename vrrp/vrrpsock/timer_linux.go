@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/haldir-lb/haldir/internal/wake"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -33,10 +34,7 @@ func (t *timer) run() {
 		if _, err := t.file.Read(expirations); err != nil {
 			return // stopped
 		}
-		select {
-		case t.c <- time.Now():
-		default:
-		}
+		wake.Offer(t.c, time.Now())
 	}
 }
 
