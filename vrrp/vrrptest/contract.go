@@ -26,9 +26,7 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 	open := func(t *testing.T, e Endpoint) vrrp.Port {
 		t.Helper()
 		p, err := vrrp.Open(e, &vrrp.RouterConfig{Interface: e.Interface, Addresses: []netip.Addr{e.Virtual}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		t.Cleanup(func() { _ = p.Close() })
 		return p
 	}
@@ -36,9 +34,7 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 		t.Helper()
 		p := vrrp.Packet{VRID: vrid, Priority: 100, Interval: time.Second, Addresses: []netip.Addr{e.Virtual}}
 		m, err := p.Append(nil, e.Real, vrrp.FamilyOf(e.Real).Group())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		return m
 	}
 	send := func(t *testing.T, p vrrp.Port, e Endpoint, messages ...[]byte) {
@@ -105,9 +101,7 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 		from, to := open(t, a), open(t, b)
 		var vrids vrrp.VRIDs
 		vrids.Add(7)
-		if err := to.Listen(vrids); err != nil {
-			t.Fatal(err)
-		}
+		must(t, to.Listen(vrids))
 		send(t, from, a, advert(t, a, 6), advert(t, a, 7), advert(t, a, 8))
 		if got := collect(t, to, 1)[0].Payload[1]; got != 7 {
 			t.Errorf("received VRID %d, want 7", got)
@@ -119,9 +113,7 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 		var vrids vrrp.VRIDs
 		for _, interest := range []uint8{7, 0} {
 			vrids.Add(interest)
-			if err := to.Listen(vrids); err != nil {
-				t.Fatal(err)
-			}
+			must(t, to.Listen(vrids))
 			send(t, from, a, []byte{0x31}, advert(t, a, 7))
 			if got, want := len(collect(t, to, 1)[0].Payload) == 1, interest == 0; got != want {
 				t.Errorf("with interest in VRID %d a message of one octet was received: %v, want %v", interest, got, want)
@@ -135,9 +127,7 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 			other = b.Open
 		}
 		to, err := other(b.Interface)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		from, same := open(t, a), open(t, b)
 		send(t, from, a, advert(t, a, 1))
 		collect(t, same, 1)
@@ -147,9 +137,7 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 			n, _ := to.Receive(vrrp.Datagrams(1))
 			received <- n
 		}()
-		if err := to.Close(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, to.Close())
 		if n := <-received; n != 0 {
 			t.Errorf("received %d", n)
 		}
@@ -161,9 +149,7 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 			t.Errorf("Receive without datagrams = %d, %v, want 0", n, err)
 		}
 		send(t, from, a, advert(t, a, 1))
-		if err := to.Wait(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, to.Wait())
 		if n, err := to.Receive(vrrp.Datagrams(2)); n != 1 || err != nil {
 			t.Errorf("Receive after Wait = %d, %v, want 1", n, err)
 		}
@@ -207,4 +193,12 @@ func collect(t *testing.T, p vrrp.Port, n int) []vrrp.Datagram {
 		all = append(all, into[:got]...)
 	}
 	return all
+}
+
+// must ends the test after an error.
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }
