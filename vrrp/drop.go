@@ -61,12 +61,9 @@ var dropNames = [dropReasons]string{
 // drops counts packets by the check that they failed.
 type drops [dropReasons]uint64
 
-// byName returns the counters that are not zero, by DropReason.String. d may be nil.
+// byName returns the counters that are not zero, by DropReason.String.
 func (d *drops) byName() map[string]uint64 {
 	all := map[string]uint64{}
-	if d == nil {
-		return all
-	}
 	for reason, n := range d {
 		if n > 0 {
 			all[DropReason(reason).String()] = n

@@ -52,31 +52,17 @@ func (k *keeper) session(ctx context.Context) error {
 	}
 	early := earlyFilter{vrids: &k.early}
 	early.update(port)
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, fail := context.WithCancelCause(ctx)
 	var reader sync.WaitGroup
 	defer reader.Wait()
 	defer port.Close() // unblocks the reader
-	defer cancel()
-	failed := make(chan error, 1)
+	defer fail(nil)
 	k.report(ctx, linkUpdate{link: k.link, port: port, sources: sources, deaf: early.err})
 	again := time.Now().Add(keepEvery) // when to report even without a change
 	var lost time.Time                 // since when a source is missing; zero if none is
 	wait := keepEvery
-	reader.Go(func() {
-		failed <- k.read(ctx, port)
-		if ctx.Err() == nil {
-			k.nudge() // to handle the error
-		}
-	})
-	for {
-		select {
-		case err := <-failed:
-			return err
-		default:
-		}
-		if !k.pause(ctx, wait) {
-			return ctx.Err()
-		}
+	reader.Go(func() { fail(k.read(ctx, port)) })
+	for k.pause(ctx, wait) {
 		if now := k.vrids.Load(); *now != *vrids {
 			if err := port.Listen(*now); err != nil {
 				return err
@@ -104,6 +90,7 @@ func (k *keeper) session(ctx context.Context) error {
 			k.report(ctx, linkUpdate{link: k.link, port: port, sources: sources, deaf: early.err})
 		}
 	}
+	return context.Cause(ctx)
 }
 
 // sources finds the source address for each of the wanted lists of peers. It fails if there
@@ -161,18 +148,17 @@ func (k *keeper) open() (Port, error) {
 
 // read waits for packets and makes the loop receive them, until the port is closed or fails.
 func (k *keeper) read(ctx context.Context, port Port) error {
-	done := make(chan received, 1)
 	var last time.Time // the last wake-up
 	for {
 		if err := port.Wait(); err != nil {
 			return fmt.Errorf("receiving on %s: %w", k.name, err)
 		}
 		select {
-		case k.ready <- ready{k.link, done}:
+		case k.ready <- k.link:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		got := <-done
+		got := <-k.received
 		if got.err != nil {
 			return fmt.Errorf("receiving on %s: %w", k.name, got.err)
 		}

@@ -114,14 +114,15 @@ func (g *logLimit) pass(now time.Time) (bool, int) {
 type keeper struct {
 	link *link // only as identity; the keeper does not access its fields
 	linkKey
-	net     Network
-	opened  Port // the first port, if it is already open
-	wanted  atomic.Pointer[wanted]
-	vrids   atomic.Pointer[VRIDs]
-	early   atomic.Pointer[VRIDs] // those to receive before the firewall too
-	kick    chan struct{}         // capacity 1, see nudge
-	updates chan<- linkUpdate
-	ready   chan<- ready
+	net      Network
+	opened   Port // the first port, if it is already open
+	wanted   atomic.Pointer[wanted]
+	vrids    atomic.Pointer[VRIDs]
+	early    atomic.Pointer[VRIDs] // those to receive before the firewall too
+	kick     chan struct{}         // capacity 1, see nudge
+	updates  chan<- linkUpdate
+	ready    chan<- *link  // reports that the link has packets to receive
+	received chan received // capacity 1: the answer of the loop to ready
 }
 
 // wanted describes the source addresses that a keeper has to find, see SourceRule.
@@ -146,12 +147,6 @@ type linkUpdate struct {
 	sources []source // at least one has an address or is pending
 	deaf    error    // the error of EarlyPort.ListenEarly
 	err     error    // why port is nil
-}
-
-// ready reports that a link has packets to receive. The loop answers on done.
-type ready struct {
-	link *link
-	done chan<- received // capacity 1
 }
 
 // received is the result of one Receive.

@@ -64,7 +64,7 @@ type loop struct {
 	number      *atomic.Uint64                   // the last number that this node has sent or accepted
 
 	updates chan linkUpdate
-	ready   chan ready
+	ready   chan *link
 }
 
 func newLoop(ctx context.Context, s *Speaker) *loop {
@@ -72,7 +72,7 @@ func newLoop(ctx context.Context, s *Speaker) *loop {
 		ctx: ctx, net: s.net, sink: s.sink, log: slog.New(s.log), speaker: s,
 		links: map[linkKey]*link{}, carriers: map[string]bool{}, routers: map[string]*router{}, groups: map[string]*group{},
 		actions: make([]Action, 0, 8), datagrams: Datagrams(batchLen), place: nowhere, number: nowhere(""),
-		updates: make(chan linkUpdate), ready: make(chan ready),
+		updates: make(chan linkUpdate), ready: make(chan *link),
 	}
 }
 
@@ -88,8 +88,8 @@ func (l *loop) run(ctx context.Context) {
 		case <-l.timer.C():
 			armed = time.Time{}
 			l.beginTurn()
-		case r := <-l.ready:
-			r.done <- l.receiveBurst(l.beginTurn(), r.link)
+		case k := <-l.ready:
+			k.keeper.received <- l.receiveBurst(l.beginTurn(), k)
 		case n := <-l.updates:
 			l.updateLink(l.beginTurn(), n)
 		case <-l.speaker.wake:

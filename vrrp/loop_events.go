@@ -258,9 +258,6 @@ func (l *loop) packetIn(now time.Time, k *link, d *Datagram) {
 	}
 	if reason != Accepted {
 		k.dropped[reason]++
-		if r.dropped == nil {
-			r.dropped = new(drops)
-		}
 		r.dropped[reason]++
 		if reason != DropOwn {
 			r.rejected.reject(d, reason, now)

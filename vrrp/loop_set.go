@@ -181,7 +181,7 @@ func (l *loop) open(key linkKey, port Port) *link {
 		linkKey: key, carrier: up || !known, seenDown: known && !up, settled: l.settled, problem: "interface " + key.name + " is not open yet",
 		strangers: map[uint8]stranger{},
 	}
-	k.keeper = &keeper{link: k, linkKey: key, net: l.net, opened: port, kick: make(chan struct{}, 1), updates: l.updates, ready: l.ready}
+	k.keeper = &keeper{link: k, linkKey: key, net: l.net, opened: port, kick: make(chan struct{}, 1), updates: l.updates, ready: l.ready, received: make(chan received, 1)}
 	// Receive all VRIDs until the routers are known.
 	var all VRIDs
 	for vrid := range k.routers {

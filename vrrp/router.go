@@ -45,7 +45,7 @@ type router struct {
 	signed         *atomic.Uint64         // the number of the last advert that was signed for signedFrom
 	signedFrom     netip.Addr
 	sent, received uint64
-	dropped        *drops // nil before the first one
+	dropped        drops
 	sendProblem    string
 	sendFailed     bool   // in this turn
 	mismatch       string // how the adverts of another router differ from ours
