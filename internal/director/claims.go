@@ -43,7 +43,7 @@ func (d *Director) listenForClaims() {
 
 func (d *Director) listenOn(ctx context.Context, ifname string) {
 	held := func(a netip.Addr) bool { return (*d.vips.Load())[a] }
-	sink := func(c arp.Claim) { offer(d.claims, c) } // a station repeats its announcement
+	sink := func(c arp.Claim) { wake.Offer(d.claims, c) } // a station repeats its announcement
 	wake.Retry(ctx, d.Log.With("interface", ifname), "listening for address conflicts", func(ctx context.Context) error {
 		err := d.Host.Claims(ctx, ifname, held, sink)
 		if errors.Is(err, arp.ErrNoARP) { // an interface without ARP, such as lo, has no claims

@@ -42,9 +42,7 @@ func (d *Director) countDraining(ctx context.Context) {
 			continue
 		}
 		wake.Up(d.drains.wake)
-		bounded, cancel := context.WithTimeout(ctx, kernelBound)
-		live, err := d.Host.IPVS().ReadServices(bounded, keys)
-		cancel()
+		live, err := d.readServices(ctx, keys)
 		if err != nil && last.Record(err) {
 			d.Log.Warn("cannot count the connections of draining servers", "error", err)
 		}

@@ -61,9 +61,7 @@ func (d *Director) act(f *follower, now time.Time, run func(context.Context, fol
 	d.parts.Go(func() {
 		defer stop()
 		if ready {
-			bounded, cancel := context.WithTimeout(ctx, settleBound)
-			_, _ = d.applier.Wait(bounded, generation) // the status shows errors
-			cancel()
+			_, _ = d.awaitHost(ctx, generation, settleBound) // the status shows errors
 		}
 		problem, lost := run(ctx, action)
 		_ = d.do(d.background, func() {

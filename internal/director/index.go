@@ -8,7 +8,6 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/desired"
-	"github.com/haldir-lb/haldir/internal/lists"
 	"github.com/haldir-lb/haldir/internal/netif"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -24,6 +23,7 @@ type index struct {
 	own     []vrrp.RouterConfig     // desired.Routers
 	holders map[netip.Addr][]string // names of routers by virtual address
 	groups  map[string][]string     // names of routers by VRRP.Group
+	reals   map[netip.Addr]bool     // true for the addresses of real servers, unless they are loopback addresses
 	paths   []peer.Path             // to the other directors
 	nodes   []string                // Config.Nodes
 	sysctls []netif.Sysctl          // desired.Sysctls
@@ -38,12 +38,17 @@ func newIndex(c *config.Config) *index {
 	x := &index{
 		of: c, routers: c.Routers(), own: desired.Routers(c), paths: peerPaths(c), nodes: c.Nodes(), sysctls: desired.Sysctls(c),
 		byName: map[string]int{}, byBlock: map[string][]string{}, holders: map[netip.Addr][]string{}, groups: map[string][]string{},
-		elsewhere: map[string][]netif.Address{},
+		elsewhere: map[string][]netif.Address{}, reals: map[netip.Addr]bool{},
 	}
 	for i := range x.own {
 		x.interval = min(cmp.Or(x.interval, x.own[i].Interval), x.own[i].Interval)
 	}
-	x.schedulers = lists.Map(c.Services, func(s config.Service) string { return s.Scheduler })
+	for i := range c.Services {
+		x.schedulers = append(x.schedulers, c.Services[i].Scheduler)
+		for _, real := range c.Services[i].Real {
+			x.reals[real.Address] = !real.Local()
+		}
+	}
 	slices.Sort(x.schedulers)
 	x.schedulers = slices.Compact(x.schedulers)
 	for i, v := range x.routers {

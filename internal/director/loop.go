@@ -203,14 +203,6 @@ func handleBatch[T any](first T, waiting <-chan T, handle func(T)) {
 	}
 }
 
-// offer queues a value for the loop. If the queue is full, the value is lost, as on any network.
-func offer[T any](queue chan<- T, value T) {
-	select {
-	case queue <- value:
-	default:
-	}
-}
-
 // ownName returns the name of this node. It must not run on the loop.
 func (d *Director) ownName(ctx context.Context) (name string) {
 	_ = d.do(ctx, func() { name = d.config.Node })

@@ -74,9 +74,7 @@ func (d *Director) Order(ctx context.Context, order control.Order) (control.Serv
 		if err := d.saveOrders(ctx); err != nil {
 			return control.Server{}, fmt.Errorf("%s: done, but it will not survive a restart: %w", order.Action, err)
 		}
-		bounded, cancel := context.WithTimeout(ctx, orderBound)
-		defer cancel()
-		outcome, err := d.applier.Wait(bounded, generation)
+		outcome, err := d.awaitHost(ctx, generation, orderBound)
 		if err = errors.Join(err, outcome.TableErr); err != nil {
 			return control.Server{}, fmt.Errorf("%s: accepted, but the kernel has not followed: %w", order.Action, err)
 		}
@@ -100,9 +98,7 @@ func (d *Director) Server(ctx context.Context, service, real string) (control.Se
 	if err != nil {
 		return out, err
 	}
-	kernel, cancel := context.WithTimeout(ctx, kernelBound)
-	defer cancel()
-	live, err := d.Host.IPVS().ReadServices(kernel, desired.ServiceKeys(s))
+	live, err := d.readServices(ctx, desired.ServiceKeys(s))
 	if err != nil {
 		return out, fmt.Errorf("reading the server from the kernel: %w", err)
 	}
@@ -120,9 +116,7 @@ const saveBound = 5 * time.Second
 
 // saveOrders saves the orders, and returns when that is done. It must not run on the loop, because a disk may be slow.
 func (d *Director) saveOrders(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, saveBound)
-	defer cancel()
-	saved, err := d.orders.saves.wait(ctx)
+	saved, err := d.orders.saves.wait(ctx, saveBound)
 	if err != nil {
 		return statefile.ErrStuck
 	}
@@ -192,11 +186,7 @@ func (d *Director) Zero(ctx context.Context, request control.ZeroRequest) (contr
 	}
 	kernel, cancel := context.WithTimeout(ctx, kernelBound)
 	defer cancel()
-	var keys []ipvsctl.ServiceKey
-	for _, s := range services {
-		keys = append(keys, desired.ServiceKeys(s)...)
-	}
-	live, err := d.Host.IPVS().ReadServices(kernel, keys)
+	live, err := d.Host.IPVS().ReadServices(kernel, slices.Concat(lists.Map(services, desired.ServiceKeys)...))
 	if err != nil {
 		return result, fmt.Errorf("reading the counters: %w", err)
 	}

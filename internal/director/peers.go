@@ -59,9 +59,6 @@ type peers struct {
 	replies     int
 	repliesFrom time.Time
 	wants       time.Time // since when this node requests the events of the others; zero if it does not
-
-	serves   []netip.Addr // the last result of Director.serves
-	servesAt time.Time    // when the applier read the addresses of the host
 }
 
 func newPeers() *peers {
@@ -69,8 +66,8 @@ func newPeers() *peers {
 	return &peers{run: run, signer: peer.NewSigner(run), book: peer.NewBook(run), unproven: peer.NewBook(run), received: make(chan peer.Datagram, 64)}
 }
 
-// receive queues a datagram for the loop.
-func (p *peers) receive(d peer.Datagram) { offer(p.received, d) }
+// receive queues a datagram for the loop. If the queue is full, the datagram is lost, as on any network.
+func (p *peers) receive(d peer.Datagram) { wake.Offer(p.received, d) }
 
 // sendToPeers sends the state of this director to the others, or only the first datagram if the state has not changed.
 func (d *Director) sendToPeers(now time.Time) {
@@ -153,26 +150,14 @@ func (d *Director) exchange(now time.Time) {
 
 // serves returns the addresses of this host that the configuration lists as real servers, according to
 // the applier's last reading of the kernel.
-func (d *Director) serves() []netip.Addr {
-	p := d.peers
-	applied := d.applier.Outcome()
-	if p.servesAt.Equal(applied.At) {
-		return p.serves
-	}
-	own := make(map[netip.Addr]bool)
-	for _, a := range applied.Addresses.Present {
-		own[a.Prefix.Addr()] = true
-	}
-	var all []netip.Addr
-	for _, s := range d.config.Services {
-		for _, real := range s.Real {
-			if own[real.Address] && !real.Local() && !slices.Contains(all, real.Address) && len(all) < peer.MaxServes {
-				all = append(all, real.Address)
-			}
+func (d *Director) serves() (all []netip.Addr) {
+	for _, a := range d.applier.Outcome().Addresses.Present {
+		if address := a.Prefix.Addr(); d.index().reals[address] && !slices.Contains(all, address) {
+			all = append(all, address)
 		}
 	}
-	p.serves, p.servesAt = all, applied.At
-	return all
+	slices.SortFunc(all, netip.Addr.Compare)
+	return all[:min(len(all), peer.MaxServes)]
 }
 
 // message returns the state of this director for the others.

@@ -1,7 +1,6 @@
 package director
 
 import (
-	"context"
 	"maps"
 	"net/netip"
 	"slices"
@@ -31,14 +30,6 @@ func (d *Director) followWithRefusals() {
 		d.refusals.dropped = next
 		d.refusals.changes.join()
 	}
-}
-
-// awaitRefusals waits until the kernel has the latest addresses. It also restores rules that another program has
-// removed. It must not run on the loop.
-func (d *Director) awaitRefusals(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, settleBound)
-	defer cancel()
-	_, _ = d.refusals.changes.wait(ctx) // the units matter more
 }
 
 // applyRefusals passes the latest addresses to the kernel. Only refusals.changes calls it.

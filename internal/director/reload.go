@@ -112,7 +112,11 @@ func (d *Director) reconfigure(ctx context.Context, request control.ReconfigureR
 	if err := d.remember(); err != nil {
 		result.Problem = err.Error()
 	}
-	return result, d.awaitReload(ctx, generation)
+	outcome, err := d.awaitHost(ctx, generation, reloadBound)
+	if err = errors.Join(err, outcome.Err()); err != nil {
+		return result, fmt.Errorf("the new configuration is running, but the kernel has not followed: %w", err)
+	}
+	return result, nil
 }
 
 // candidate is a valid configuration that can replace the running one.
@@ -262,17 +266,6 @@ func (d *Director) replaceConfig(next candidate, now time.Time) (changes []strin
 	return changes, generation
 }
 
-// awaitReload waits until the host has the desired state of a generation.
-func (d *Director) awaitReload(ctx context.Context, generation uint64) error {
-	bounded, cancel := context.WithTimeout(ctx, reloadBound)
-	defer cancel()
-	outcome, err := d.applier.Wait(bounded, generation)
-	if err = errors.Join(err, outcome.Err()); err != nil {
-		return fmt.Errorf("the new configuration is running, but the kernel has not followed: %w", err)
-	}
-	return nil
-}
-
 // changeSysctls sets the kernel parameters of the next configuration. No other change to the host can
 // make a reload fail. If the kernel refuses one, changeSysctls restores the previous parameters.
 func (d *Director) changeSysctls(next *config.Config) error {
@@ -294,9 +287,7 @@ func (d *Director) readUnjudged(ctx context.Context, running, next *config.Confi
 	if len(changed) == 0 {
 		return nil, nil
 	}
-	bounded, cancel := context.WithTimeout(ctx, kernelBound)
-	defer cancel()
-	return d.Host.IPVS().ReadServices(bounded, slices.Concat(lists.Map(changed, desired.ServiceKeys)...))
+	return d.readServices(ctx, slices.Concat(lists.Map(changed, desired.ServiceKeys)...))
 }
 
 // errorLines returns one line for each error of a configuration.

@@ -3,6 +3,7 @@ package director
 import (
 	"context"
 	"sync"
+	"time"
 )
 
 // rounds runs a function for many callers, one run at a time. Callers that arrive during a run share the next one. So
@@ -51,8 +52,10 @@ func (r *rounds[T]) work() {
 	}
 }
 
-// wait returns the result of a run, or an error if ctx ends first.
-func (r *rounds[T]) wait(ctx context.Context) (result T, err error) {
+// wait returns the result of a run, or an error if ctx ends or bound passes first.
+func (r *rounds[T]) wait(ctx context.Context, bound time.Duration) (result T, err error) {
+	ctx, cancel := context.WithTimeout(ctx, bound)
+	defer cancel()
 	joined := r.join()
 	select {
 	case <-joined.ended:

@@ -18,9 +18,7 @@ func TestCallersDuringARunShareTheNextOne(t *testing.T) {
 		for range 100 {
 			r.join()
 		}
-		hurried, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		if _, err := r.wait(hurried); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := r.wait(t.Context(), time.Second); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("a caller that does not wait gets %v", err)
 		}
 		last := r.join()

@@ -89,9 +89,7 @@ func (d *Director) exchangeAll(ctx context.Context) []control.Partnership {
 	if d.Streams == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, exchangesBound)
-	defer cancel()
-	results, err := d.sharing.exchanges.wait(ctx)
+	results, err := d.sharing.exchanges.wait(ctx, exchangesBound)
 	if err != nil { // the disk with the keys may not answer
 		_ = d.do(d.background, func() { results = slices.Clone(d.sharing.results) })
 		for i := range results {

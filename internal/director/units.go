@@ -200,7 +200,8 @@ func (d *Director) watchMaster(u *unitSet, role desired.Role, now time.Time) {
 func (d *Director) runUnits(ctx context.Context, names []string, action follow.Action, goal follow.Goal) (problem string, lost bool) {
 	systemd := units.Systemd{Run: d.RunProgram}
 	if goal == follow.Away || action == follow.Check {
-		d.awaitRefusals(ctx)
+		// Wait until the kernel drops the refusals. This also restores rules that another program has removed.
+		_, _ = d.refusals.changes.wait(ctx, settleBound) // the units matter more
 	}
 	var err error
 	switch {

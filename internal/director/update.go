@@ -1,6 +1,7 @@
 package director
 
 import (
+	"context"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/apply"
@@ -36,6 +37,20 @@ func (d *Director) update() uint64 {
 	})
 	d.followRoles(now)
 	return d.generation
+}
+
+// awaitHost waits until the host has the desired state of a generation, at most for bound. It must not run on the loop.
+func (d *Director) awaitHost(ctx context.Context, generation uint64, bound time.Duration) (apply.Outcome, error) {
+	ctx, cancel := context.WithTimeout(ctx, bound)
+	defer cancel()
+	return d.applier.Wait(ctx, generation)
+}
+
+// readServices reads services from the kernel. It must not run on the loop.
+func (d *Director) readServices(ctx context.Context, keys []ipvsctl.ServiceKey) (ipvsctl.LiveTable, error) {
+	ctx, cancel := context.WithTimeout(ctx, kernelBound)
+	defer cancel()
+	return d.Host.IPVS().ReadServices(ctx, keys)
 }
 
 // ownServices returns the keys of all services that the applier may change.
