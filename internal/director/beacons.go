@@ -3,10 +3,12 @@ package director
 import (
 	"maps"
 	"net/netip"
+	"path/filepath"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/desired"
 	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/statefile"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -21,16 +23,23 @@ const (
 	lostBeacons = 2
 )
 
-// beacons owns the masters whose beacons arrive.
+// beacons owns the senders and the receivers of beacons. The key of its maps is the name of the node.
 type beacons struct {
-	from map[string]remoteMaster // by node
-	at   time.Time               // when watchBeacons is due; zero while no beacons are sent or received
+	from map[string]remoteMaster
+	// known has the directors that were heard since the start of this node. It is saved for the next director process.
+	known map[string]location
+	at    time.Time // when watchBeacons is due; zero while no beacons are sent or received
+}
+
+// location is where another director is.
+type location struct {
+	Interface string     `json:"interface"`
+	Address   netip.Addr `json:"address"`
 }
 
 // remoteMaster is a director whose beacons arrive.
 type remoteMaster struct {
-	ifname      string
-	address     netip.Addr
+	location
 	routers     int
 	first, last time.Time // of its beacons
 }
@@ -44,7 +53,7 @@ func (d *Director) hearBeacon(now time.Time, b peer.Beacon, datagram peer.Datagr
 		}
 		before.first, d.beacons.at = now, now
 	}
-	d.beacons.from[b.Node] = remoteMaster{datagram.Interface, datagram.From, b.Routers, before.first, now}
+	d.beacons.from[b.Node] = remoteMaster{location{datagram.Interface, datagram.From}, b.Routers, before.first, now}
 	if b.Routers < before.routers {
 		d.winClientsBack(now)
 	}
@@ -75,28 +84,56 @@ func (d *Director) watchBeacons(now time.Time) {
 			d.winClientsBack(now)
 		}
 	}
-	missed := d.missed(now, overdue)
-	d.beacons.at = time.Time{}
-	if len(d.beacons.from) > 0 || len(missed) > 0 && own.Routers > 0 {
-		d.beacons.at = now.Add(every)
+	trusted := d.trusted(now)
+	d.rememberDirectors(trusted)
+	missed := d.beacons.missed(trusted, overdue)
+	if own.Routers == 0 {
+		clear(missed)
 	}
-	for _, m := range missed {
-		if own.Routers > 0 && m.address.Is4() {
-			d.Peers.SendBeacon(own, m.ifname, m.address)
-		}
+	for to := range missed {
+		d.Peers.SendBeacon(own, to.Interface, to.Address)
+	}
+	d.beacons.at = time.Time{}
+	if len(d.beacons.from)+len(missed) > 0 {
+		d.beacons.at = now.Add(every)
 	}
 }
 
-// missed returns the directors that need beacons, by node: those without a message since overdue, or since their own
-// beacons began.
-func (d *Director) missed(now, overdue time.Time) map[string]remoteMaster {
-	missed := maps.Clone(d.beacons.from)
-	for _, p := range d.trusted(now) {
-		if p.Last.Before(desired.Later(overdue, d.beacons.from[p.Node].first)) {
-			missed[p.Node] = remoteMaster{ifname: p.Interface, address: p.From}
-		} else {
-			delete(missed, p.Node)
+// missed returns the directors that need beacons: those without a message since overdue, or since their own beacons
+// began.
+func (b *beacons) missed(trusted []peer.Peer, overdue time.Time) map[location]bool {
+	missed := make(map[location]bool)
+	for _, l := range b.known {
+		missed[l] = true
+	}
+	for _, m := range b.from {
+		missed[m.location] = true
+	}
+	for _, p := range trusted {
+		if m := b.from[p.Node]; !p.Last.Before(desired.Later(overdue, m.first)) {
+			delete(missed, m.location)
+			delete(missed, location{p.Interface, p.From})
 		}
 	}
 	return missed
+}
+
+func (d *Director) directorsPath() string { return filepath.Join(d.RunDir, "directors.json") }
+
+// rememberDirectors records where the other directors are, and saves that if it has changed.
+func (d *Director) rememberDirectors(trusted []peer.Peer) {
+	known := make(map[string]location)
+	maps.Copy(known, d.beacons.known)
+	for _, p := range trusted {
+		if _, listed := known[p.Node]; p.From.Is4() && (listed || len(known) < maxMasters) {
+			known[p.Node] = location{p.Interface, p.From}
+		}
+	}
+	if maps.Equal(known, d.beacons.known) {
+		return
+	}
+	d.beacons.known = known
+	if err := statefile.Save(d.directorsPath(), known); err != nil {
+		d.Log.Error("cannot save the addresses of the other directors", "error", err)
+	}
 }

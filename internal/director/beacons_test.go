@@ -38,10 +38,18 @@ func TestMasterSendsBeaconsOnlyWhileItMissesADirector(t *testing.T) {
 			}
 		}
 		quiet("while lvs2 is heard")
-		settle(peer.Silence)
-		if sent, want := link.takeBeacons(), "{lvs1 1} on eth0 to 192.0.2.2"; !slices.Equal(slices.Compact(sent), []string{want}) {
-			t.Errorf("while lvs2 is silent: beacons %q, want %q", sent, want)
+		missed := func(when string) {
+			t.Helper()
+			settle(peer.Silence)
+			if sent, want := link.takeBeacons(), "{lvs1 1} on eth0 to 192.0.2.2"; !slices.Equal(slices.Compact(sent), []string{want}) {
+				t.Errorf("%s: beacons %q, want %q", when, sent, want)
+			}
 		}
+		missed("while lvs2 is silent")
+		n.killDirector()
+		link.takeBeacons()
+		n.startDirector()
+		missed("after a restart of this director")
 		quiet("after its return")
 	})
 }
