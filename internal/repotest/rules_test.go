@@ -13,7 +13,7 @@ var domain = []string{"vrrp", "arp", "ipvsctl", "healthcheck", "internal/netif"}
 // layers lists the packages from the bottom to the top. A package may import packages of lower
 // layers, and outside internal/ those in the same top-level directory.
 var layers = [][]string{
-	{"internal/lazy", "internal/lists", "internal/thread", "internal/wake", "internal/due", "internal/dump", "internal/plain", "internal/ledger", "internal/rawip"},
+	{"internal/lazy", "internal/lists", "internal/owner", "internal/thread", "internal/wake", "internal/due", "internal/dump", "internal/plain", "internal/ledger", "internal/rawip"},
 	{"internal/nft", "internal/testenv", "internal/statefile", "internal/secret"},
 	{"internal/script", "internal/journal", "internal/peer", "internal/mark", "internal/verdict", "internal/follow"},
 	domain,

@@ -8,7 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
+
+	"github.com/haldir-lb/haldir/internal/owner"
 )
 
 // ErrUnsafe is wrapped by the errors of programs that users other than root could replace.
@@ -76,7 +77,7 @@ func Runnable(program, user string) error {
 		if err != nil {
 			return nil
 		}
-		owner, group := ownerOf(info)
+		owner, group := owner.Of(info)
 		may := info.Mode().Perm() & 0o001
 		switch {
 		case owner == who.uid:
@@ -108,7 +109,7 @@ func resolve(path string) (at string, info fs.FileInfo, err error) {
 			return "", nil, fmt.Errorf("%s: %w", at, errors.Unwrap(err)) // without the operation
 		}
 		if info.Mode()&fs.ModeSymlink != 0 {
-			if owner, _ := ownerOf(info); owner != 0 {
+			if owner, _ := owner.Of(info); owner != 0 {
 				return "", nil, fmt.Errorf("%s: %w: the link belongs to user %d", at, ErrUnsafe, owner)
 			}
 			if links++; links > maxLinks {
@@ -141,7 +142,7 @@ func resolve(path string) (at string, info fs.FileInfo, err error) {
 }
 
 func safeComponent(path string, info fs.FileInfo) error {
-	owner, group := ownerOf(info)
+	owner, group := owner.Of(info)
 	switch mode := info.Mode().Perm(); {
 	case owner != 0:
 		return fmt.Errorf("%s: %w: it belongs to user %d", path, ErrUnsafe, owner)
@@ -151,10 +152,4 @@ func safeComponent(path string, info fs.FileInfo) error {
 		return fmt.Errorf("%s: %w: group %d can write there (mode %04o)", path, ErrUnsafe, group, mode)
 	}
 	return nil
-}
-
-// ownerOf returns the numbers of the user and the group that a file belongs to.
-func ownerOf(info fs.FileInfo) (user, group uint32) {
-	s := info.Sys().(*syscall.Stat_t)
-	return s.Uid, s.Gid
 }

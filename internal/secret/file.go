@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"github.com/haldir-lb/haldir/internal/owner"
 	"github.com/haldir-lb/haldir/internal/plain"
 )
 
@@ -42,7 +43,7 @@ func readFile(path string, private bool) (Text, error) {
 		return "", fmt.Errorf("%s is not a regular file", path)
 	}
 	if private && filepath.Dir(path) != credentialsFolder() {
-		if owner := info.Sys().(*syscall.Stat_t).Uid; owner != 0 && int(owner) != os.Geteuid() {
+		if user, _ := owner.Of(info); user != 0 && int(user) != os.Geteuid() {
 			return "", fmt.Errorf("%s belongs to another user, so it is not used (remedy: chown root %s)", path, path)
 		}
 		if info.Mode().Perm()&0o077 != 0 {

@@ -15,6 +15,8 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"github.com/haldir-lb/haldir/internal/owner"
 )
 
 // DefaultDir is the default state directory.
@@ -54,8 +56,8 @@ func Update(path string, data []byte) error {
 	}
 	return replace(path, func(f *os.File) error {
 		_, err := f.Write(data)
-		if owner, ok := info.Sys().(*syscall.Stat_t); ok && err == nil {
-			err = f.Chown(int(owner.Uid), int(owner.Gid))
+		if user, group := owner.Of(info); err == nil {
+			err = f.Chown(int(user), int(group))
 		}
 		return errors.Join(err, f.Chmod(info.Mode().Perm()))
 	})

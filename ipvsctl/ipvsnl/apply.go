@@ -7,8 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-
-	"golang.org/x/sys/unix"
+	"syscall"
 
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -120,7 +119,7 @@ func (b *batch) fill(ops []ipvsctl.Op, errs []error, begin, most, maxBytes int) 
 // familyGone reports whether the netlink family has disappeared or has a new number. It asks the kernel only
 // if one of the verdicts may mean that.
 func (l *link) familyGone(ctx context.Context, verdicts []error) (bool, error) {
-	if !slices.ContainsFunc(verdicts, func(v error) bool { return errors.Is(v, unix.ENOENT) }) {
+	if !slices.ContainsFunc(verdicts, func(v error) bool { return errors.Is(v, syscall.ENOENT) }) {
 		return false, nil
 	}
 	before := l.family

@@ -6,9 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"syscall"
 
 	"github.com/mdlayher/netlink"
-	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -53,7 +53,7 @@ func (h *Handle) StopSync(ctx context.Context, d ipvsctl.SyncDaemon) error {
 		if err := l.send(ctx, &twice, verdicts); err != nil {
 			return err
 		}
-		if verdicts[0] == nil && !errors.Is(verdicts[1], unix.ESRCH) {
+		if verdicts[0] == nil && !errors.Is(verdicts[1], syscall.ESRCH) {
 			return fmt.Errorf("%w: the daemon is still running", ipvsctl.ErrNotTaken)
 		}
 		return explainDaemon(d, verdicts[0])
@@ -63,15 +63,15 @@ func (h *Handle) StopSync(ctx context.Context, d ipvsctl.SyncDaemon) error {
 // explainDaemon translates the kernel's error for a request about a daemon.
 func explainDaemon(d ipvsctl.SyncDaemon, err error) error {
 	switch errnoOf(err) {
-	case unix.EEXIST:
+	case syscall.EEXIST:
 		return answer(ipvsctl.ErrExist, err, "")
-	case unix.ESRCH:
+	case syscall.ESRCH:
 		return answer(ipvsctl.ErrNoDaemon, err, "")
-	case unix.ENODEV:
+	case syscall.ENODEV:
 		return answer(ipvsctl.ErrInvalid, err, fmt.Sprintf("there is no interface %q", d.Interface))
-	case unix.EADDRNOTAVAIL:
+	case syscall.EADDRNOTAVAIL:
 		return answer(ipvsctl.ErrInvalid, err, fmt.Sprintf("interface %q has no address to send from", d.Interface))
-	case unix.EINVAL:
+	case syscall.EINVAL:
 		return answer(ipvsctl.ErrInvalid, err,
 			"the group must be multicast, and no service may have a destination of the other address family")
 	}

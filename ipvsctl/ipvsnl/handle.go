@@ -8,8 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
-
-	"golang.org/x/sys/unix"
+	"syscall"
 
 	"github.com/haldir-lb/haldir/internal/script"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -167,7 +166,7 @@ func (l *link) find(ctx context.Context, keys []ipvsctl.ServiceKey) (ipvsctl.Liv
 		b := newRequest(cmdGetService)
 		b.service(&ipvsctl.Service{Key: key}, false)
 		answers, err := l.ask(ctx, 0, b)
-		if errors.Is(err, unix.ESRCH) {
+		if errors.Is(err, syscall.ESRCH) {
 			continue
 		}
 		if err != nil {

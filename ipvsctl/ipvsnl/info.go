@@ -3,10 +3,10 @@ package ipvsnl
 import (
 	"context"
 	"fmt"
+	"syscall"
 	"time"
 
 	"github.com/mdlayher/netlink"
-	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -85,7 +85,7 @@ func (h *Handle) Zero(ctx context.Context, key ipvsctl.ServiceKey) error {
 	b.service(&op.Service, false)
 	return h.transact(ctx, func(l *link) error {
 		_, err := l.ask(ctx, netlink.Acknowledge, b)
-		if errnoOf(err) == unix.ESRCH {
+		if errnoOf(err) == syscall.ESRCH {
 			return fmt.Errorf("zeroing service %v: %w", key, answer(ipvsctl.ErrNoService, err, ""))
 		}
 		return explain(fmt.Sprintf("zeroing service %v", key), err)

@@ -13,7 +13,6 @@ import (
 
 	"github.com/mdlayher/genetlink"
 	"github.com/mdlayher/netlink"
-	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/internal/dump"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -91,8 +90,8 @@ func writeTo(raw syscall.RawConn, b []byte) error {
 	var err error
 	waited := raw.Write(func(fd uintptr) bool {
 		for {
-			if _, err = unix.Write(int(fd), b); !errors.Is(err, unix.EINTR) {
-				return !errors.Is(err, unix.EAGAIN)
+			if _, err = write(int(fd), b); !errors.Is(err, syscall.EINTR) {
+				return !errors.Is(err, syscall.EAGAIN)
 			}
 		}
 	})
@@ -218,7 +217,7 @@ func isVerdict(err error) (*netlink.OpError, bool) {
 	if !ok || op.Sequence == 0 {
 		return nil, false
 	}
-	_, ok = errors.AsType[unix.Errno](op.Err)
+	_, ok = errors.AsType[syscall.Errno](op.Err)
 	return op, ok
 }
 

@@ -3,8 +3,7 @@ package ipvsnl
 import (
 	"errors"
 	"fmt"
-
-	"golang.org/x/sys/unix"
+	"syscall"
 
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -13,11 +12,11 @@ import (
 // argument gone is true if the netlink family has disappeared in the meantime.
 func verdict(op *ipvsctl.Op, err error, gone bool) error {
 	switch errnoOf(err) {
-	case unix.EEXIST:
+	case syscall.EEXIST:
 		return answer(ipvsctl.ErrExist, err, "")
-	case unix.ESRCH:
+	case syscall.ESRCH:
 		return answer(ipvsctl.ErrNoService, err, "")
-	case unix.ENOENT:
+	case syscall.ENOENT:
 		switch {
 		case gone:
 			return general(err)
@@ -25,11 +24,11 @@ func verdict(op *ipvsctl.Op, err error, gone bool) error {
 			return answer(ipvsctl.ErrNoDest, err, "")
 		}
 		return answer(ipvsctl.ErrNoModule, err, missingModule(&op.Service))
-	case unix.ERANGE:
+	case syscall.ERANGE:
 		return answer(ipvsctl.ErrRange, err, fmt.Sprintf("weight %d, thresholds %d and %d", op.Dest.Weight, op.Dest.Upper, op.Dest.Lower))
-	case unix.EINVAL:
+	case syscall.EINVAL:
 		return answer(ipvsctl.ErrInvalid, err, hint(op))
-	case unix.EAFNOSUPPORT:
+	case syscall.EAFNOSUPPORT:
 		return answer(ipvsctl.ErrInvalid, err, "this kernel does not balance this address family")
 	}
 	return general(err)
@@ -38,12 +37,12 @@ func verdict(op *ipvsctl.Op, err error, gone bool) error {
 // general translates the errors that every command may return.
 func general(err error) error {
 	switch errnoOf(err) {
-	case unix.ENOENT:
+	case syscall.ENOENT:
 		return answer(ipvsctl.ErrUnavailable, err, "the module ip_vs was unloaded")
-	case unix.ENOPROTOOPT:
+	case syscall.ENOPROTOOPT:
 		return answer(ipvsctl.ErrUnavailable, err, "the module is being unloaded")
-	case unix.EPERM:
-		return answer(unix.EPERM, err, "even reading requires CAP_NET_ADMIN in the initial user namespace, which root in an unprivileged container does not have")
+	case syscall.EPERM:
+		return answer(syscall.EPERM, err, "even reading requires CAP_NET_ADMIN in the initial user namespace, which root in an unprivileged container does not have")
 	}
 	return err
 }
@@ -57,9 +56,9 @@ func explain(doing string, err error) error {
 }
 
 // errnoOf returns the error number in a verdict of the kernel, and zero for any other error.
-func errnoOf(err error) (errno unix.Errno) {
+func errnoOf(err error) (errno syscall.Errno) {
 	if op, ok := isVerdict(err); ok {
-		errno, _ = errors.AsType[unix.Errno](op.Err)
+		errno, _ = errors.AsType[syscall.Errno](op.Err)
 	}
 	return errno
 }
@@ -76,7 +75,7 @@ func (e *kernelError) Error() string   { return e.text }
 func (e *kernelError) Unwrap() []error { return []error{e.meaning, e.cause} }
 
 func answer(meaning, cause error, detail string) error {
-	text := fmt.Sprintf("%v (%s)", meaning, unix.ErrnoName(errnoOf(cause)))
+	text := fmt.Sprintf("%v (%s)", meaning, errnoName(errnoOf(cause)))
 	if detail != "" {
 		text += ": " + detail
 	}
