@@ -131,13 +131,16 @@ func decode(data []byte) (page, error) {
 	}
 	texts := slices.Concat([]string{p.Node, p.Run, p.Release, p.Config, p.Reason, p.Signs}, p.Unserved, p.Keys)
 	for _, r := range p.Routers {
-		texts = append(texts, r.Name, r.State, r.Why, r.Lacks, r.Units, r.Move.State, r.Move.Asks, r.Move.Problem)
+		texts = append(texts, r.Name, r.State, r.Why, r.Lacks, r.Units, r.Move.State, r.Move.Asks, r.Move.Problem, r.Without.Zone())
 	}
 	for _, a := range p.Alike {
 		texts = append(texts, a.State, a.Why, a.Lacks)
 	}
 	for _, h := range p.Heard {
-		texts = append(texts, h.MAC)
+		texts = append(texts, h.MAC, h.Address.Zone())
+	}
+	for _, a := range slices.Concat(p.Serves, p.Addresses) {
+		texts = append(texts, a.Zone())
 	}
 	for _, n := range p.NotUp {
 		texts = append(texts, n.ID, n.Status, n.Reason)

@@ -96,6 +96,7 @@ func TestDecodeRefusesInvalidMessages(t *testing.T) {
 		"many pages":   {strings.Replace(good, `"pages":1`, `"pages":1000000`, 1), "page 0 of 1000000"},
 		"nobody":       {strings.Replace(good, `"node":"lvs2"`, `"node":""`, 1), "sender is missing"},
 		"escape":       {strings.Replace(good, `"lvs2"`, `"\u001b[2J"`, 1), "not printable"},
+		"zone":         {strings.Replace(good, "192.0.2.100", `fe80::1%\u001b[2J`, 1), "not printable"},
 		"long":         {strings.Replace(good, `"lvs2"`, `"`+strings.Repeat("x", 300)+`"`, 1), "too long"},
 		"address":      {strings.Replace(good, "192.0.2.100", "no address", 1), "no address"},
 		"long reason":  {strings.Replace(good, "timeout", strings.Repeat("x", 300), 1), "too long"},
