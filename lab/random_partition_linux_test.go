@@ -3,6 +3,7 @@ package lab
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -50,15 +51,30 @@ func TestClientsLeaveAMasterThatEndsBehindAPartition(t *testing.T) {
 			t.Errorf("clients use %s %v after the %s of %s, want %v at most", other.Name, took, how, used.Name, most)
 		}
 	}
+	isolated := func() {
+		t.Helper()
+		for _, n := range []*Node{p.d1, p.d2} {
+			p.await(n.Name+" to report the partition", func(ctx context.Context) error {
+				status, err := n.Status(ctx)
+				if err == nil && !(strings.HasPrefix(status.Pair.Text, "Two masters") && strings.Contains(status.Pair.Remedy, "port isolation")) {
+					err = fmt.Errorf("it reports %+v", status.Pair)
+				}
+				return err
+			})
+		}
+	}
 	p.part()
 	ends("crash", p.d2, p.d1)
 
-	// After a reboot, d2 knows d1 only by its beacons.
-	p.play(Step{Do: "reboot", Node: "d2"}, Step{Do: "partition"})
-	p.usesOver6(p.d2)
-	ends("stop", p.d2, p.d1)
+	// Both nodes start behind the partition, and know each other only from their files.
+	p.play(Step{Do: "stop", Node: "d1"}, Step{Do: "reboot", Node: "d2"}, Step{Do: "partition"})
+	p.state(p.d2, "master")
+	p.play(Step{Do: "start", Node: "d1"})
+	isolated()
+	p.usesOver6(p.d1)
+	ends("stop", p.d1, p.d2)
 
-	p.play(Step{Do: "heal"}, Step{Do: "start", Node: "d2"})
+	p.play(Step{Do: "heal"}, Step{Do: "start", Node: "d1"})
 	p.state(p.d2, "backup")
 	p.part()
 	p.usesOver6(p.d1)

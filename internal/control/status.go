@@ -381,7 +381,7 @@ type SplitBrain struct {
 	// With identifies the second master: the source address of its adverts, or the MAC address that answers ARP
 	// requests for a virtual address.
 	With string `json:"with"`
-	// Evidence is adverts or arp.
+	// Evidence is adverts, arp or beacons.
 	Evidence string `json:"evidence"`
 	// Seen is how old the newest evidence is.
 	Seen Milliseconds `json:"seen_ms_ago"`

@@ -4,17 +4,18 @@ import (
 	"maps"
 	"net/netip"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/desired"
 	"github.com/haldir-lb/haldir/internal/peer"
-	"github.com/haldir-lb/haldir/internal/statefile"
+	"github.com/haldir-lb/haldir/internal/status"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // Two masters that do not hear each other may still both reach the gateway, which sends all clients to one of them. So
-// a master sends beacons through the gateway to each director that it misses. When the beacons of another master stop,
-// this one announces its addresses again. That is all that a beacon can cause, so it needs no signature.
+// a director sends beacons through the gateway to each director that it misses. When the beacons of another director
+// stop, a master announces its addresses again. Beacons change no role, so they need no signature.
 
 const (
 	// overdueAfter is the time after its last message when a director is missed.
@@ -25,10 +26,9 @@ const (
 
 // beacons owns the senders and the receivers of beacons. The key of its maps is the name of the node.
 type beacons struct {
-	from map[string]remoteMaster
-	// known has the directors that were heard since the start of this node. It is saved for the next director process.
-	known map[string]location
-	at    time.Time // when watchBeacons is due; zero while no beacons are sent or received
+	from  map[string]beaconSender
+	known map[string]location // the directors that were heard, also before a reboot; replaced as a whole
+	at    time.Time           // when watchBeacons is due; zero while no beacons are sent or received
 }
 
 // location is where another director is.
@@ -37,35 +37,47 @@ type location struct {
 	Address   netip.Addr `json:"address"`
 }
 
-// remoteMaster is a director whose beacons arrive.
-type remoteMaster struct {
+// beaconSender is a director whose beacons arrive.
+type beaconSender struct {
 	location
-	routers     int
+	routers     int       // of which it is master
 	first, last time.Time // of its beacons
 }
 
-// hearBeacon records a beacon. The first one of a master is answered at once.
-func (d *Director) hearBeacon(now time.Time, b peer.Beacon, datagram peer.Datagram) {
-	before, known := d.beacons.from[b.Node]
-	if !known {
+func directorsPath(stateDir string) string { return filepath.Join(stateDir, "directors.json") }
+
+// hearBeacon records a beacon. The first one of a director is answered at once.
+func (d *Director) hearBeacon(now time.Time, b peer.Beacon, from location) {
+	before, again := d.beacons.from[b.Node]
+	if !again {
 		if len(d.beacons.from) == maxMasters {
 			return
 		}
 		before.first, d.beacons.at = now, now
 	}
-	d.beacons.from[b.Node] = remoteMaster{location{datagram.Interface, datagram.From}, b.Routers, before.first, now}
+	d.beacons.from[b.Node] = beaconSender{from, b.Routers, before.first, now}
 	if b.Routers < before.routers {
 		d.winClientsBack(now)
 	}
+	// A beacon names no routers, so it proves a split brain only if its sender is master of all.
+	heard := slices.ContainsFunc(d.alive(now), func(p peer.Peer) bool { return p.Node == b.Node })
+	if heard || b.Routers < len(d.index().own) || d.beacons.known[b.Node] != from {
+		return
+	}
+	for name, r := range d.splitBrain.others {
+		if r.seen(now, from.Address.String(), status.ByBeacons) {
+			d.splitBrainBegan(name, r)
+		}
+	}
 }
 
-// winClientsBack announces the addresses again, because another master no longer has them.
+// winClientsBack announces the addresses again, because another director may have had them.
 func (d *Director) winClientsBack(now time.Time) {
 	// Forged beacons must not cause announcements without a pause.
 	d.reannounce(now, func(r desired.Role) bool { return now.Sub(r.Epoch) >= splitBrainQueryEvery })
 }
 
-// watchBeacons notices the masters whose beacons have stopped, and sends those of this node.
+// watchBeacons notices the directors whose beacons have stopped, and sends those of this node.
 func (d *Director) watchBeacons(now time.Time) {
 	own := peer.Beacon{Node: d.config.Node}
 	overdue := now.Add(-overdueAfter)
@@ -78,8 +90,8 @@ func (d *Director) watchBeacons(now time.Time) {
 		}
 	}
 	every := max(splitBrainQueryEvery, d.index().interval)
-	for node, m := range d.beacons.from {
-		if now.Sub(m.last) > (lostBeacons+1)*every {
+	for node, sender := range d.beacons.from {
+		if now.Sub(sender.last) > (lostBeacons+1)*every {
 			delete(d.beacons.from, node)
 			d.winClientsBack(now)
 		}
@@ -87,9 +99,6 @@ func (d *Director) watchBeacons(now time.Time) {
 	trusted := d.trusted(now)
 	d.rememberDirectors(trusted)
 	missed := d.beacons.missed(trusted, overdue)
-	if own.Routers == 0 {
-		clear(missed)
-	}
 	for to := range missed {
 		d.Peers.SendBeacon(own, to.Interface, to.Address)
 	}
@@ -106,34 +115,34 @@ func (b *beacons) missed(trusted []peer.Peer, overdue time.Time) map[location]bo
 	for _, l := range b.known {
 		missed[l] = true
 	}
-	for _, m := range b.from {
-		missed[m.location] = true
+	for _, sender := range b.from {
+		missed[sender.location] = true
 	}
 	for _, p := range trusted {
-		if m := b.from[p.Node]; !p.Last.Before(desired.Later(overdue, m.first)) {
-			delete(missed, m.location)
+		if sender := b.from[p.Node]; !p.Last.Before(desired.Later(overdue, sender.first)) {
+			delete(missed, sender.location)
 			delete(missed, location{p.Interface, p.From})
 		}
 	}
 	return missed
 }
 
-func (d *Director) directorsPath() string { return filepath.Join(d.RunDir, "directors.json") }
-
-// rememberDirectors records where the other directors are, and saves that if it has changed.
+// rememberDirectors records where the other directors are. It forgets those that the configuration no longer names or,
+// if that has no names, those that another one has replaced.
 func (d *Director) rememberDirectors(trusted []peer.Peer) {
-	known := make(map[string]location)
-	maps.Copy(known, d.beacons.known)
+	known, named := make(map[string]location), d.index().nodes
+	for node, l := range d.beacons.known {
+		if slices.Contains(named, node) || len(named)+len(trusted) == 0 {
+			known[node] = l
+		}
+	}
 	for _, p := range trusted {
-		if _, listed := known[p.Node]; p.From.Is4() && (listed || len(known) < maxMasters) {
+		if p.From.Is4() {
 			known[p.Node] = location{p.Interface, p.From}
 		}
 	}
-	if maps.Equal(known, d.beacons.known) {
-		return
-	}
-	d.beacons.known = known
-	if err := statefile.Save(d.directorsPath(), known); err != nil {
-		d.Log.Error("cannot save the addresses of the other directors", "error", err)
+	if !maps.Equal(known, d.beacons.known) {
+		d.beacons.known = known
+		d.saveOrdersSoon()
 	}
 }

@@ -3,6 +3,7 @@ package director
 import (
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -92,6 +93,36 @@ func TestMasterAnnouncesItsAddressesAgainWhenBeaconsStop(t *testing.T) {
 		again("later", false)
 		if sent := link.takeBeacons(); len(sent) > 0 {
 			t.Errorf("%d beacons to an unknown director that has ended, want none", len(sent))
+		}
+	})
+}
+
+// Any host behind the gateway can send a beacon, so only that of a known director is evidence.
+func TestBeaconsOfASilentDirectorShowASplitBrain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, link := single(t), &memoryLink{}
+		defer n.end()
+		n.peers = link
+		n.start()
+		settle(time.Minute)
+		link.hear(t, peer.Message{Node: "lvs2", Run: "x", Seq: 1, Routers: []peer.Router{{Name: "edge", State: "backup"}}})
+		settle(time.Minute)
+		for _, test := range []struct {
+			from    string
+			routers int
+			want    bool
+		}{{"192.0.2.99", 1, false}, {"192.0.2.2", 0, false}, {"192.0.2.2", 1, true}} {
+			payload := peer.Beacon{Node: "lvs2", Routers: test.routers}.Encode()
+			link.sink(peer.Datagram{From: netip.MustParseAddr(test.from), Interface: "eth0", Payload: payload})
+			settle(time.Millisecond)
+			status, err := n.director.Status(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			second := status.Routers[0].SplitBrain
+			if (second != nil && second.Evidence == "beacons") != test.want || strings.Contains(status.Pair.Remedy, "gateway") != test.want {
+				t.Errorf("after the beacon %+v: split brain %+v, verdict %+v", test, second, status.Pair)
+			}
 		}
 	})
 }

@@ -80,9 +80,8 @@ func (d *Director) begin(ctx context.Context) error {
 	d.dropOverrides()
 	if replacement {
 		d.setAsideDamaged("connections to removed real servers are cut instead of drained", statefile.Load(d.removedPath(), &d.drains.removed))
-		d.setAsideDamaged("a director that is silent now gets no beacons", statefile.Load(d.directorsPath(), &d.beacons.known))
 		d.loadLacks()
-	} else if err := errors.Join(statefile.Remove(d.removedPath()), statefile.Remove(d.lacksPath()), statefile.Remove(d.takenPath()), statefile.Remove(d.directorsPath())); err != nil {
+	} else if err := errors.Join(statefile.Remove(d.removedPath()), statefile.Remove(d.lacksPath()), statefile.Remove(d.takenPath())); err != nil {
 		d.Log.Error("cannot remove the state of a previous run", "error", err)
 	}
 	d.listenForClaims()

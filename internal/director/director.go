@@ -187,7 +187,7 @@ func New(o Options) *Director {
 		served:     served{active: make(map[ipvsctl.ServiceKey]uint32), seen: make(map[ipvsctl.ServiceKey]bool)},
 		splitBrain: splitBrain{others: make(map[string]*otherMaster)},
 		peers:      newPeers(),
-		beacons:    beacons{from: make(map[string]remoteMaster)},
+		beacons:    beacons{from: make(map[string]beaconSender)},
 		firewall:   ownFirewall{},
 		requests:   requests{speaker: make(map[uint64]chan speaker.State), checker: make(map[uint64]chan checker.History)},
 
@@ -294,6 +294,7 @@ func (d *Director) prepare() error {
 	d.setAsideDamaged("a director that was away may bring back revoked orders", loadState(d, d.recordsPath(), &d.orders.records))
 	d.orders.set(d.orders.overrides) // a crash may have left a revoked order in both files
 	d.setAsideDamaged("a director that was away may keep its old configuration", loadState(d, d.confirmedPath(), &d.sharing.confirmed))
+	d.setAsideDamaged("directors get no beacons until they were heard", loadState(d, directorsPath(d.StateDir), &d.beacons.known))
 	return nil
 }
 

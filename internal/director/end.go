@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/process"
-	"github.com/haldir-lb/haldir/internal/statefile"
 )
 
 const (
@@ -46,5 +45,5 @@ func (d *Director) restoreHost() error {
 	if len(d.units) > 0 {
 		_ = d.DropRefusals(nil) // applyRefusals has logged why the kernel does not support it
 	}
-	return errors.Join(d.applier.Restore(ctx), d.forgetLastConfig(), statefile.Remove(d.directorsPath()))
+	return errors.Join(d.applier.Restore(ctx), d.forgetLastConfig())
 }

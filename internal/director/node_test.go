@@ -157,6 +157,14 @@ func (l mortalPeers) Send(paths []peer.Path, datagrams [][]byte) {
 	}
 }
 
+func (l mortalPeers) SendBeacon(b peer.Beacon, ifname string, to netip.Addr) {
+	select {
+	case <-l.dead:
+	default:
+		l.Link.SendBeacon(b, ifname, to)
+	}
+}
+
 // node runs the processes of one node in a synctest bubble.
 type node struct {
 	t          testing.TB

@@ -126,14 +126,16 @@ func (d *Director) saveOrders(ctx context.Context) error {
 // saveOrdersSoon saves the orders in the background.
 func (d *Director) saveOrdersSoon() { d.orders.saves.join() }
 
-// saveAll saves the orders, the last change that was confirmed for the pair, and the keys for adverts. Only
-// orders.saves calls it.
+// saveAll saves the orders, the last change that was confirmed for the pair, the keys for adverts, and the addresses of
+// the other directors. Only orders.saves calls it.
 func (d *Director) saveAll() error {
 	var now, records desired.Overrides
 	var confirmed control.Confirmed
 	var keys savedKeys
+	var directors map[string]location
 	if err := d.do(d.background, func() {
 		now, records, confirmed, keys = d.orders.overrides, d.orders.records, d.sharing.confirmed, d.advertKeys.saved(d.KeyIsCredential)
+		directors = d.beacons.known
 	}); err != nil {
 		return err // the director ends
 	}
@@ -143,6 +145,9 @@ func (d *Director) saveAll() error {
 	)
 	if d.orders.unsaved.Record(err) {
 		d.Log.Error("cannot save the orders of operators", "error", err)
+	}
+	if err := saveOrRemove(directorsPath(d.StateDir), len(directors) > 0, directors); err != nil {
+		d.Log.Warn("cannot save the addresses of the other directors", "error", err)
 	}
 	unsaved := saveOrRemove(advertKeysPath(d.StateDir), len(keys.Used) > 0 || keys.Signs != "", keys)
 	_ = d.do(d.background, func() { d.advertKeys.unsaved = unsaved }) // readAndRenew tries again

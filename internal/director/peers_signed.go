@@ -29,7 +29,7 @@ func (d *Director) sendDatagrams(now time.Time, datagrams [][]byte) {
 // verifyDatagram passes a beacon on to hearBeacon, and another datagram to handleDatagram if it counts.
 func (d *Director) verifyDatagram(now time.Time, datagram peer.Datagram) {
 	if beacon, ok := peer.ParseBeacon(datagram.Payload); ok {
-		d.hearBeacon(now, beacon, datagram)
+		d.hearBeacon(now, beacon, location{datagram.Interface, datagram.From})
 		return
 	}
 	unsigned, proof, answer := d.peers.signer.Verify(now, lists.Map(d.advertKeys.used, messageKey), datagram.Payload)

@@ -25,9 +25,9 @@ const (
 	maxQueryAddresses = 32
 )
 
-// splitBrain owns what this node knows of second masters. There are three kinds of evidence: their adverts
+// splitBrain owns what this node knows of second masters. There are four kinds of evidence: their adverts
 // (recordOtherMaster), other hosts that answer for our addresses by ARP or neighbour discovery (findClaimants),
-// and the roles that other directors report (compareMasterships).
+// beacons (hearBeacon), and the roles that other directors report (compareMasterships).
 type splitBrain struct {
 	others  map[string]*otherMaster // by the name of the virtual router
 	queries int                     // that run now

@@ -106,7 +106,7 @@ func (r *otherMaster) queryEnded(now time.Time, claimant string, routers int) (b
 	if r.role.State != vrrp.Master {
 		return false
 	}
-	begins = claimant != "" && r.seen(now, claimant, "arp")
+	begins = claimant != "" && r.seen(now, claimant, status.ByARP)
 	next := max(queryEvery, time.Duration(routers)*querySpacing)
 	if !r.Since.IsZero() {
 		next = splitBrainQueryEvery
@@ -161,7 +161,7 @@ func (r *otherMaster) expiry() time.Time {
 
 // gone reports whether a second master that was found by queries has not answered for any address since then.
 func (r *otherMaster) gone() bool {
-	return r.Evidence == "arp" && r.unanswered >= r.addresses+spareQueries
+	return r.Evidence == status.ByARP && r.unanswered >= r.addresses+spareQueries
 }
 
 // released reports whether the second master seems to have released the addresses at a time, so that this node has to
@@ -185,7 +185,7 @@ func (r *otherMaster) stoppedAnswering(now time.Time, claimant string) bool {
 	if r.unanswered++; claimant != "" {
 		r.unanswered = 0
 	}
-	return claimant == "" && r.Evidence == "arp" && !r.lastRelease.After(r.Seen) && r.released(now, false)
+	return claimant == "" && r.Evidence == status.ByARP && !r.lastRelease.After(r.Seen) && r.released(now, false)
 }
 
 // overlap returns for how long the last mastership of this node overlapped with that of its successor, which became

@@ -6,7 +6,7 @@ import (
 	"net/netip"
 )
 
-// Beacon says that a director is master. It goes through the default gateway, so it arrives even if the switch passes no
+// Beacon says that a director is running. It goes through the default gateway, so it arrives even if the switch passes no
 // packet between the directors. Only IPv4 has beacons: over IPv6, directors use addresses that no gateway forwards.
 type Beacon struct {
 	Node    string // the sender

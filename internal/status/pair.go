@@ -160,10 +160,11 @@ func (v *Pair) routerFacts(block config.VRRP) verdict.Router {
 		}
 	} else if second := v.unreportedMaster(block, name, role); second != "" && len(out.On) > 0 && !remoteMaster {
 		if i := slices.IndexFunc(out.On, func(on verdict.On) bool { return on.Node == second }); i >= 0 {
-			out.On[i].Master, out.On[i].Quiet = true, v.OtherMasters[name].Evidence != ByAdverts
+			out.On[i].Master, out.On[i].Quiet = true, v.OtherMasters[name].Evidence == ByARP
 		} else {
 			out.On = append(out.On, verdict.On{Node: second, Master: true})
 		}
+		out.Isolated = v.OtherMasters[name].Evidence == ByBeacons
 	}
 	if master != "" && !slices.ContainsFunc(out.On, func(on verdict.On) bool { return on.Node == master }) {
 		out.On = append(out.On, verdict.On{Node: master, Master: true}) // not a configured director
@@ -173,14 +174,14 @@ func (v *Pair) routerFacts(block config.VRRP) verdict.Router {
 }
 
 // unreportedMaster returns the name or address of a second master that sends no messages to this director.
-// Its adverts are proof enough: messages from other senders cannot refute them. A station that answers
+// Its adverts or beacons are proof enough: messages from other senders cannot refute them. A station that answers
 // ARP requests for the addresses of this master counts too, because it draws clients away.
 func (v *Pair) unreportedMaster(block config.VRRP, name string, role desired.Role) string {
 	r := v.OtherMasters[name]
 	if role.State != vrrp.Master || r.Since.IsZero() {
 		return ""
 	}
-	if r.Evidence != ByAdverts {
+	if r.Evidence == ByARP {
 		if r.Director.IsValid() {
 			return v.directorAt(block, r.Director.String())
 		}
@@ -195,7 +196,7 @@ func (v *Pair) unreportedMaster(block config.VRRP, name string, role desired.Rol
 // isForeign reports whether a second master is a device that is no director, such as a printer with the same address.
 // That is certain only if all other directors report their roles.
 func (v *Pair) isForeign(second OtherMaster) bool {
-	if second.Since.IsZero() || second.Evidence == ByAdverts || second.Director.IsValid() || v.Now.Sub(second.Since) <= reportDelay {
+	if second.Since.IsZero() || second.Evidence != ByARP || second.Director.IsValid() || v.Now.Sub(second.Since) <= reportDelay {
 		return false
 	}
 	mac, _ := net.ParseMAC(second.With)
@@ -548,5 +549,9 @@ func (r OtherMaster) status(now time.Time) *control.SplitBrain {
 	return &control.SplitBrain{Since: r.Since, With: r.With, Evidence: r.Evidence, Seen: control.Since(r.Seen, now)}
 }
 
-// ByAdverts is the evidence for a second master that sends VRRP adverts.
-const ByAdverts = "adverts"
+// The kinds of evidence for a second master.
+const (
+	ByAdverts = "adverts" // it sends VRRP adverts
+	ByARP     = "arp"     // it answers for a virtual address
+	ByBeacons = "beacons" // only its beacons arrive, through the gateway
+)

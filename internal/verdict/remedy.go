@@ -21,6 +21,8 @@ func (f Facts) remedy(state State, r Router) string {
 		return step
 	case state == TwoMasters && r.Station != "":
 		return fmt.Sprintf("find that station with haldir arp %s and remove the address there, or choose a different one for this pair", r.Address)
+	case state == TwoMasters && r.Isolated:
+		return "the nodes reach each other only through the gateway: check the switches between them, for example for port isolation"
 	case state == TwoMasters && f.CopyKey != "":
 		return f.CopyKey
 	case state == CutOff:

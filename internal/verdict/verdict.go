@@ -77,6 +77,8 @@ type Router struct {
 	Unnamed bool
 	// Station is the MAC address of a device that also has Address, although it is no director. It is empty if there is none.
 	Station string
+	// Isolated is set if a second master is heard only through the gateway.
+	Isolated bool
 	// Unwatched is set if nothing shows whether the servers behind the addresses answer.
 	Unwatched bool
 }
