@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/internal/ledger"
+	"github.com/haldir-lb/haldir/internal/testenv"
 )
 
 func TestRecordUsesAllSources(t *testing.T) {
@@ -63,10 +64,17 @@ func TestEndedRequestReportsNoEvents(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.close()
-	s.send(0, 0)
-	if events := s.wait(time.Minute); len(events) != 1 {
-		t.Fatalf("%d events of a connection", len(events))
+	const requests = maxYoung + 2 // epoll has the oldest ones
+	for range requests {
+		s.send(0, 0)
 	}
+	connected := make(map[int32]bool)
+	testenv.Await(t, "an event of each connection", func() bool {
+		for _, e := range s.wait(0) {
+			connected[e.Fd] = true
+		}
+		return len(connected) == requests
+	})
 	for _, a := range s.open {
 		inherited, err := unix.Dup(a.fd)
 		if err != nil {

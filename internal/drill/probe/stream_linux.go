@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -25,6 +26,9 @@ const (
 	longestWait = 20 * time.Millisecond
 	// often is the rate from which answers are read only when the next request is due.
 	often = 400
+	// maxYoung is how many of the latest requests are polled one by one. That is cheaper than epoll for a request that
+	// is answered soon, but too slow for the thousands that wait during an outage.
+	maxYoung = 4
 	// troubleShare is the fraction of the timeout after which a missing answer counts as a failure in Progress.
 	troubleShare = 4
 	// firstPort is the first source port of UDP requests. Each uses a new port, because a director forwards all packets from
@@ -47,7 +51,8 @@ type stream struct {
 	ledger  *ledger.Ledger // for a live account; may be nil
 
 	open    map[int32]*attempt // by descriptor
-	poll    int                // an epoll instance with all of them
+	young   []*attempt         // the latest ones of them
+	poll    int                // an epoll instance with the others
 	events  [1024]unix.EpollEvent
 	heldUp  time.Duration // how long the thread may be delayed before the stream counts as blind
 	held    []blind
@@ -155,13 +160,45 @@ func (s *stream) pace(ctx context.Context) {
 // emulated processor.
 func (s *stream) wait(d time.Duration) []unix.EpollEvent {
 	ts := unix.NsecToTimespec(int64(d))
+	polled := append(make([]unix.PollFd, 0, maxYoung+1), unix.PollFd{Fd: int32(s.poll), Events: unix.POLLIN})
+	for _, a := range s.young {
+		polled = append(polled, unix.PollFd{Fd: int32(a.fd), Events: int16(a.awaited())})
+	}
 	if s.target.Rate >= often || s.ledger != nil && s.target.Protocol == "udp" {
 		_ = unix.Nanosleep(&ts, nil)
-	} else {
-		_, _ = unix.Ppoll([]unix.PollFd{{Fd: int32(s.poll), Events: unix.POLLIN}}, &ts, nil)
+		ts = unix.Timespec{}
 	}
-	n, _ := unix.EpollWait(s.poll, s.events[:], 0)
-	return s.events[:max(n, 0)]
+	_, _ = unix.Ppoll(polled, &ts, nil)
+	events := s.events[:0]
+	if polled[0].Revents != 0 {
+		n, _ := unix.EpollWait(s.poll, s.events[:], 0)
+		events = s.events[:max(n, 0)]
+	}
+	for _, p := range polled[1:] {
+		if p.Revents != 0 {
+			events = append(events, unix.EpollEvent{Fd: p.Fd, Events: uint32(p.Revents)})
+		}
+	}
+	return events
+}
+
+// awaited returns the events for which a request waits. They have the same numbers for poll and epoll.
+func (a *attempt) awaited() uint32 {
+	if a.sent {
+		return unix.EPOLLIN | unix.EPOLLRDHUP
+	}
+	return unix.EPOLLIN | unix.EPOLLRDHUP | unix.EPOLLOUT
+}
+
+// watch makes wait report the events of a new request.
+func (s *stream) watch(a *attempt) {
+	s.open[int32(a.fd)], s.young = a, append(s.young, a)
+	if old := s.young[0]; len(s.young) > maxYoung {
+		event := unix.EpollEvent{Events: old.awaited() | unix.EPOLLET, Fd: int32(old.fd)}
+		if unix.EpollCtl(s.poll, unix.EPOLL_CTL_ADD, old.fd, &event) == nil {
+			s.young = slices.Delete(s.young, 0, 1)
+		}
+	}
 }
 
 // send starts the next request.
@@ -175,7 +212,7 @@ func (s *stream) send(now, late time.Duration) {
 		return
 	}
 	a := &attempt{index: index, fd: fd}
-	s.open[int32(fd)] = a
+	s.watch(a)
 	if s.target.Protocol == "udp" {
 		s.write(a)
 	}
@@ -196,9 +233,9 @@ func (s *stream) write(a *attempt) bool {
 
 // connect opens a new socket for a request, so that a director schedules it like the request of a new client.
 func (s *stream) connect(index int) (fd int, err error) {
-	kind, events := unix.SOCK_DGRAM, uint32(unix.EPOLLIN|unix.EPOLLRDHUP|unix.EPOLLET)
+	kind := unix.SOCK_DGRAM
 	if s.target.Protocol != "udp" {
-		kind, events = unix.SOCK_STREAM, events|unix.EPOLLOUT
+		kind = unix.SOCK_STREAM
 	}
 	fd, err = unix.Socket(family(s.sources[0]), kind|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -207,10 +244,7 @@ func (s *stream) connect(index int) (fd int, err error) {
 	if err = s.bind(fd, index); err == nil {
 		err = unix.Connect(fd, s.to)
 	}
-	if err == nil || errors.Is(err, unix.EINPROGRESS) {
-		err = os.NewSyscallError("epoll_ctl", unix.EpollCtl(s.poll, unix.EPOLL_CTL_ADD, fd, &unix.EpollEvent{Events: events, Fd: int32(fd)}))
-	}
-	if err != nil {
+	if err != nil && !errors.Is(err, unix.EINPROGRESS) {
 		_ = unix.Close(fd)
 		return -1, err
 	}
@@ -320,8 +354,12 @@ func (s *stream) event(a *attempt, events uint32) {
 
 // end closes the socket of a request and records the outcome.
 func (s *stream) end(a *attempt, outcome ledger.Outcome, why string) {
-	// A program that this process is starting may still have the socket, which would then report events.
-	_ = unix.EpollCtl(s.poll, unix.EPOLL_CTL_DEL, a.fd, nil)
+	if i := slices.Index(s.young, a); i >= 0 {
+		s.young = slices.Delete(s.young, i, i+1)
+	} else {
+		// A program that this process is starting may still have the socket, which would then report events.
+		_ = unix.EpollCtl(s.poll, unix.EPOLL_CTL_DEL, a.fd, nil)
+	}
 	_ = unix.Close(a.fd)
 	delete(s.open, int32(a.fd))
 	s.finish(a.index, outcome, why)
