@@ -84,8 +84,8 @@ func (p *pair) handOverOnRequest(i int) time.Time {
 	p.mark(fmt.Sprint("failover ", i))
 	result, err := api.Failover(p.ctx, control.FailoverRequest{})
 	p.must(err)
-	if result.Refused != "" {
-		p.Fatal(result.Refused)
+	if !result.Done {
+		p.Fatalf("failover %d: %+v", i, result)
 	}
 	p.servedBy(1)
 	_, err = api.Failback(p.ctx)
