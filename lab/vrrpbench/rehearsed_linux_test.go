@@ -1,6 +1,8 @@
 package vrrpbench
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -9,6 +11,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/process"
+	"github.com/haldir-lb/haldir/lab"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
@@ -81,6 +84,13 @@ func killing(role process.Role) func(*pair, int) time.Time {
 func (p *pair) handOverOnRequest(i int) time.Time {
 	p.Helper()
 	api := control.NewClient(filepath.Join(p.nodes[0].RunDir(), control.SocketName))
+	p.must(lab.Await(p.ctx, "a pair that is ready", func(ctx context.Context) error {
+		status, err := api.Status(ctx)
+		if err == nil && !status.Pair.Well() {
+			err = errors.New(status.Pair.Text)
+		}
+		return err
+	}))
 	p.mark(fmt.Sprint("failover ", i))
 	result, err := api.Failover(p.ctx, control.FailoverRequest{})
 	p.must(err)
