@@ -96,6 +96,9 @@ func (d *Drill) Run(ctx context.Context) (report.Report, error) {
 		if d.Probe != nil {
 			_, _, _ = d.Probe.Stop(context.WithoutCancel(ctx))
 		}
+		if c.hear != nil {
+			_, _ = c.hear()
+		}
 		return report.Report{}, err
 	}
 	d.awaitRecovery(c)

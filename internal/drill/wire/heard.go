@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"fmt"
+	"net"
 	"net/netip"
 	"slices"
 	"time"
@@ -78,7 +79,7 @@ func (e *ear) sender(mac [6]byte, ours bool) string {
 	if ours {
 		return e.Node
 	}
-	return cmp.Or(e.macs[mac], fmt.Sprintf("%x:%x:%x:%x:%x:%x", mac[0], mac[1], mac[2], mac[3], mac[4], mac[5]))
+	return cmp.Or(e.macs[mac], net.HardwareAddr(mac[:]).String())
 }
 
 func (e *ear) announced(at time.Time, node string, address netip.Addr, how string) {

@@ -100,7 +100,7 @@ func TestEarRecordsIPv6Announcement(t *testing.T) {
 	e.hear(begin, rawip.EtherIPv6, mac1, false, b)
 	b[44] |= 0x40 // a solicited answer
 	e.hear(begin, rawip.EtherIPv6, mac1, false, b)
-	if len(e.moments) != 1 || e.moments[0].Kind != report.Announcement || e.moments[0].Node != "2:0:0:0:0:1" {
+	if len(e.moments) != 1 || e.moments[0].Kind != report.Announcement || e.moments[0].Node != "02:00:00:00:00:01" {
 		t.Errorf("heard %+v, want one announcement by a MAC address", e.moments)
 	}
 }
