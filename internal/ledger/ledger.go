@@ -5,6 +5,7 @@ package ledger
 
 import (
 	"slices"
+	"sort"
 	"sync"
 	"time"
 )
@@ -80,20 +81,26 @@ func (l *Ledger) Done(seq uint64, at time.Duration, outcome Outcome, server stri
 	defer l.mu.Unlock()
 	r := l.record(seq)
 	switch {
-	case outcome == Pending, seq >= l.next():
-		// Ignore it: there is no outcome, or no such request.
-	case outcome == Answered && (r == nil || at-r.sent > l.timeout):
-		l.current().TooLate++
-	case r == nil:
-		// The request was already booked as lost.
-	case r.outcome != Pending:
-		l.current().Duplicates++
+	case outcome == Pending, r == nil, outcome == Answered && at-r.sent > l.timeout:
+		// The request counts as lost.
 	case outcome == Answered:
 		r.outcome, r.done, r.server, r.ttl = Answered, at, server, ttl
 		l.tick(r.sent).Answered[server]++
 	default:
 		r.outcome = outcome
 		l.tick(r.sent).Failed++
+	}
+}
+
+// Surplus records an answer to request seq, which has already ended with this outcome.
+func (l *Ledger) Surplus(seq uint64, outcome Outcome) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	p := l.phases[sort.Search(len(l.phases), func(i int) bool { return l.phases[i].first > seq })-1]
+	if outcome == Answered {
+		p.Duplicates++
+	} else {
+		p.TooLate++
 	}
 }
 
@@ -104,8 +111,7 @@ func (l *Ledger) Mark(name string) {
 	l.phases = append(l.phases, &phase{Report: Report{Stream: l.stream, Phase: name}, first: l.next()})
 }
 
-// settle books the requests whose timeout has passed. Answered requests wait for that too, so that duplicate
-// answers are recognised.
+// settle books the requests whose timeout has passed.
 func (l *Ledger) settle(now time.Duration) {
 	for len(l.open) > 0 && now-l.open[0].sent > l.timeout {
 		l.book(l.open[0])

@@ -167,14 +167,18 @@ func TestLateAndDuplicateAnswersAreCounted(t *testing.T) {
 	c := l.Sent(2*ms, 0, 0)
 	l.Done(b, 3*ms, Answered, "x", 0)
 	l.Done(a, 4*ms, Answered, "x", 0) // arrives after the answer to a later request
-	l.Done(a, 5*ms, Answered, "x", 0) // a duplicate
 	l.Done(c, 13*ms, Answered, "x", 0)
-	l.Ticks(20 * ms)
-	l.Done(c, 21*ms, Answered, "x", 0)
-	l.Done(99, 21*ms, Answered, "x", 0) // an unknown request
-	r := only(t, l)
+	l.Mark("next")
+	l.Sent(20*ms, 0, 0)
+	l.Ticks(40 * ms)
+	l.Done(c, 41*ms, Answered, "x", 0)
+	l.Done(99, 41*ms, Answered, "x", 0) // an unknown request
+	l.Surplus(a, Answered)
+	l.Surplus(c, Pending)
+	l.Surplus(c, Pending)
+	r := l.Reports()[0]
 	if r.Answered != 2 || r.Lost != 1 || r.Duplicates != 1 || r.TooLate != 2 {
-		t.Errorf("account = %+v, want 2 answered, 1 lost, 1 duplicate, 2 too late", r)
+		t.Errorf("first phase = %+v, want 2 answered, 1 lost, 1 duplicate, 2 too late", r)
 	}
 	if r.Reordered != 1 {
 		t.Errorf("reordered = %d, want 1", r.Reordered)

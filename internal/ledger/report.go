@@ -20,7 +20,8 @@ type Report struct {
 	// Skipped counts requests that were never sent, because the client itself was delayed for more than a second.
 	Skipped uint64 `json:"skipped"`
 	// TooLate counts answers after the timeout. Their requests count as lost.
-	TooLate    uint64 `json:"too_late"`
+	TooLate uint64 `json:"too_late"`
+	// Duplicates counts further answers to requests that were answered.
 	Duplicates uint64 `json:"duplicates"`
 	// Reordered counts answers that arrived after the answer to a later request.
 	Reordered uint64 `json:"reordered"`

@@ -52,6 +52,42 @@ func TestRecordUsesAllSources(t *testing.T) {
 	}
 }
 
+// The server answers each request twice, but the first request only when its timeout has long passed.
+func TestRecordCountsDuplicateAndLateAnswers(t *testing.T) {
+	server, err := net.ListenPacket("udp4", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = server.Close() }()
+	const timeout = 200 * time.Millisecond
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	go func() {
+		buffer := make([]byte, 100)
+		_, first, err := server.ReadFrom(buffer)
+		for began, from := time.Now(), first; err == nil; {
+			if _, from, err = server.ReadFrom(buffer); err != nil {
+				return
+			}
+			_, _ = server.WriteTo([]byte("rs1\n"), from)
+			_, _ = server.WriteTo([]byte("rs1\n"), from)
+			if time.Since(began) > 3*timeout && ctx.Err() == nil {
+				_, _ = server.WriteTo([]byte("rs1\n"), first)
+				cancel()
+			}
+		}
+	}()
+	l := ledger.New("udp", time.Now(), time.Minute)
+	target := Target{Address: addressOf(server.LocalAddr()), Protocol: "udp", Rate: 100, Send: []byte("?"), Who: "line"}
+	if err := Record(ctx, target, []netip.Addr{target.Address.Addr()}, timeout, time.Now(), l); err != nil {
+		t.Fatal(err)
+	}
+	// The second answer to the last requests may come after the end.
+	if r := l.Reports()[0]; r.Lost == 0 || r.TooLate == 0 || r.Duplicates < r.Answered/2 || r.Duplicates > r.Answered {
+		t.Errorf("report %+v, want a late answer, and a duplicate for each answered request", r)
+	}
+}
+
 // A process that this one starts has copies of its sockets for a moment.
 func TestEndedRequestReportsNoEvents(t *testing.T) {
 	server, err := net.Listen("tcp4", "127.0.0.1:0")

@@ -29,6 +29,9 @@ const (
 	// maxYoung is how many of the latest requests are polled one by one. That is cheaper than epoll for a request that
 	// is answered soon, but too slow for the thousands that wait during an outage.
 	maxYoung = 4
+	// maxEnded is how many UDP requests keep their socket after their end, so that a ledger learns of duplicate and late
+	// answers.
+	maxEnded = 1000
 	// troubleShare is the fraction of the timeout after which a missing answer counts as a failure in Progress.
 	troubleShare = 4
 	// firstPort is the first source port of UDP requests. Each uses a new port, because a director forwards all packets from
@@ -53,6 +56,7 @@ type stream struct {
 	open    map[int32]*attempt // by descriptor
 	young   []*attempt         // the latest ones of them
 	poll    int                // an epoll instance with the others
+	ended   []*attempt         // UDP requests that have ended and keep their socket, oldest first
 	events  [1024]unix.EpollEvent
 	heldUp  time.Duration // how long the thread may be delayed before the stream counts as blind
 	held    []blind
@@ -116,7 +120,10 @@ func Record(ctx context.Context, t Target, sources []netip.Addr, timeout time.Du
 }
 
 // close releases a stream that is not running.
-func (s *stream) close() { _ = unix.Close(s.poll) }
+func (s *stream) close() {
+	s.releaseEnded(0)
+	_ = unix.Close(s.poll)
+}
 
 func (s *stream) elapsed() time.Duration { return time.Since(s.begin) }
 
@@ -352,7 +359,7 @@ func (s *stream) event(a *attempt, events uint32) {
 	}
 }
 
-// end closes the socket of a request and records the outcome.
+// end stops waiting for the answer to a request, and records the outcome.
 func (s *stream) end(a *attempt, outcome ledger.Outcome, why string) {
 	if i := slices.Index(s.young, a); i >= 0 {
 		s.young = slices.Delete(s.young, i, i+1)
@@ -360,9 +367,28 @@ func (s *stream) end(a *attempt, outcome ledger.Outcome, why string) {
 		// A program that this process is starting may still have the socket, which would then report events.
 		_ = unix.EpollCtl(s.poll, unix.EPOLL_CTL_DEL, a.fd, nil)
 	}
-	_ = unix.Close(a.fd)
 	delete(s.open, int32(a.fd))
 	s.finish(a.index, outcome, why)
+	if s.ledger == nil || s.target.Protocol != "udp" {
+		_ = unix.Close(a.fd)
+		return
+	}
+	s.ended = append(s.ended, a)
+	s.releaseEnded(maxEnded)
+}
+
+// releaseEnded closes the sockets of ended requests, except the latest keep. It counts the answers that wait in them.
+func (s *stream) releaseEnded(keep int) {
+	for ; len(s.ended) > keep; s.ended = s.ended[1:] {
+		a := s.ended[0]
+		for {
+			if _, err := unix.Read(a.fd, s.buffer[:]); err != nil {
+				break
+			}
+			s.ledger.Surplus(uint64(a.index), s.records[a.index].outcome)
+		}
+		_ = unix.Close(a.fd)
+	}
 }
 
 // finish records the outcome of a request.
