@@ -199,8 +199,17 @@ func TestAPathAcceptsItsLinkOrItsPeers(t *testing.T) {
 		"from no peer":           {unicast, "eth0", near, 255, false},
 		"without expected nodes": {nil, "eth0", near, 255, false},
 	} {
-		if got := accepts(test.paths, test.ifname, test.from, test.ttl); got != test.want {
+		if got := accepts(test.paths, Datagram{From: test.from, Interface: test.ifname}, test.ttl); got != test.want {
 			t.Errorf("%s: accepted = %v, want %v", name, got, test.want)
+		}
+	}
+}
+
+func TestBeaconCountsOnlyAfterOneRouter(t *testing.T) {
+	beacon := Datagram{From: netip.MustParseAddr("192.0.2.2"), Interface: "eth0", Payload: Beacon{Node: "lvs2"}.Encode()}
+	for ttl, want := range map[int]bool{255: false, 254: true, 253: false} {
+		if got := accepts([]Path{{Interface: "eth0"}}, beacon, ttl); got != want {
+			t.Errorf("TTL %d: accepted = %v, want %v", ttl, got, want)
 		}
 	}
 }

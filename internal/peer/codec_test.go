@@ -96,7 +96,6 @@ func TestDecodeRefusesInvalidMessages(t *testing.T) {
 		"many pages":   {strings.Replace(good, `"pages":1`, `"pages":1000000`, 1), "page 0 of 1000000"},
 		"nobody":       {strings.Replace(good, `"node":"lvs2"`, `"node":""`, 1), "sender is missing"},
 		"escape":       {strings.Replace(good, `"lvs2"`, `"\u001b[2J"`, 1), "not printable"},
-		"zone":         {strings.Replace(good, "192.0.2.100", `fe80::1%\u001b[2J`, 1), "not printable"},
 		"long":         {strings.Replace(good, `"lvs2"`, `"`+strings.Repeat("x", 300)+`"`, 1), "too long"},
 		"address":      {strings.Replace(good, "192.0.2.100", "no address", 1), "no address"},
 		"long reason":  {strings.Replace(good, "timeout", strings.Repeat("x", 300), 1), "too long"},
@@ -108,6 +107,26 @@ func TestDecodeRefusesInvalidMessages(t *testing.T) {
 		}
 		if NewBook("self").Hear(epoch, Datagram{Payload: []byte(test.text)}) {
 			t.Errorf("%s: it counts as a message", name)
+		}
+	}
+}
+
+// The zone of an IPv6 address is any text, and the status prints it.
+func TestDecodeRefusesAnUnprintableZone(t *testing.T) {
+	address := netip.MustParseAddr("fe80::1%\x1b[2J")
+	for name, m := range map[string]Message{
+		"without":   {Routers: []Router{{Name: "edge", Without: address}}},
+		"heard":     {Heard: []Heard{{Address: address}}},
+		"serves":    {Serves: []netip.Addr{address}},
+		"addresses": {Addresses: []netip.Addr{address}},
+	} {
+		m.Node, m.Run = "lvs2", "x"
+		datagrams, err := Encode(m)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := decode(datagrams[0]); err == nil || !strings.Contains(err.Error(), "not printable") {
+			t.Errorf("%s: %v, want it refused as not printable", name, err)
 		}
 	}
 }

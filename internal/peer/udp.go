@@ -39,10 +39,7 @@ func (u *UDP) Send(paths []Path, datagrams [][]byte) {
 
 // SendBeacon implements Link.
 func (u *UDP) SendBeacon(b Beacon, ifname string, to netip.Addr) {
-	select {
-	case u.beacons <- detour{b, ifname, to}:
-	default:
-	}
+	wake.Offer(u.beacons, detour{b, ifname, to})
 }
 
 // Run implements Link. If a socket cannot be opened, Run tries again with the next message.
@@ -92,9 +89,10 @@ func (u *UDP) receive(s *socket, sink func(Datagram)) {
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		_, beacon := ParseBeacon(buffer[:n])
-		if err == nil && n < len(buffer) && (beacon && ttl == beaconTTL || !beacon && accepts(u.last.Load().paths, s.ifi.Name, from, ttl)) {
-			sink(Datagram{From: from, Interface: s.ifi.Name, Payload: slices.Clone(buffer[:n])})
+		d := Datagram{From: from, Interface: s.ifi.Name, Payload: buffer[:n]}
+		if err == nil && n < len(buffer) && accepts(u.last.Load().paths, d, ttl) {
+			d.Payload = slices.Clone(d.Payload)
+			sink(d)
 		}
 	}
 }
@@ -141,16 +139,19 @@ type Link interface {
 	Run(ctx context.Context, sink func(Datagram)) error
 }
 
-// accepts reports whether one of the paths accepts a datagram. It must come from a unicast peer or, for multicast,
-// from the same link, which a TTL of 255 proves.
-func accepts(paths []Path, ifname string, from netip.Addr, ttl int) bool {
+// accepts reports whether a datagram may come from another director. A beacon must have passed exactly one router. A
+// message must come from a unicast peer or, for multicast, from the same link, which a TTL of 255 proves.
+func accepts(paths []Path, d Datagram, ttl int) bool {
+	if _, ok := ParseBeacon(d.Payload); ok {
+		return ttl == beaconTTL
+	}
 	return slices.ContainsFunc(paths, func(p Path) bool {
-		if p.IPv6 != from.Is6() {
+		if p.IPv6 != d.From.Is6() {
 			return false
 		}
 		if len(p.Peers) > 0 {
-			return slices.Contains(p.Peers, from.WithZone(""))
+			return slices.Contains(p.Peers, d.From.WithZone(""))
 		}
-		return p.Interface == ifname && ttl == 255
+		return p.Interface == d.Interface && ttl == 255
 	})
 }
