@@ -50,8 +50,8 @@ func directorsPath(stateDir string) string { return filepath.Join(stateDir, "dir
 func (d *Director) hearBeacon(now time.Time, b peer.Beacon, from location) {
 	before, again := d.beacons.from[b.Node]
 	if !again {
-		if len(d.beacons.from) == maxMasters {
-			return
+		if _, known := d.beacons.known[b.Node]; !known && len(d.beacons.from) >= maxMasters {
+			return // forged beacons must neither fill the memory nor displace those of a director
 		}
 		before.first, d.beacons.at = now, now
 	}

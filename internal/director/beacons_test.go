@@ -1,6 +1,7 @@
 package director
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/statefile"
 )
 
 // takeBeacons returns the beacons that were sent since the last call.
@@ -19,13 +21,23 @@ func (l *memoryLink) takeBeacons() (sent []string) {
 	return sent
 }
 
+func (l *memoryLink) hearBeacon(from string, b peer.Beacon) {
+	l.sink(peer.Datagram{From: netip.MustParseAddr(from), Interface: "eth0", Payload: b.Encode()})
+}
+
+// loneMaster returns lvs1 as master. It has not heard another director.
+func loneMaster(t *testing.T) (*node, *memoryLink) {
+	n, link := single(t), &memoryLink{}
+	n.peers = link
+	n.start()
+	settle(time.Minute)
+	return n, link
+}
+
 func TestMasterSendsBeaconsOnlyWhileItMissesADirector(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, link := single(t), &memoryLink{}
+		n, link := loneMaster(t)
 		defer n.end()
-		n.peers = link
-		n.start()
-		settle(time.Minute)
 		said := peer.Message{Node: "lvs2", Run: "x", Routers: []peer.Router{{Name: "edge", State: "backup"}}}
 		quiet := func(when string) {
 			t.Helper()
@@ -57,17 +69,13 @@ func TestMasterSendsBeaconsOnlyWhileItMissesADirector(t *testing.T) {
 
 func TestMasterAnnouncesItsAddressesAgainWhenBeaconsStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, link := single(t), &memoryLink{}
+		n, link := loneMaster(t)
 		defer n.end()
-		n.peers = link
-		n.start()
-		settle(time.Minute)
 		n.host.Did()
 		every := max(splitBrainQueryEvery, n.config.VRRP[0].Interval)
 		beacons := func(count, routers int) {
 			for range count {
-				payload := peer.Beacon{Node: "lvs2", Routers: routers}.Encode()
-				link.sink(peer.Datagram{From: netip.MustParseAddr("192.0.2.2"), Interface: "eth0", Payload: payload})
+				link.hearBeacon("192.0.2.2", peer.Beacon{Node: "lvs2", Routers: routers})
 				settle(every)
 			}
 		}
@@ -100,11 +108,8 @@ func TestMasterAnnouncesItsAddressesAgainWhenBeaconsStop(t *testing.T) {
 // Any host behind the gateway can send a beacon, so only that of a known director is evidence.
 func TestBeaconsOfASilentDirectorShowASplitBrain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, link := single(t), &memoryLink{}
+		n, link := loneMaster(t)
 		defer n.end()
-		n.peers = link
-		n.start()
-		settle(time.Minute)
 		link.hear(t, peer.Message{Node: "lvs2", Run: "x", Seq: 1, Routers: []peer.Router{{Name: "edge", State: "backup"}}})
 		settle(time.Minute)
 		for _, test := range []struct {
@@ -112,8 +117,7 @@ func TestBeaconsOfASilentDirectorShowASplitBrain(t *testing.T) {
 			routers int
 			want    bool
 		}{{"192.0.2.99", 1, false}, {"192.0.2.2", 0, false}, {"192.0.2.2", 1, true}} {
-			payload := peer.Beacon{Node: "lvs2", Routers: test.routers}.Encode()
-			link.sink(peer.Datagram{From: netip.MustParseAddr(test.from), Interface: "eth0", Payload: payload})
+			link.hearBeacon(test.from, peer.Beacon{Node: "lvs2", Routers: test.routers})
 			settle(time.Millisecond)
 			status, err := n.director.Status(t.Context())
 			if err != nil {
@@ -123,6 +127,48 @@ func TestBeaconsOfASilentDirectorShowASplitBrain(t *testing.T) {
 			if (second != nil && second.Evidence == "beacons") != test.want || strings.Contains(status.Pair.Remedy, "gateway") != test.want {
 				t.Errorf("after the beacon %+v: split brain %+v, verdict %+v", test, second, status.Pair)
 			}
+		}
+	})
+}
+
+func TestForgedBeaconsLeaveRoomForAKnownDirector(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, link := loneMaster(t)
+		defer n.end()
+		link.hear(t, peer.Message{Node: "lvs2", Run: "x", Seq: 1, Routers: []peer.Router{{Name: "edge", State: "backup"}}})
+		settle(time.Minute)
+		for i := range 3 * maxMasters {
+			link.hearBeacon(fmt.Sprint("198.51.100.", i+1), peer.Beacon{Node: fmt.Sprint("forged", i)})
+		}
+		link.hearBeacon("192.0.2.2", peer.Beacon{Node: "lvs2", Routers: 1})
+		settle(time.Millisecond)
+		if receivers := slices.Compact(slices.Sorted(slices.Values(link.takeBeacons()))); len(receivers) != maxMasters+1 {
+			t.Errorf("beacons %q, want them for lvs2 and %d others", receivers, maxMasters)
+		}
+		status, err := n.director.Status(t.Context())
+		if err != nil || status.Routers[0].SplitBrain == nil {
+			t.Errorf("verdict %+v, error %v; want a split brain with lvs2", status.Pair, err)
+		}
+	})
+}
+
+func TestDirectorThatIsNoLongerConfiguredGetsNoBeacons(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, link := single(t), &memoryLink{}
+		defer n.end()
+		n.peers = link
+		if err := statefile.Save(directorsPath(n.state), map[string]location{
+			"lvs2":    {"eth0", netip.MustParseAddr("192.0.2.2")},
+			"removed": {"eth0", netip.MustParseAddr("192.0.2.3")},
+		}); err != nil {
+			t.Fatal(err)
+		}
+		n.start()
+		settle(time.Minute)
+		link.takeBeacons()
+		settle(time.Minute)
+		if sent, want := link.takeBeacons(), "{lvs1 1} on eth0 to 192.0.2.2"; !slices.Equal(slices.Compact(sent), []string{want}) {
+			t.Errorf("beacons %q, want only %q", sent, want)
 		}
 	})
 }
