@@ -159,7 +159,7 @@ func (d *Director) readAdvertKeys(c *config.Config) ([]vrrp.HMACKey, error) {
 // loadAdvertKeys finds the keys of a director that starts. The file may have changed since the last run.
 func (d *Director) loadAdvertKeys() {
 	k := &d.advertKeys
-	defer d.saveOrdersSoon() // also removes the keys of an earlier run
+	defer d.saveSoon() // also removes the keys of an earlier run
 	if !d.config.UsesHMAC() {
 		return
 	}
@@ -193,7 +193,7 @@ func (d *Director) renewAdvertKeys(now time.Time) bool {
 	changed := k.renew(ready, behind, now)
 	if changed {
 		d.Log.Info("the keys for adverts have changed")
-		d.saveOrdersSoon()
+		d.saveSoon()
 	}
 	return changed
 }
@@ -239,7 +239,7 @@ func (d *Director) readAndRenew(ctx context.Context) {
 			d.requestSpeakerState(d.requests.next()) // for hear
 		}
 		if k.unsaved != nil {
-			d.saveOrdersSoon()
+			d.saveSoon()
 		}
 	})
 }

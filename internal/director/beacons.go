@@ -143,6 +143,6 @@ func (d *Director) rememberDirectors(trusted []peer.Peer) {
 	}
 	if !maps.Equal(known, d.beacons.known) {
 		d.beacons.known = known
-		d.saveOrdersSoon()
+		d.saveSoon()
 	}
 }

@@ -69,7 +69,7 @@ func (d *Director) handleCounts(r desired.KernelReading, now time.Time) {
 	}
 	if changed {
 		d.orders.overrides = next
-		d.saveOrdersSoon()
+		d.saveSoon()
 	}
 	removed := lists.Filter(d.drains.removed, func(p desired.RemovedDest) bool { return !r.OK || !p.Drained(r.Live) })
 	over := len(removed) < len(d.drains.removed)

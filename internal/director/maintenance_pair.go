@@ -87,7 +87,7 @@ func (d *Director) dropWaiting(keys []string) {
 	})
 	if len(kept) < len(d.orders.records) {
 		d.orders.records = kept
-		d.saveOrdersSoon()
+		d.saveSoon()
 	}
 }
 
@@ -106,7 +106,7 @@ func (d *Director) recordMaintenance(node string, on bool, o control.Override) i
 		record.Key = d.sharing.ids[0]
 	}
 	d.orders.set(slices.Concat(d.orders.overrides, desired.Overrides{record}))
-	d.saveOrdersSoon()
+	d.saveSoon()
 	wake.Up(d.sharing.wake)
 	return record.Stamp
 }

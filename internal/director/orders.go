@@ -123,8 +123,8 @@ func (d *Director) saveOrders(ctx context.Context) error {
 	return saved
 }
 
-// saveOrdersSoon saves the orders in the background.
-func (d *Director) saveOrdersSoon() { d.orders.saves.join() }
+// saveSoon runs saveAll in the background.
+func (d *Director) saveSoon() { d.orders.saves.join() }
 
 // saveAll saves the orders, the last change that was confirmed for the pair, the keys for adverts, and the addresses of
 // the other directors. Only orders.saves calls it.
@@ -165,7 +165,7 @@ func (d *Director) dropOverrides() []string {
 		d.Log.Warn(line)
 	}
 	d.orders.overrides = kept
-	d.saveOrdersSoon()
+	d.saveSoon()
 	return dropped
 }
 

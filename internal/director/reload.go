@@ -236,7 +236,7 @@ func (d *Director) replaceConfig(next candidate, now time.Time) (changes []strin
 	d.advertKeys.read(next.keys, now)
 	renewed := d.renewAdvertKeys(now)
 	if before.UsesHMAC() && !d.config.UsesHMAC() {
-		d.saveOrdersSoon() // removes the saved keys
+		d.saveSoon() // removes the saved keys
 	}
 	d.lacks.tryAgain(next.config)
 	d.configureMovers(now)

@@ -306,7 +306,7 @@ func (d *Director) learn(ctx context.Context, from string, theirs control.Exchan
 			}
 		}
 		d.update()
-		d.saveOrdersSoon()
+		d.saveSoon()
 		return nil
 	})
 }

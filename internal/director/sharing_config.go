@@ -100,7 +100,7 @@ func (d *Director) follow(from string, change control.Confirmed, files []config.
 // setConfirmed records the last change that was confirmed for the pair. It runs on the loop.
 func (d *Director) setConfirmed(c control.Confirmed) {
 	d.sharing.confirmed = c
-	d.saveOrdersSoon()
+	d.saveSoon()
 }
 
 // loadChange validates the files of a change as if they were installed on this node.
