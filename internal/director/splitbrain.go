@@ -192,7 +192,10 @@ func (d *Director) endSplitBrain(router string, r *otherMaster, now time.Time) {
 	}
 	role := d.roles.of[router]
 	outcome := "this node gave way: " + string(role.Reason)
-	if role.State == vrrp.Master {
+	switch role.State {
+	case vrrp.Init:
+		outcome = "this node left the election: " + string(role.Reason)
+	case vrrp.Master:
 		d.roles.change(router, desired.RoleEvent{Reannounce: true}, now)
 		outcome = "this node stays master and announces its addresses again"
 		d.update()

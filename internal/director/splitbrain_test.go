@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/configtest"
 	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/desired"
+	"github.com/haldir-lb/haldir/internal/netif"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/vrrp"
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
@@ -98,6 +99,22 @@ func TestSplitBrainIsNoticedByBoth(t *testing.T) {
 		}
 		if got := backup.splitBrainEvents()[1]; !strings.HasPrefix(got, "split-brain edge: over (this node gave way: higher priority heard, it lasted 3") {
 			t.Errorf("the end on lvs2 is %q", got)
+		}
+	})
+}
+
+func TestSplitBrainEndsWithALostCable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lan, master, backup := onOneWire(t, time.Second)
+		defer master.end()
+		defer backup.end()
+		lan.Partition([]string{"lvs1"}, []string{"lvs2"})
+		settle(30 * time.Second)
+		backup.director.event(netif.Event{Kind: netif.LinkDown, Link: link("eth0")})
+		settle(10 * time.Second)
+		const want = "split-brain edge: over (this node left the election: link down"
+		if events := backup.splitBrainEvents(); len(events) != 2 || !strings.HasPrefix(events[1], want) {
+			t.Errorf("events %q, want the begin and %q", events, want)
 		}
 	})
 }
