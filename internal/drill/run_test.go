@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"runtime/pprof"
 	"slices"
 	"strings"
 	"sync"
@@ -20,6 +21,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/drill/report"
 	"github.com/haldir-lb/haldir/internal/journal"
 	"github.com/haldir-lb/haldir/internal/process"
+	"github.com/haldir-lb/haldir/internal/testenv"
 )
 
 // rehearsed simulates lvs1 of a pair.
@@ -228,6 +230,25 @@ func TestRefusedDrillDoesNothing(t *testing.T) {
 				t.Errorf("the journal has %q of it", r.notes)
 			}
 		})
+	}
+}
+
+func TestDrillThatCannotStartStopsListening(t *testing.T) {
+	testenv.Root(t)
+	listening := func() bool {
+		var stacks strings.Builder
+		_ = pprof.Lookup("goroutine").WriteTo(&stacks, 1)
+		return strings.Contains(stacks.String(), "wire.listen+")
+	}
+	r, noGuard := &rehearsed{}, errors.New("cannot start a process")
+	d, _ := rehearsal(t, r, &watcher{})
+	r.status.Routers[0].Interface = "lo"
+	d.Guard = func(*os.File) (*process.Detached, error) {
+		testenv.Await(t, "the drill to listen", listening)
+		return nil, noGuard
+	}
+	if _, err := d.Run(t.Context()); !errors.Is(err, noGuard) || listening() {
+		t.Errorf("it ends with %v, and listens: %v; want %v, and no listener", err, listening(), noGuard)
 	}
 }
 
