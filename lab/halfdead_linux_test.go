@@ -45,9 +45,7 @@ func TestResumedMasterDoesNotAnnounce(t *testing.T) {
 	}
 	p.state(p.d2, "master")
 	p.pass(3 * time.Second)
-	_, err := p.arp.Stop()
-	p.must(err)
-	p.arp = nil
+	p.stopARP()
 	p.watchARP()
 	for _, role := range slices.Backward(everyRole) { // the supervisor last, because it replaces hanging processes
 		_, err := p.d1.Resume(role)
@@ -56,9 +54,7 @@ func TestResumedMasterDoesNotAnnounce(t *testing.T) {
 	p.state(p.d1, "backup")
 	p.holds(p.d2)
 	p.served("d2")
-	report, err := p.arp.Stop()
-	p.must(err)
-	p.arp = nil
+	report := p.stopARP()
 	for _, o := range report.Owners {
 		if o.Node == "d1" && o.Gratuitous > 0 {
 			t.Errorf("d1 announced the address %d times after it had been replaced", o.Gratuitous)
@@ -104,9 +100,7 @@ func TestChangedMACAddressIsAnnounced(t *testing.T) {
 		return netlink.LinkSetHardwareAddr(link, mac)
 	}))
 	p.served("d1")
-	report, err := p.arp.Stop()
-	p.must(err)
-	p.arp = nil
+	report := p.stopARP()
 	for _, o := range report.Owners {
 		if bytes.Equal(o.MAC, mac) && o.Gratuitous > 0 {
 			return

@@ -16,9 +16,7 @@ func (p *pair) api(n *Node) *control.Client {
 // after the last ARP answer of the former master, so that all neighbours use the successor.
 func (p *pair) lastWord(successor, former *Node) {
 	p.t.Helper()
-	report, err := p.arp.Stop()
-	p.must(err)
-	p.arp = nil
+	report := p.stopARP()
 	owners := make(map[string]ARPOwner)
 	for _, o := range report.Owners {
 		owners[o.Node] = o

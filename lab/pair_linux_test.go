@@ -69,6 +69,15 @@ func (p *pair) watchARP() {
 	p.must(err)
 }
 
+// stopARP ends watchARP and returns its result.
+func (p *pair) stopARP() ARPReport {
+	p.t.Helper()
+	report, err := p.arp.Stop()
+	p.must(err)
+	p.arp = nil
+	return report
+}
+
 func (p *pair) must(err error) {
 	p.t.Helper()
 	testenv.Must(p.t, err)
@@ -223,9 +232,7 @@ func (p *pair) report(reports []traffic.Report, stream, phase string) traffic.Re
 // the address, and two at the same time for no longer than overlap.
 func (p *pair) owners(overlap time.Duration, want ...string) {
 	p.t.Helper()
-	report, err := p.arp.Stop()
-	p.must(err)
-	p.arp = nil
+	report := p.stopARP()
 	if n := len(report.Conflicts); n > 0 {
 		if both := report.Conflicts[n-1].At.Sub(report.Conflicts[0].At); overlap == 0 || both > overlap {
 			p.t.Errorf("two stations answered ARP for the address over %v, want %v at most: %v", both, overlap, report.Conflicts)

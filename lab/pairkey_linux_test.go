@@ -170,9 +170,7 @@ func newKeyed(t *testing.T, spec Spec) *keyed {
 		k.install(n, haldirBinary(t))
 	}
 	k.pair = startPair(t, c)
-	_, err := k.arp.Stop() // its probes cost an emulated processor more than the client
-	k.must(err)
-	k.arp = nil
+	k.stopARP() // its probes cost an emulated processor more than the client
 	return k
 }
 

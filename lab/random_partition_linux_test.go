@@ -88,6 +88,7 @@ func TestClientsLeaveAnUnnoticedSecondMaster(t *testing.T) {
 	spec := DefaultSpec(ForwardNone)
 	spec.Lab.IPv6 = true
 	p := newPair(t, spec)
+	p.stopARP() // both masters would answer its probes, and the router would use either of them
 	rule := netlink.NewRule()
 	rule.Type, rule.IPProto, rule.Dport = unix.RTN_BLACKHOLE, unix.IPPROTO_UDP, netlink.NewRulePortRange(peer.Port, peer.Port)
 	p.must(p.Node(Router).ns.links.RuleAdd(rule))
