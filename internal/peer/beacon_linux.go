@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"net"
 	"net/netip"
+	"slices"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -11,11 +12,12 @@ import (
 	"github.com/haldir-lb/haldir/internal/rawip"
 )
 
-// send sends a beacon through the default gateway of its interface. It does nothing if there is none.
+// send sends a beacon through the default gateway of its interface. It does nothing if there is none, or if it
+// is cut off.
 func (d detour) send() error {
 	farAway := net.IPv4(1, 0, 0, 0) // only to look up the route
 	routes, err := netlink.RouteGetWithOptions(farAway, &netlink.RouteGetOptions{Oif: d.ifname})
-	if err != nil || len(routes) == 0 || routes[0].Gw.To4() == nil {
+	if err != nil || len(routes) == 0 || routes[0].Gw.To4() == nil || cutOff(routes[0]) {
 		return err
 	}
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.IPPROTO_RAW)
@@ -31,4 +33,15 @@ func (d detour) send() error {
 	// The kernel fills in the source, and passes the packet to the address of Sendto, whatever its destination is.
 	packet := rawip.Packet{Source: netip.IPv4Unspecified(), Destination: d.to, Protocol: rawip.UDP, TTL: beaconTTL + 1, Payload: append(udp, payload...)}
 	return unix.Sendto(fd, packet.Encode(), 0, &unix.SockaddrInet4{Addr: [4]byte(routes[0].Gw.To4())})
+}
+
+// cutOff reports whether the link of a route has no carrier, or its gateway has stopped answering. Beacons would make the
+// kernel ask for that gateway without a pause. When the link returns, the answers to clients would then wait for the
+// kernel's next ARP request, up to a second.
+func cutOff(r netlink.Route) bool {
+	if link, err := netlink.LinkByIndex(r.LinkIndex); err == nil && link.Attrs().RawFlags&unix.IFF_RUNNING == 0 {
+		return true
+	}
+	neighbours, _ := netlink.NeighList(r.LinkIndex, netlink.FAMILY_V4) // if in doubt, send
+	return slices.ContainsFunc(neighbours, func(n netlink.Neigh) bool { return n.IP.Equal(r.Gw) && n.State == netlink.NUD_FAILED })
 }

@@ -1,0 +1,58 @@
+package peer
+
+import (
+	"net"
+	"net/netip"
+	"testing"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/haldir-lb/haldir/internal/testenv"
+)
+
+func TestBeaconMakesTheKernelAskOnlyForAGatewayThatMayAnswer(t *testing.T) {
+	gateway := net.IPv4(192, 0, 2, 1).To4()
+	for name, test := range map[string]struct {
+		carrier       bool
+		before, after int // the state of the neighbour entry
+	}{
+		"unknown gateway": {true, netlink.NUD_NONE, netlink.NUD_INCOMPLETE},
+		"dead gateway":    {true, netlink.NUD_FAILED, netlink.NUD_FAILED},
+		"no carrier":      {false, netlink.NUD_NONE, netlink.NUD_NONE},
+	} {
+		t.Run(name, func(t *testing.T) {
+			host, network := testenv.NewNetns(t), testenv.NewNetns(t)
+			host.Connect(t, "eth0", network)
+			network.Do(t, func() {
+				must(t, testenv.SetUp("eth0"))
+				if !test.carrier {
+					must(t, netlink.LinkSetDown(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}}))
+				}
+			})
+			host.Do(t, func() {
+				must(t, testenv.SetUp("eth0", "192.0.2.11/24"))
+				testenv.Await(t, "the state of the link", func() bool { return testenv.Running("eth0") == test.carrier })
+				eth0, err := net.InterfaceByName("eth0")
+				testenv.Must(t, err)
+				must(t, netlink.RouteAdd(&netlink.Route{LinkIndex: eth0.Index, Gw: gateway}))
+				if test.before != netlink.NUD_NONE {
+					must(t, netlink.NeighSet(&netlink.Neigh{LinkIndex: eth0.Index, IP: gateway, State: test.before}))
+				}
+
+				must(t, detour{Beacon{Node: "lvs1"}, "eth0", netip.MustParseAddr("192.0.2.12")}.send())
+
+				neighbours, err := netlink.NeighList(eth0.Index, netlink.FAMILY_V4)
+				must(t, err)
+				state := netlink.NUD_NONE
+				for _, n := range neighbours {
+					if n.IP.Equal(gateway) {
+						state = n.State
+					}
+				}
+				if state != test.after {
+					t.Errorf("the entry of the gateway has state %#x, want %#x", state, test.after)
+				}
+			})
+		})
+	}
+}
