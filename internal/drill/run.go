@@ -30,7 +30,7 @@ type Drill struct {
 	Fault  Fault
 	Plan   Plan
 	Timers Timers
-	// By is the operator, and Reason the reason that the operator gave.
+	// By is the operator, and Reason is the reason that the operator gave.
 	By, Reason string
 	// Guard starts the guard process, which inherits the lock.
 	Guard func(lock *os.File) (*process.Detached, error)
@@ -38,7 +38,7 @@ type Drill struct {
 	Probe   probe.Prober
 	Options probe.Options
 	Budget  report.Budget
-	// Untested has a sentence for each service that is missing in Options.
+	// Untested contains a sentence for each service that is missing from Options.
 	Untested []string
 	// Earlier contains previous drills of the same fault, newest first.
 	Earlier []report.Figures
@@ -71,7 +71,8 @@ const (
 	look = 200 * time.Millisecond
 	// answerBound is how long a director may take to answer.
 	answerBound = 5 * time.Second
-	// unserved is how much longer than the timers take clients may get no good answer before the fault is ended early.
+	// unserved is a margin on top of Timers.Crash. If clients get no good answer for longer than that sum, the fault is
+	// ended early.
 	unserved = 3 * time.Second
 	// settleBound is how long the pair may take to recover, in addition to the timers.
 	settleBound = time.Minute
@@ -149,7 +150,7 @@ func (d *Drill) begin(ctx context.Context, c *course, lock *os.File) error {
 	d.followGuard(ctx, g, c)
 	if len(c.moments) == 0 || c.moments[len(c.moments)-1].Step != Undone {
 		c.disturbed = "the process that should end the fault died, so haldir drill ended the fault"
-		undone, _ := d.endFault(d.Fault, c.record) // the moment has the error too
+		undone, _ := d.endFault(d.Fault, c.record) // undone.Problem also holds the error
 		c.moments, c.left = append(c.moments, undone), undone.Problem
 	}
 	return nil
@@ -164,8 +165,8 @@ func (d *Drill) description() string {
 	return text
 }
 
-// followGuard records the steps of the guard until the fault has ended. It releases the guard early if the drill is disturbed or
-// interrupted, or clients get no answer for too long.
+// followGuard records the steps of the guard until the fault has ended. It releases the guard early if the drill is
+// disturbed or interrupted, or if clients get no answer for too long.
 func (d *Drill) followGuard(ctx context.Context, g *process.Detached, c *course) {
 	moments := make(chan Moment)
 	go func() {
@@ -269,7 +270,7 @@ func (d *Drill) awaitRecovery(c *course) {
 	c.ended = time.Now()
 }
 
-// lock prevents other drills on this node until it is closed.
+// lock prevents other drills on this node until the returned file is closed.
 func (n *Node) lock() (*os.File, error) {
 	lock, err := process.LockAs(n.RunDir, history.LockName)
 	if errors.Is(err, process.ErrLocked) {
@@ -278,8 +279,8 @@ func (n *Node) lock() (*os.File, error) {
 	return lock, err
 }
 
-// Restore ends the fault of a drill whose processes are all dead, and returns its record, which is empty if there was no such
-// fault. The caller must hold the lock.
+// Restore ends the fault of a drill whose processes are all dead. It returns the record of that drill, or an empty
+// record if there was no such fault. The caller must hold the lock.
 func (n *Node) Restore(ctx context.Context) (Record, error) {
 	var r Record
 	if err := statefile.Load(history.RecordPath(n.RunDir), &r); err != nil {
@@ -299,7 +300,7 @@ func (n *Node) Restore(ctx context.Context) (Record, error) {
 	return r, err
 }
 
-// Recover takes the lock and calls Restore, and retries while the director may still be starting.
+// Recover takes the lock and calls Restore. It retries for a while, because the director might still be starting.
 func (n *Node) Recover(ctx context.Context) (Record, error) {
 	lock, err := n.lock()
 	if err != nil {

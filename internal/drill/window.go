@@ -8,9 +8,10 @@ import (
 
 // Window limits when drills may run.
 type Window struct {
-	// From and To are times of day such as 09:30. A window over midnight has a To before From. If both are empty, there is no limit.
+	// From and To are times of day such as 09:30. If the window spans midnight, To is earlier than From. If both are
+	// empty, there is no limit.
 	From, To string
-	// Blocked are days without drills.
+	// Blocked lists the days on which no drill may run.
 	Blocked []Days
 }
 

@@ -10,7 +10,7 @@ import (
 // Slot is the place of an item in a Queue. The item embeds it.
 type Slot struct {
 	Due time.Time // only Queue.Set changes it
-	// Rank is the order of items that are due at the same time. Set it before the item is in a queue.
+	// Rank orders items that are due at the same time. Set it before adding the item to a queue.
 	Rank  uint64
 	place int // the index in the queue, plus one
 }
@@ -23,7 +23,7 @@ func (s *Slot) Queued() bool { return s.place > 0 }
 // Item is a pointer to a value with a Slot.
 type Item interface{ slot() *Slot }
 
-// Queue has items with different slots. The first one is the next that is due, the others are in the order of a heap.
+// Queue holds items, each with its own Slot. The first item is due next, and the rest are in heap order.
 type Queue[T Item] []T
 
 // Set sets when an item is due, and adds it if it is missing.

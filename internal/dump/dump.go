@@ -14,8 +14,8 @@ import (
 // ErrInterrupted means that the list changed while it was read.
 var ErrInterrupted = errors.New("the list changes faster than it can be read")
 
-// Attempts limits the calls of read. With the most frequent changes measured, 60% of the lists
-// were interrupted.
+// Attempts limits how often Whole calls read. At the highest rate of change that was measured, 60% of the lists were
+// interrupted.
 const Attempts = 30
 
 // Whole calls read until a call is not interrupted, and returns its result.
@@ -29,7 +29,7 @@ func Whole[T any](ctx context.Context, read func() (T, error)) (T, error) {
 		if err == nil {
 			return all, nil
 		}
-		// The error of the netlink library for an interrupted list exists only on Linux, but it matches EINTR.
+		// The netlink library's error for an interrupted list exists only on Linux, but it matches EINTR.
 		if !errors.Is(err, ErrInterrupted) && !errors.Is(err, syscall.EINTR) {
 			return none, err
 		}

@@ -12,21 +12,20 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// Host is the state of this host at one time. A nil slice or map is empty, unless Unknown
-// lists it.
+// Host is the state of this host at one time. A nil slice or map means that there are no entries, unless Unknown lists
+// the value as unreadable.
 type Host struct {
 	Links     []netif.Link
 	Addresses []Address
 	// Routes are the default routes of the main table, the preferred one first.
 	Routes []netif.Route
-	// Ways are the routes to the addresses in Wants.WaysTo, without unreachable ones.
+	// Ways are the routes to the addresses in Wants.WaysTo. Unreachable addresses are omitted.
 	Ways map[netip.Addr]netif.Route
-	// Replies are the routes of replies from this host's addresses to clients, as
-	// netif.ReplyWays returns them.
+	// Replies maps each address of this host to the routes that its replies to clients take, as netif.ReplyWays returns them.
 	Replies map[netip.Addr][]netif.Route
-	// Neighbours has the MACs in the kernel's neighbour table.
+	// Neighbours holds the MAC addresses from the kernel's neighbour table.
 	Neighbours map[netip.Addr]net.HardwareAddr
-	// Sysctls has the kernel parameters that matter to a director or a real server, by path:
+	// Sysctls holds the kernel parameters that matter to a director or a real server, by path:
 	// "net/ipv4/conf/all/arp_ignore". Parameters that the kernel lacks are absent.
 	Sysctls   map[string]string
 	Modules   map[string]netif.ModuleState // those that ReadModules looked up
@@ -43,7 +42,7 @@ type Host struct {
 	Kernel   string
 	Managers Managers
 	Firewall firewall.Tables
-	// Clamps are the limits of haldir for the TCP segments of clients.
+	// Clamps are haldir's limits on the size of the TCP segments that clients send.
 	Clamps  netif.Clamps
 	Unknown []Unknown
 }
@@ -51,8 +50,7 @@ type Host struct {
 // Wants selects optional values for Read.
 type Wants struct {
 	WaysTo []netip.Addr // read the routes to these addresses
-	// Files is the file system with the files of the programs that manage the network; nil
-	// means the host's own.
+	// Files is the file system from which the files of network managers are read. Nil means the host's file system.
 	Files fs.FS
 }
 
@@ -76,13 +74,13 @@ type Listener struct {
 
 // Managers are programs that configure the network and may undo changes of other programs.
 type Managers struct {
-	// Networkd has the setting KeepConfiguration= of each interface that systemd-networkd
-	// manages; empty is the default.
+	// Networkd maps each interface that systemd-networkd manages to its KeepConfiguration= setting. An empty value
+	// means the default.
 	Networkd map[string]string
-	// ForeignRoutes and ForeignRules are its settings ManageForeignRoutes= and ManageForeignRoutingPolicyRules=;
-	// empty is the default, yes.
+	// ForeignRoutes and ForeignRules are the systemd-networkd settings ManageForeignRoutes= and
+	// ManageForeignRoutingPolicyRules=. An empty value means the default, which is yes.
 	ForeignRoutes, ForeignRules string
-	// NetworkManager lists the interfaces that it manages.
+	// NetworkManager lists the interfaces that NetworkManager manages.
 	NetworkManager []string
 }
 
@@ -110,8 +108,8 @@ func (h *Host) Number(path string) (int, bool) {
 	return n, err == nil
 }
 
-// Larger returns the effective value of arp_ignore, arp_announce or rp_filter, for which the
-// kernel uses the larger value of all and the interface.
+// Larger returns the effective value of arp_ignore, arp_announce or rp_filter. For these keys, the kernel uses the
+// larger of the values in conf/all and conf/NAME.
 func (h *Host) Larger(name, key string) (int, bool) {
 	all, ok := h.Conf("ipv4", "all", key)
 	own, okOwn := h.Conf("ipv4", name, key)

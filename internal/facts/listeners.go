@@ -13,7 +13,8 @@ import (
 	"strings"
 )
 
-// waitingState has the states of waiting sockets in /proc/net/tcp and /proc/net/udp: listening, and unconnected.
+// waitingState maps a protocol to the state that its waiting sockets show in /proc/net: listening for TCP, and
+// unconnected for UDP.
 var waitingState = map[string]string{"tcp": "0A", "udp": "07"}
 
 // readListeners lists the sockets that wait for connections or datagrams.
@@ -57,8 +58,8 @@ type socket struct {
 }
 
 // parseSockets reads the format of /proc/net/tcp: a line of headings, then
-// "sl local_address rem_address st tx_queue:rx_queue tr:tm->when retrnsmt uid timeout inode ...",
-// addresses as the host's 32-bit words.
+// "sl local_address rem_address st tx_queue:rx_queue tr:tm->when retrnsmt uid timeout inode ...".
+// Addresses are written as 32-bit words in host byte order.
 func parseSockets(protocol, table string) ([]socket, error) {
 	var found []socket
 	for line := range strings.Lines(table) {

@@ -23,10 +23,9 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// LookAround looks for the stations that have the addresses in want, listens for adverts and
-// measures how punctual this machine is, all at the same time. Its probes do not change the
-// MAC address that other machines use for an address. It always returns a Segment, which lists
-// unreadable values in Unknown. It needs CAP_NET_RAW.
+// LookAround looks for the stations that have the addresses in want, listens for adverts and measures how late this
+// machine wakes from sleeps, all at the same time. Its probes do not change the MAC address that other machines use for
+// an address. It always returns a Segment, which lists unreadable values in Unknown. It needs CAP_NET_RAW.
 func LookAround(ctx context.Context, want Look) *Segment {
 	s := &Segment{Owners: map[Question][]arp.Answer{}, Listened: want.For}
 	var mu sync.Mutex // guards s while the observations run

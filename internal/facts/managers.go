@@ -49,9 +49,10 @@ func readManagers(files fs.FS, links []netif.Link) (Managers, error) {
 	return m, nil
 }
 
-// systemdSetting reads a setting in the section Network of a file of systemd and its drop-ins, of which later ones win.
+// systemdSetting reads a setting in the [Network] section of a systemd file and its drop-ins. Later drop-ins override
+// earlier ones.
 func systemdSetting(files fs.FS, file, key string) (value string, err error) {
-	found := map[string]string{} // the file in the last of the directories, by the name of the drop-in
+	found := map[string]string{} // maps a drop-in name to its path; the last directory wins
 	for _, directory := range []string{"usr/lib/systemd/", "usr/local/lib/systemd/", "run/systemd/", "etc/systemd/"} {
 		if _, err := fs.Stat(files, directory+file); err == nil {
 			found[""] = directory + file
@@ -73,8 +74,7 @@ func systemdSetting(files fs.FS, file, key string) (value string, err error) {
 	return value, nil
 }
 
-// readSettings reads lines of KEY=VALUE; in a [Section] the key is "Section.KEY".
-// A missing file has none.
+// readSettings reads lines of KEY=VALUE; in a [Section] the key is "Section.KEY". A missing file counts as empty.
 func readSettings(files fs.FS, name string) (map[string]string, error) {
 	data, err := fs.ReadFile(files, name)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

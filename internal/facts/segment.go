@@ -13,7 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Segment has the observations of LookAround.
+// Segment holds the observations of LookAround.
 type Segment struct {
 	// Owners are the stations that answered each question.
 	Owners map[Question][]arp.Answer
@@ -21,11 +21,11 @@ type Segment struct {
 	Adverts []Advert
 	// Listened is how long LookAround listened for adverts.
 	Listened time.Duration
-	// Late is by how much the latest of many short sleeps ended too late. It shows how busy the machine is.
+	// Late is the longest delay in waking from many short sleeps. It shows how busy the machine is.
 	Late time.Duration
 	// Clock is the state of the system clock; nil if it could not be read.
 	Clock *Clock
-	// Passages are the ways of packets through the firewall. If some are missing, Untraced is the reason.
+	// Passages are the paths that packets took through the firewall. If some are missing, Untraced is the reason.
 	Passages []firewall.Passage
 	Untraced string
 	Unknown  []Unknown
@@ -41,9 +41,9 @@ type Question struct {
 type Look struct {
 	Ask    []Question
 	Listen []string // interfaces, for VRRP adverts
-	// Packets are test packets for the firewall of this host. Without them, it is not observed.
+	// Packets are test packets for the firewall of this host. If there are none, the firewall is not observed.
 	Packets []nftrace.Packet
-	// For is the duration, from 100 ms to a minute.
+	// For is how long to observe, from 100 ms to a minute.
 	For time.Duration
 }
 

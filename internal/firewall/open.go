@@ -23,7 +23,7 @@ type Path struct {
 type Blocker struct {
 	Program             string // firewalld, ufw, nft, or one of the iptables programs
 	Family, Table, Name string
-	Zone                string // of the interface, with firewalld
+	Zone                string // firewalld only: the option that selects the zone of the interface
 	drops               drops
 }
 
@@ -86,8 +86,8 @@ func (b Blocker) commands(p Path, accept []Match) []string {
 	return each(b.Program+table+" -I "+b.Name+" %s -j ACCEPT", func(m Match) string { return m.IPTables })
 }
 
-// commandLine joins the commands for all blockers. If one of them drops everything that no rule
-// accepts, it leaves out those that drop only some packets.
+// commandLine joins the commands for all blockers. If one blocker on a path drops everything that no rule accepts,
+// commandLine leaves out the blockers on that path that drop only some packets.
 func commandLine(blockers map[Path][]Blocker, accept ...Match) string {
 	var all []string
 	lasting := true

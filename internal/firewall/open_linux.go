@@ -18,10 +18,10 @@ import (
 	"github.com/haldir-lb/haldir/internal/peer"
 )
 
-// HowToOpen returns a command line that makes the firewall of this host accept adverts, the messages
-// between directors, and the connections between those with a pair key on these paths. It names the
-// program that manages the rules, which it recognises by their names. The result is empty if nothing
-// drops packets there. It does not follow packets through the rules, so they may already accept these.
+// HowToOpen returns a command line that makes the firewall of this host accept the directors' traffic on these paths:
+// adverts, messages, and the connections between directors that have a pair key. The command line uses the program that
+// manages the rules, which HowToOpen recognises by the chain names. The result is empty if nothing drops packets on the
+// paths. HowToOpen does not follow packets through the rules, so the rules might already accept this traffic.
 func HowToOpen(ctx context.Context, paths ...Path) (string, error) {
 	rules, err := ReadRules(ctx)
 	if err != nil {
@@ -64,7 +64,7 @@ func loaded() bool {
 	return err != nil || state != netif.ModuleAbsent && state != netif.ModuleAvailable
 }
 
-// Rules has the rules of nftables, which are also those of iptables-nft.
+// Rules holds the nftables rules, which include the rules of iptables-nft.
 type Rules struct {
 	chains []*nftables.Chain
 	rules  map[nft.Chain][]*nftables.Rule
@@ -145,8 +145,8 @@ func (r Rules) manager(c *nftables.Chain) string {
 	return "nft"
 }
 
-// drops returns what the rules of a chain drop. passed has the chains from which a rule jumped to this one, so
-// that a loop ends.
+// drops returns what the rules of a chain drop. The parameter passed lists the chains that led to this one, so that a
+// loop of jumps ends the recursion.
 func (r Rules) drops(chain nft.Chain, passed []nft.Chain) drops {
 	if slices.Contains(passed, chain) {
 		return nothing
@@ -182,7 +182,7 @@ func (r Rules) drops(chain nft.Chain, passed []nft.Chain) drops {
 	return found
 }
 
-// zone returns the option of firewall-cmd for the zone of an interface.
+// zone returns the firewall-cmd option that selects the zone of an interface.
 func (r Rules) zone(table *nftables.Table, ifname string) string {
 	for _, chain := range []string{"filter_INPUT_ZONES", "INPUT_ZONES"} {
 		for _, rule := range r.rules[keyOf(table, chain)] {
@@ -207,8 +207,8 @@ func (r Rules) zone(table *nftables.Table, ifname string) string {
 	return ""
 }
 
-// isName reports whether the operand of a rule stands for an interface. Only a complete name ends
-// with a zero octet.
+// isName reports whether the operand of a rule matches the interface name. An operand with a zero octet is a complete
+// name, and any other operand is a prefix.
 func isName(operand []byte, ifname string) bool {
 	name, _, complete := strings.Cut(string(operand), "\x00")
 	return name == ifname || !complete && strings.HasPrefix(ifname, name)

@@ -4,17 +4,16 @@ import "github.com/haldir-lb/haldir/internal/nftrace"
 
 // Tables are the tables that can drop packets.
 type Tables struct {
-	NFT []string // of nftables, which are also those of iptables-nft
-	// Legacy has the tables of the old iptables, as in "ip filter". The kernel does not report their
-	// decisions.
+	NFT []string // the nftables tables, including those of iptables-nft
+	// Legacy lists the tables of the old iptables, as in "ip filter". The kernel does not report their decisions.
 	Legacy []string
 }
 
-// Passage is the way of a packet through the firewall.
+// Passage is the path that a packet took through the firewall.
 type Passage struct {
 	nftrace.Trace
-	// Blocker is the chain that dropped the packet. BySource and ByDestination are true if rules in the chains that it
-	// passed depend on these addresses.
+	// Blocker is the chain that dropped the packet. BySource and ByDestination are true if rules in the chains that the
+	// packet passed depend on its source or destination address, respectively.
 	Blocker                 Blocker
 	BySource, ByDestination bool
 }

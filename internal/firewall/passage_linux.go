@@ -46,8 +46,8 @@ func ReadTables() (t Tables, err error) {
 	return t, err
 }
 
-// Passage returns the way of a traced packet through the firewall. Only a dropped packet has a Blocker, BySource
-// and ByDestination.
+// Passage returns the path that a traced packet took through the firewall. Only a dropped packet has a Blocker,
+// BySource and ByDestination.
 func (r Rules) Passage(t nftrace.Trace) Passage {
 	p := Passage{Trace: t}
 	by, dropped := t.Dropped()
@@ -68,8 +68,8 @@ func (r Rules) Passage(t nftrace.Trace) Passage {
 	return p
 }
 
-// asks reports whether a rule depends on the address at this offset in the header of IPv4 or IPv6. Link-local and
-// multicast addresses do not count, because neither clients nor services have them.
+// asks reports whether a rule depends on the address at offset4 in the IPv4 header or at offset6 in the IPv6 header.
+// Link-local and multicast addresses do not count, because neither clients nor services have them.
 func asks(rule *nftables.Rule, offset4, offset6 uint32) bool {
 	found := false
 	for _, e := range rule.Exprs {

@@ -1,5 +1,5 @@
 // Package follow decides when to run the actions that make something outside of this host's kernel follow the role of a
-// virtual router, such as an address of a cloud or a unit of systemd. It has no clock and runs nothing.
+// virtual router, such as a cloud address or a systemd unit. The package reads no clock and runs nothing.
 package follow
 
 import (
@@ -13,7 +13,7 @@ const (
 	lastPause  = time.Minute
 	// checkEvery is how often Check is due. The time doubles each time that a Check finds the goal lost, up to
 	// rareCheck. Otherwise two nodes that do not hear each other would take an address from each other all the time.
-	// Losses are forgotten after calm without another one.
+	// The count of losses is reset if none occurs for the duration calm.
 	checkEvery = time.Minute
 	rareCheck  = time.Hour
 	calm       = 2 * rareCheck
@@ -27,7 +27,7 @@ const (
 	Unknown Goal = iota // before the first role
 	Away                // this node must not have the thing
 	Here                // this node must have it
-	Kept                // this node changes nothing, because its successor takes it
+	Kept                // this node changes nothing, because its successor takes the thing
 )
 
 // Action is something to do now.
@@ -37,12 +37,12 @@ type Action uint8
 const (
 	None  Action = iota
 	Apply        // reach the goal
-	Check        // find out whether it still is reached
+	Check        // find out whether the goal is still reached
 )
 
 // Task schedules the actions for one thing, such as the addresses of one block. It is not safe for concurrent use.
 type Task struct {
-	Checks  bool          // there is a way to Check
+	Checks  bool          // the action Check is available
 	Removes bool          // the goal Away needs an action, such as stopping a unit
 	Every   time.Duration // between two Checks; zero means a minute
 
@@ -93,7 +93,7 @@ func (t *Task) Set(goal Goal, now time.Time) (interrupt bool) {
 	return t.outdated
 }
 
-// Resume continues after a previous process that had reached the goal.
+// Resume continues the task of a previous process that had reached the goal Here.
 func (t *Task) Resume(since, now time.Time) {
 	t.goal, t.Since, t.pause = Here, since, firstPause
 	if t.Checks {
@@ -101,7 +101,7 @@ func (t *Task) Resume(since, now time.Time) {
 	}
 }
 
-// Doubt makes the task find out at once whether its goal is still reached. If it cannot, it acts again.
+// Doubt makes the task find out at once whether its goal is still reached. If the task has no Check, it runs Apply again.
 func (t *Task) Doubt(now time.Time) {
 	if t.goal != Here {
 		return
@@ -124,7 +124,7 @@ func (t *Task) Next(now time.Time) Action {
 	return t.Running
 }
 
-// Done records the end of an action. problem is why it failed, or empty. lost is true if it was a Check that found
+// Done records the end of an action. problem is why it failed, or empty. The parameter lost is true if a Check found
 // that the goal is no longer reached.
 func (t *Task) Done(problem string, lost bool, now time.Time) {
 	ran := t.Running

@@ -1,7 +1,6 @@
-// Package journal stores the events of this node: the newest ones in memory, and as many as fit into
-// two files of bounded size, so that they survive restarts. Adding an event never waits for the disk.
-// One goroutine writes. Events that it cannot write stay in memory while there is room, and are
-// counted as lost after that.
+// Package journal stores the events of this node. It keeps the newest events in memory. It also writes events to two
+// files of bounded size, so that they survive restarts. Adding an event never waits for the disk. One goroutine writes.
+// Events that it cannot write stay in memory while there is room, and are counted as lost after that.
 package journal
 
 import (

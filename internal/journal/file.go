@@ -17,8 +17,8 @@ import (
 // maxFile bounds the size of a file, in octets.
 const maxFile = 4 << 20
 
-// predecessor returns the older of the two files of a journal. Each line of them is an Event as JSON. Other lines are
-// skipped, such as one that a crash cut off.
+// predecessor returns the older of the two files of a journal. Each line of both files is an Event as JSON. Other lines
+// are skipped, such as one that a crash cut off.
 func predecessor(path string) string { return path + ".1" }
 
 // Path returns the newest file of the journal in a state directory.
@@ -38,8 +38,8 @@ func setAside(err error) error {
 	return err
 }
 
-// read reads both files. It calls failed with the error of each existing file that cannot be read, and
-// returns the results of these calls.
+// read reads both files. If a file exists but cannot be read, it passes the error to the function failed. It joins the
+// errors that this function returns.
 func read(path string, failed func(error) error) ([]Event, error) {
 	var events []Event
 	var errs []error
@@ -85,7 +85,8 @@ func store(path string, events []Event) error {
 	return nil
 }
 
-// open opens the newest file, and starts a new one if more octets would not fit.
+// open opens the newest file, or starts a new one if the next write would not fit. The parameter more is the size of
+// that write, in octets.
 func open(path string, more int64) (*os.File, error) {
 	err := os.MkdirAll(filepath.Dir(path), 0o755)
 	if info, missing := os.Stat(path); missing == nil && info.Size() > 0 && info.Size()+more > maxFile {

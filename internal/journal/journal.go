@@ -65,7 +65,7 @@ func (j *Journal) Add(e Event) {
 	wake.Up(j.wake)
 }
 
-// After returns the events in memory that have an ID above id and happened at since or later, and a
+// After returns the events in memory that have an ID above id and are not older than the time since. It also returns a
 // channel that is closed when the next event is added.
 func (j *Journal) After(id uint64, since time.Time) ([]Event, <-chan struct{}) {
 	j.mu.Lock()
@@ -77,7 +77,8 @@ func (j *Journal) After(id uint64, since time.Time) ([]Event, <-chan struct{}) {
 // be read.
 func (j *Journal) Recalled() <-chan struct{} { return j.recalled }
 
-// Trouble returns why events cannot be read or written, or "", and how many were never written.
+// Trouble returns why events cannot be read or written, or "" if they can. It also returns the number of events that
+// were never written.
 func (j *Journal) Trouble() (string, uint64) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -93,8 +94,8 @@ func (j *Journal) Close(bound time.Duration) {
 	}
 }
 
-// recall inserts the events of earlier runs before those of this run. It raises the IDs of this run
-// if the clock was set back in the meantime. err is the reason if some of them are missing.
+// recall inserts the events of earlier runs before those of this run. It raises the IDs of this run if the clock was
+// set back in the meantime. If some earlier events are missing, err is the reason.
 func (j *Journal) recall(earlier []Event, err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -20,7 +20,8 @@ func (t *translator) addresses(s *statement, r *router) (listed, excluded []stri
 	return listed, excluded
 }
 
-// address translates one line of virtual_ipaddress or virtual_ipaddress_excluded. It returns nothing if keepalived ignores it.
+// address translates one line of virtual_ipaddress or virtual_ipaddress_excluded. It returns nil if keepalived ignores
+// the line.
 func (t *translator) address(a *statement, r *router) []string {
 	p, ok := prefix(a.name)
 	if !ok {
@@ -76,7 +77,8 @@ func (t *translator) routes(s *statement, r *router) {
 	}
 }
 
-// route returns a route as in the ip command, with the destination first, or "" if it has none.
+// route returns a route in the syntax of the ip command, with the destination first. It returns "" if the route has no
+// destination.
 func (t *translator) route(s *statement, r *router) string {
 	const oneHop = "haldir uses only the first next hop of a route"
 	kind, to, rest, onlink := "", "", "", ""
@@ -137,8 +139,8 @@ func (t *translator) route(s *statement, r *router) string {
 	return kind + to + rest + onlink
 }
 
-// rule returns a routing rule as in the ip command. If it has no priority, it gets the one that
-// keepalived gives it.
+// rule returns a routing rule in the syntax of the ip command. A rule without a priority gets the priority that
+// keepalived would assign.
 func (t *translator) rule(s *statement) string {
 	text, has := "", false
 	for words := s.words(); len(words) > 0; {

@@ -61,7 +61,7 @@ func (t *translator) real(vs, s *statement, v *service) *real {
 	return r
 }
 
-// hosts returns a checker for each host of SMTP_CHECK, which is the only checker that can have some.
+// hosts returns a checker for each host block of an SMTP_CHECK. No other checker can contain host blocks.
 func hosts(c *statement) []*statement {
 	if c.get("host") == nil {
 		return []*statement{c}
@@ -71,8 +71,8 @@ func hosts(c *statement) []*statement {
 	})
 }
 
-// check translates one checker. Its keys are in the checker, the real server or the virtual server.
-// Each url is a check of its own.
+// check translates one checker. Its settings can come from the checker, the real server or the virtual server. Each url
+// block becomes a separate check.
 func (t *translator) check(c, rs, vs *statement, port string, v *service) []*block {
 	lookup := func(name string) *statement { return cmp.Or(c.get(name), rs.get(name), vs.get(name)) }
 	b := newBlock(c.Place, "[service.check]")
@@ -160,7 +160,7 @@ func (t *translator) check(c, rs, vs *statement, port string, v *service) []*blo
 		one := newBlock(u.Place, b.head)
 		t.page(c, u, lookup("virtualhost"), one)
 		for _, it := range b.items {
-			one.items = append(one.items, new(*it)) // a copy, because haldir may refuse it in only one of the checks
+			one.items = append(one.items, new(*it)) // a copy, because haldir might refuse the key in only one of the checks
 		}
 		return one
 	})
@@ -204,7 +204,7 @@ func (t *translator) page(c, u, host *statement, b *block) {
 	}
 }
 
-// flags writes the options of a regular expression as its beginning.
+// flags converts the options of a regular expression to a prefix such as (?i).
 func (t *translator) flags(s *statement) string {
 	if s == nil {
 		return ""
@@ -242,7 +242,7 @@ func (t *translator) udp(c *statement, b *block) {
 	}
 }
 
-// misc translates a program that checks. It returns false if keepalived ignores it.
+// misc translates a MISC_CHECK, which runs a program. It returns false if keepalived ignores the check.
 func (t *translator) misc(c *statement, b *block) bool {
 	line := c.get("misc_path")
 	words := line.command()
@@ -296,8 +296,8 @@ func rendered(checks []*block) string {
 	return w.String()
 }
 
-// inherits reports whether a real server can have these checks if its service has others. A single check
-// of the same type inherits the keys that it does not set itself.
+// inherits reports whether a real server can keep exactly its own checks if its service gets the shared ones. If both
+// have a single check of the same type, the real server's check inherits every key that it does not set itself.
 func inherits(own, shared []*block) bool {
 	if !alike(own, shared) {
 		return len(own) > 0
@@ -305,7 +305,7 @@ func inherits(own, shared []*block) bool {
 	return !slices.ContainsFunc(shared[0].items, func(it *item) bool { return own[0].item(it.key) == nil })
 }
 
-// alike reports whether both lists have a single check, and of the same type.
+// alike reports whether each list contains a single check, and both checks have the same type.
 func alike(own, shared []*block) bool {
 	return len(own) == 1 && len(shared) == 1 && own[0].value("type") == shared[0].value("type")
 }

@@ -18,7 +18,7 @@ type block struct {
 	comment string // above it
 	items   []*item
 	tables  []*block
-	out     string // the reason if it is only a comment
+	out     string // why the table is commented out; empty if it is not
 }
 
 // item is a key of a table. It has one value, or a list.
@@ -28,7 +28,7 @@ type item struct {
 	values  []string // in TOML
 	list    bool
 	comment string
-	out     string   // the reason if it is only a comment
+	out     string   // why the key is commented out; empty if it is not
 	command []string // the program of a notification
 }
 
@@ -102,7 +102,7 @@ func (b *block) sort(keys []string) {
 	slices.SortStableFunc(b.items, func(x, y *item) int { return slices.Index(keys, x.key) - slices.Index(keys, y.key) })
 }
 
-// table returns the table under b with a head. It adds the table if it is missing.
+// table returns the subtable of b that has the given head. It adds the table if it is missing.
 func (b *block) table(at Place, head string) *block {
 	t := firstOf(b.tables, func(t *block) bool { return t.head == head })
 	if t == nil {
@@ -124,7 +124,7 @@ func (it *item) value() string {
 	return "[\n  " + strings.Join(it.values, ",\n  ") + ",\n]"
 }
 
-// written is the text of the result. owner has the origin of each line.
+// written is the text of the result. The field owner maps each line number to the origin of that line.
 type written struct {
 	strings.Builder
 	owner map[int]owner
@@ -182,7 +182,7 @@ func (w *written) block(top, b *block, out bool) {
 	}
 }
 
-// quote returns a string in TOML. Its escape sequences are those of JSON, but it also needs one for DEL.
+// quote returns s as a TOML string. TOML uses the escape sequences of JSON, but also requires DEL to be escaped.
 func quote(s string) string {
 	var b strings.Builder
 	e := json.NewEncoder(&b)

@@ -18,11 +18,11 @@ type Source struct {
 	Node string
 	Path string // absolute, in the file system that Import is given
 	Name string // as the user wrote it
-	// Priority, 1 to 255, replaces the file of a node if that is not available.
+	// Priority, 1 to 255, stands in for the node's file if the file is not available.
 	Priority int
-	// Here returns the addresses of an interface of this machine, which may be the node.
+	// Here returns the addresses of an interface of this machine, which might be the node.
 	Here func(ifname string) []netip.Prefix
-	// Refused returns the reason why haldir would not run a program of this machine as a user, or nil.
+	// Refused returns the reason why haldir would refuse to run a command on this machine as the given user, or nil.
 	Refused func(command []string, user string) error
 }
 
@@ -89,14 +89,14 @@ func Import(files fs.FS, sources []Source) (*Result, error) {
 	return finish("keepalived", sources[0].Name, merge(nodes, others, ns), ns)
 }
 
-// finish completes the import of a file of a program.
+// finish completes an import. The parameter program names the origin of the file: keepalived or ipvsadm.
 func finish(program, file string, blocks []*block, ns *notes) (*Result, error) {
 	text, err := legal("# From "+file+", by `haldir import "+program+"`. `haldir check` shows the effect on each node.", blocks, ns)
 	return &Result{Text: text, Notes: ns.sorted()}, err
 }
 
-// load reads a node's file and builds its tree. If a variable is undefined, load also returns the
-// names after @, because a line for one of these nodes may define it.
+// load reads a node's file and builds its tree. If a variable is undefined, load also returns the names after @,
+// because a line for one of these nodes might define the variable.
 func load(files fs.FS, s Source, id string, ns *notes) (*translator, []string, error) {
 	r := &reader{files: files, id: id, notes: ns, variables: map[string]string{}, names: map[string]bool{}}
 	if err := r.read(s.Path, s.Name); err != nil {
@@ -144,7 +144,7 @@ func isTemplate(text string) bool {
 	return false
 }
 
-// isSample recognises the file of the package by the addresses that all its versions have.
+// isSample recognises the sample file of the keepalived package by the addresses that all versions of the file contain.
 func isSample(root *statement) bool {
 	instances, servers := root.named("vrrp_instance"), root.named("virtual_server")
 	for _, i := range instances {

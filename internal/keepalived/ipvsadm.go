@@ -10,11 +10,11 @@ import (
 	"strings"
 )
 
-// errNames means that a table has names of hosts or ports.
+// errNames means that a table contains host names or port names instead of numbers.
 var errNames = errors.New("not numeric: save the table with ipvsadm-save -n")
 
-// ImportIPVS translates a table that ipvsadm-save has written, or ipvsadm -S. It translates each service as if
-// keepalived had it as a virtual_server.
+// ImportIPVS translates a table that ipvsadm-save or ipvsadm -S has written. It translates each service like a
+// virtual_server of keepalived.
 func ImportIPVS(name string, data []byte) (*Result, error) {
 	t := &translator{notes: &notes{}}
 	var services []*statement
@@ -68,14 +68,14 @@ func (t *translator) addReal(service, s *statement) {
 	service.block = append(service.block, s)
 }
 
-// longOptions are the long forms of the options.
+// longOptions maps the long options of ipvsadm to their short forms.
 var longOptions = map[string]string{
 	"--add-service": "-A", "--add-server": "-a", "--tcp-service": "-t", "--udp-service": "-u", "--fwmark-service": "-f",
 	"--scheduler": "-s", "--persistent": "-p", "--netmask": "-M", "--real-server": "-r", "--gatewaying": "-g", "--ipip": "-i", "--masquerading": "-m",
 	"--weight": "-w", "--u-threshold": "-x", "--l-threshold": "-y", "--ops": "-o", "--sched-flags": "-b", "--ipv6": "-6",
 }
 
-// optionKeywords are the keywords of keepalived for options with a value.
+// optionKeywords maps the ipvsadm options that take a value to keepalived keywords.
 var optionKeywords = map[string]string{
 	"-s": "lvs_sched", "-M": "persistence_granularity", "--pe": "persistence_engine",
 	"-w": "weight", "-x": "uthreshold", "-y": "lthreshold",
@@ -147,7 +147,7 @@ func entry(at Place, words queue) (s *statement, service string, err error) {
 	return s, service, nil
 }
 
-// endpoint divides an address with a port, which may be missing.
+// endpoint splits text into an address and a port. The port is optional.
 func endpoint(text string) ([]string, error) {
 	host, port, err := net.SplitHostPort(text)
 	if err != nil {

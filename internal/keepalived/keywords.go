@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// keywords lists the keywords of each block in keepalived 2.0 to 2.4, and what their absence means in
-// haldir. The text is empty if they are translated, and begins with todo if the user has to do
-// something.
+// keywords lists the keywords of each block in keepalived 2.0 to 2.4. It maps each keyword to a text that explains how
+// haldir behaves without it. The text is empty if the keyword is translated, and begins with the constant todo if the
+// user has to do something.
 var keywords = map[string]map[string]string{
 	"": textByKeyword(map[string]string{
 		"": `global_defs vrrp_instance vrrp_sync_group vrrp_script vrrp_track_process track_file vrrp_track_file
@@ -174,7 +174,7 @@ func init() {
 	keywords["vrrp_track_file"] = keywords["track_file"]
 }
 
-// textByKeyword converts a map from texts to lists of keywords to a map from keywords to texts.
+// textByKeyword inverts a map whose values are lists of keywords. The result maps each keyword to its text.
 func textByKeyword(lists map[string]string) map[string]string {
 	all := map[string]string{}
 	for text, words := range lists {

@@ -18,7 +18,8 @@ var ErrNothing = errors.New("haldir supports no part of this configuration: the 
 // essential lists the keys that a table cannot do without.
 var essential = []string{"name", "interface", "router_id", "addresses", "priority", "listen", "address", "members", "fwmark", "type", "id"}
 
-// legal returns the text once haldir accepts it. Refused parts become comments with the reason.
+// legal renders the blocks as a configuration that haldir accepts. It comments out each part that haldir refuses, and
+// adds the reason.
 func legal(head string, blocks []*block, ns *notes) (string, error) {
 	for range 20 {
 		w := write(head, blocks)

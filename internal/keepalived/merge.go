@@ -10,8 +10,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/lists"
 )
 
-// merge combines the configurations of all nodes. haldir uses the same file on all nodes, so a setting
-// that only one node has applies to all, and if settings differ, the first one does.
+// merge combines the configurations of all nodes. haldir uses the same file on all nodes, so a setting that only one
+// node has applies to all nodes. If the nodes differ in a setting, the first node's value applies.
 func merge(nodes []*translator, others []Source, ns *notes) []*block {
 	first := nodes[0]
 	for _, t := range nodes {
@@ -68,8 +68,8 @@ func (t *translator) priorities(r *router, others []Source) {
 	p.values[0] = "{ " + strings.Join(list, ", ") + " }"
 }
 
-// separated reports a virtual router that seems to be the same as r on another node, but has a different ID. It
-// returns false if there is none.
+// separated adds a note if another node has a virtual router that seems to be the same as r, but has a different ID. It
+// returns false if there is no such router.
 func (t *translator) separated(r *router) bool {
 	for _, other := range t.routers {
 		if other.id == r.id || slices.Contains(other.nodes(), r.node) {
@@ -96,8 +96,8 @@ func (t *translator) separated(r *router) bool {
 	return false
 }
 
-// isSame reports whether r can be merged into other, because it is the same virtual router. Two instances of one
-// node are never merged.
+// isSame reports whether r and other are the same virtual router, and so can be merged. Two instances of one node are
+// never merged.
 func (r *router) isSame(other *router) bool {
 	named := other.instance == r.instance
 	holding := len(r.addresses) > 0 && slices.Contains(other.addresses, r.addresses[0])
@@ -105,9 +105,8 @@ func (r *router) isSame(other *router) bool {
 	return same && !slices.Contains(other.nodes(), r.node)
 }
 
-// preemption sets preempt and preempt_delay, which haldir has only for all nodes together. keepalived has
-// them for each node. Without weights they matter only on the node with the highest priority, because only
-// that node preempts.
+// preemption sets preempt and preempt_delay, which in haldir apply to all nodes. keepalived sets them for each node.
+// Without weights, these settings matter only on the node with the highest priority, because only that node preempts.
 func (t *translator) preemption(r *router) {
 	top := slices.MaxFunc(r.all, func(a, b *router) int { return cmp.Compare(a.priority, b.priority) })
 	stays := top.item("preempt") != nil
@@ -170,8 +169,8 @@ func (r *router) mergeRouter(other *router, ns *notes) {
 	r.adopt(other.block, other.node, ns, append(merged, "interface")...)
 }
 
-// adopt adds the settings that only another node has, and reports all differences except for
-// missing keys in except. It does not report missing notifications, which mergeHooks has combined.
+// adopt adds the settings that only another node has, and reports the differences. It does not report that the other
+// node lacks a key from the list except. Nor does it report missing notifications, which mergeHooks has combined.
 func (b *block) adopt(other *block, node string, ns *notes, except ...string) {
 	for _, it := range b.items {
 		if other.item(it.key) == nil && !slices.Contains(except, it.key) {
@@ -212,7 +211,7 @@ func (b *block) like(table *block) *block {
 	return firstOf(b.tables, func(own *block) bool { return own.subject() == table.subject() })
 }
 
-// subject names a table, and what distinguishes it from others of its kind.
+// subject returns the head of a table, followed by the value that distinguishes it from other tables of its kind.
 func (b *block) subject() string {
 	for _, key := range []string{"address", "path", "type"} {
 		if it := b.item(key); it != nil {
@@ -222,7 +221,8 @@ func (b *block) subject() string {
 	return b.head
 }
 
-// inNetwork is a template for the interface in a network, which can have a different name on each node.
+// inNetwork returns a template that selects an interface by its network, because the interface can have a different
+// name on each node.
 func inNetwork(n netip.Prefix) string {
 	return fmt.Sprintf(`'{{ GetAllInterfaces | include "network" "%s" | attr "name" }}'`, n)
 }
@@ -261,8 +261,7 @@ func (t *translator) mergeRest(other *translator) {
 	t.sync, t.timeouts = cmp.Or(t.sync, other.sync), cmp.Or(t.timeouts, other.timeouts)
 }
 
-// checkPeers ensures that the list of peers has the addresses of all nodes, or reports that some may be
-// missing.
+// checkPeers ensures that the list of peers contains the addresses of all nodes, or reports that some might be missing.
 func (t *translator) checkPeers(r *router, nodes int) {
 	it := r.item("peers")
 	if it == nil || it.comment == "" {
@@ -281,8 +280,8 @@ func (t *translator) checkPeers(r *router, nodes int) {
 	}
 }
 
-// addressHere returns the address from which keepalived would send to the peers if it ran on
-// this machine: the first in a network with one of them.
+// addressHere returns the address from which keepalived would send to the peers if it ran on this machine. That is the
+// first address that shares a network with a peer.
 func (t *translator) addressHere(r *router, peers *item) netip.Addr {
 	if t.Here == nil {
 		return netip.Addr{}

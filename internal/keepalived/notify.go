@@ -9,8 +9,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/lists"
 )
 
-// hook is a program of keepalived, and the key of a notify table that it becomes. line is nil if there
-// is none.
+// hook pairs a keepalived statement that names a program with the matching key of a notify table. The field line is nil
+// if there is no such statement.
 type hook struct {
 	key  string
 	line *statement

@@ -21,8 +21,8 @@ type statement struct {
 	order int               // the number of statements before it
 }
 
-// parse builds the tree of statements as keepalived does. If a word that has no block is followed by
-// an opening brace, keepalived ignores the brace, and the next closing brace ends the block around it.
+// parse builds the tree of statements as keepalived does. If a word that has no block is followed by an opening brace,
+// keepalived ignores the brace, and the next closing brace ends the enclosing block.
 func parse(lines []line, ns *notes) *statement {
 	root := &statement{open: true, known: keywords[""]}
 	stack := []*statement{root}
@@ -123,12 +123,12 @@ func markUsed(all []*statement) []*statement {
 	return all
 }
 
-// joined returns one statement with the contents of all blocks with a name.
+// joined returns one statement with the contents of all blocks with the given name.
 func (s *statement) joined(name string) *statement {
 	return &statement{block: slices.Concat(lists.Map(s.all(name), func(c *statement) []*statement { return c.block })...)}
 }
 
-// entries returns the lines of all lists with a name.
+// entries returns the lines of all lists with the given name.
 func (s *statement) entries(name string) []*statement {
 	return slices.Concat(lists.Map(s.all(name), (*statement).items)...)
 }

@@ -95,8 +95,8 @@ func isShell(name string) bool {
 	return slices.Contains([]string{"sh", "bash", "dash", "ash", "ksh", "zsh"}, path.Base(name))
 }
 
-// searchedProcess matches the commands that succeed exactly while haldir's tracker of the process is up.
-// Longer names would be cut, and other characters have a meaning in pgrep.
+// searchedProcess matches the commands that succeed exactly when haldir's process tracker would be up. It limits the
+// process name, because names over 15 characters would be truncated, and other characters are special to pgrep.
 var searchedProcess = lazy.Regexp(`^(?:\S*/)?(killall -0|pidof|pgrep -x) ([A-Za-z0-9_-]{1,15})$`)
 
 // processOf returns the name of the process that a command looks for, or "". Only root finds the
@@ -109,8 +109,7 @@ func processOf(words []string, user string) string {
 	return m[2]
 }
 
-// reportPidof reports that keepalived runs killall5 if pidof is a link to it, as on Debian. killall5 then
-// always fails.
+// reportPidof adds a note if pidof is a link to killall5, as on Debian. keepalived then runs killall5, which always fails.
 func (t *translator) reportPidof(line *statement, words []string) {
 	for _, dir := range directories {
 		name := path.Join(dir, "pidof")

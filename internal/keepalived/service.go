@@ -70,7 +70,7 @@ func (t *translator) virtualServer(s *statement) {
 	t.services = append(t.services, v)
 }
 
-// listen translates the object of a virtual server: an address with a port, a group of them, or a mark.
+// listen translates what a virtual server listens on: an address with a port, a group of them, or a mark.
 func (t *translator) listen(s *statement, v *service) {
 	switch s.arg(0) {
 	case "fwmark":
@@ -194,7 +194,7 @@ func span(p netip.Prefix) string {
 	return p.Addr().String() + "-" + to.String()
 }
 
-// lastOf returns the end of a range. keepalived writes only its last part.
+// lastOf returns the end of a range. In keepalived's syntax, high is only the last part of that address.
 func lastOf(first netip.Addr, high string) netip.Addr {
 	if a, err := netip.ParseAddr(high); err == nil {
 		return a
@@ -340,8 +340,8 @@ var portNames = map[string]string{
 	"587": "submission", "636": "ldaps", "993": "imaps", "995": "pop3s", "1812": "radius", "3306": "mysql", "5432": "postgresql", "5672": "amqp", "6379": "redis", "6443": "kubernetes",
 }
 
-// nameServices names each service after its port. If several services have the same port, the address
-// or the protocol follows.
+// nameServices names each service after its port. If several services have the same port, it appends the address or the
+// protocol to the name.
 func (t *translator) nameServices() {
 	names := make([]string, len(t.services))
 	several := map[string]bool{} // services with different addresses have this name
@@ -371,7 +371,7 @@ func (t *translator) nameServices() {
 	}
 }
 
-// holdAll assigns service addresses that belong to no instance to a virtual router, because a service
+// holdAll finds the service addresses that belong to no instance. It adds them to a virtual router, because a service
 // needs a node that holds its addresses.
 func (t *translator) holdAll() {
 	if len(t.routers) == 0 {

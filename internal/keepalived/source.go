@@ -48,8 +48,8 @@ const folder = "/etc/keepalived"
 // a copy from another node.
 func original(conf string) bool { return path.Dir(conf) == folder }
 
-// locate returns where a file of a node is on this machine. A copy of keepalived.conf may be in a copy
-// of the whole folder, or have the other files next to it.
+// locate returns where a file of a node is on this machine. If conf is a copy, either the whole folder was copied with
+// it, or the other files are directly next to it.
 func locate(conf, name string) string {
 	dir := path.Dir(conf)
 	if original(conf) || strings.HasPrefix(name, dir+"/") {
@@ -61,11 +61,11 @@ func locate(conf, name string) string {
 	return path.Join(dir, path.Base(name))
 }
 
-// read reads the file at the path name. Reports use the name shown.
+// read reads the file whose path is name. The parameter shown is the file name to use in messages.
 func (r *reader) read(name, shown string) error {
 	data, err := fs.ReadFile(r.files, inside(name))
 	if p, ok := errors.AsType[*fs.PathError](err); ok {
-		err = p.Err // the message has the path already
+		err = p.Err // the message already contains the path
 	}
 	if err != nil {
 		return fmt.Errorf("reading %s: %w", shown, err)

@@ -15,9 +15,9 @@ import (
 type tracker struct {
 	Place
 	id      string   // the kind and the name in keepalived
-	subject string   // of TOML, such as `process = "haproxy"`
+	subject string   // in TOML, such as `process = "haproxy"`
 	command []string // a command with the same result, or nil
-	options []string // of TOML
+	options []string // in TOML
 
 	every, timeout time.Duration // zero if the tracker has no checks
 	fall, rise     int
@@ -59,8 +59,8 @@ func (k *tracker) run(command ...string) {
 	}
 }
 
-// trackers translates the trackers of an instance or a group. It omits the interface own and the
-// interfaces of the other members of the group, because haldir always tracks them.
+// trackers translates the trackers of an instance or a group. It omits the instance's interface, named by the parameter
+// own, and the interfaces of the other group members, because haldir always tracks them.
 func (t *translator) trackers(s *statement, own string) []*tracker {
 	var all []*tracker
 	for _, kind := range []string{"interface", "script", "process", "file"} {
@@ -78,14 +78,14 @@ func find(all []*tracker, id string) *tracker {
 	return firstOf(all, func(k *tracker) bool { return k.id == id })
 }
 
-// addTrack adds trackers to the list track.
+// addTrack adds trackers to the list under the key "track".
 func (b *block) addTrack(all []*tracker) {
 	for _, k := range all {
 		b.add(k.Place, "track", k.String())
 	}
 }
 
-// definitions has the keywords that define a tracker, by its kind.
+// definitions maps each kind of tracker to the keywords that define it.
 var definitions = map[string][]string{"script": {"vrrp_script"}, "process": {"vrrp_track_process"}, "file": {"track_file", "vrrp_track_file"}}
 
 // tracker translates one line of a track_ list. It returns nil if haldir needs no tracker for it.
@@ -238,9 +238,9 @@ func (t *translator) process(d *statement, k *tracker) {
 	}
 }
 
-// file translates a track_file. keepalived multiplies the number in the file by the weight, and haldir
-// adds it to the priority as it is. With weight 0, any other number than 0 is a failure. file returns
-// nil if keepalived ignores the tracker.
+// file translates a track_file. keepalived multiplies the number in the file by the weight, but haldir adds the number
+// to the priority unchanged. With weight 0, any number other than 0 is a failure. The method returns nil if keepalived
+// ignores the tracker.
 func (t *translator) file(s, d, use *statement, k *tracker) *tracker {
 	name := d.get("file").arg(0)
 	at, weight, reverse := t.weight(use, d, 1)
@@ -263,8 +263,8 @@ func (t *translator) file(s, d, use *statement, k *tracker) *tracker {
 	return k
 }
 
-// mergeTrackers combines the trackers of the same router on all nodes. haldir uses the same file on all
-// nodes, so a command that differs between them becomes a script that distinguishes them.
+// mergeTrackers combines the trackers of the same router on all nodes. haldir uses the same file on all nodes, so a
+// command that differs between nodes becomes a script that selects the command by host name.
 func (r *router) mergeTrackers(ns *notes) (all []*tracker) {
 	for _, node := range r.all {
 		for _, k := range node.track {
@@ -296,7 +296,8 @@ func (r *router) mergeTrackers(ns *notes) (all []*tracker) {
 	return all
 }
 
-// byNode returns a command that runs a different one on each node, and succeeds on a node that has none.
+// byNode returns a shell command that runs each node's own command. On a node without a command, it does nothing and
+// succeeds.
 func byNode(nodes []string, commands [][]string) []string {
 	var cases strings.Builder
 	for i, name := range nodes {

@@ -28,8 +28,8 @@ type translator struct {
 	lastMark int                   // the last firewall mark that was given to a service
 }
 
-// translate translates the whole tree. The order matters: instances need their groups, and services
-// the addresses of the instances.
+// translate translates the whole tree. The order matters: instances need their groups, and services need the addresses
+// of the instances.
 func (t *translator) translate() {
 	t.global, t.delays = t.root.joined("global_defs"), t.root.joined("interface_up_down_delays")
 	t.grouped = map[string]*statement{}

@@ -10,7 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/lists"
 )
 
-// host returns an address without the length of its network, which keepalived ignores.
+// host returns an address without its prefix length, which keepalived ignores.
 func host(s string) string {
 	if p, err := netip.ParsePrefix(s); err == nil {
 		return p.Addr().String()
@@ -44,8 +44,8 @@ func (t *translator) seconds(s *statement, i int, fallback time.Duration) time.D
 	return time.Duration(f*1e6+0.5) * time.Microsecond
 }
 
-// positive reads a time from the first block that has it. keepalived ignores a time of 0, and uses that
-// of the next block, or the default value.
+// positive reads a time from the first block that sets it. keepalived ignores a time of 0, and uses the time from the
+// next block, or the default value.
 func (t *translator) positive(name string, fallback time.Duration, from ...*statement) (at *statement, d time.Duration) {
 	for _, s := range from {
 		if line := s.get(name); line != nil {
@@ -57,7 +57,7 @@ func (t *translator) positive(name string, fallback time.Duration, from ...*stat
 	return nil, fallback
 }
 
-// within limits a duration to the range of haldir, and reports a change.
+// within limits a duration to the range that haldir accepts, and adds a note if that changes the value.
 func (t *translator) within(s *statement, d, low, high, step time.Duration) time.Duration {
 	legal := max(min(max(d, low), high).Round(step), low)
 	if legal != d {
@@ -66,7 +66,7 @@ func (t *translator) within(s *statement, d, low, high, step time.Duration) time
 	return legal
 }
 
-// prefix reads an address with or without the length of its network.
+// prefix reads an address with or without a prefix length.
 func prefix(s string) (p netip.Prefix, ok bool) {
 	if p, err := netip.ParsePrefix(s); err == nil {
 		return p, true

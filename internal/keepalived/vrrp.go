@@ -15,11 +15,11 @@ type router struct {
 	instance  string // the name of the vrrp_instance; empty if there is none
 	ifname    string
 	mac       string   // the interface that use_vmac creates, or else ifname
-	names     []string // of the interface, if it has different names on the nodes
+	names     []string // the interface names, if they differ between the nodes
 	id        int
 	version   int
 	priority  int
-	six       bool // the addresses are of IPv6
+	six       bool // the addresses are IPv6 addresses
 	addresses []netip.Prefix
 	track     []*tracker
 
@@ -331,8 +331,8 @@ func membersOf(s *statement) (all []string) {
 	return all
 }
 
-// isItsOnlyRealServer reports whether the node is the only real server of a virtual server. The real server then
-// differs between the nodes.
+// isItsOnlyRealServer reports whether the node is the only real server of a virtual server. It concludes this if each
+// other node lists a single, different real server there.
 func (t *translator) isItsOnlyRealServer(s *statement) bool {
 	only := func(s *statement) string {
 		if reals := s.named("real_server"); len(reals) == 1 {
@@ -360,7 +360,7 @@ func (t *translator) addServiceTrackers() {
 	}
 }
 
-// routerWith returns the first router that has a matching address, or else the first of all.
+// routerWith returns the first router that has a matching address, or else the first router.
 func (t *translator) routerWith(matches func(netip.Prefix) bool) *router {
 	return cmp.Or(firstOf(t.routers, func(r *router) bool { return slices.ContainsFunc(r.addresses, matches) }), t.routers[0])
 }

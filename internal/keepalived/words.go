@@ -45,8 +45,8 @@ func uncomment(line string) string {
 // split divides a line into words and braces.
 func split(line string) []token { return tokens(line, "{}") }
 
-// tokens divides a line into words, and the characters in braces. Quotes keep a word together, and are
-// not part of it. Inside them, a backslash begins an escape sequence.
+// tokens divides a line into words. Each character that the parameter braces lists becomes a separate token. Quotes
+// keep a word together, and are not part of it. Inside quotes, a backslash begins an escape sequence.
 func tokens(line, braces string) []token {
 	var tokens []token
 	var word strings.Builder
@@ -86,7 +86,7 @@ func tokens(line, braces string) []token {
 	return tokens
 }
 
-// escaped reads the rest of an escape sequence, and returns its length.
+// escaped decodes the escape sequence after a backslash. It returns the character and the number of bytes that it read.
 func escaped(s string) (string, int) {
 	if i := strings.IndexByte("abEfnrtv", s[0]); i >= 0 {
 		return "\a\b\x1b\f\n\r\t\v"[i : i+1], 1
@@ -111,7 +111,7 @@ func command(args []string) []string {
 	return lists.Map(tokens(strings.Join(args, " "), ""), func(t token) string { return t.text })
 }
 
-// queue has the words of a line that were not read yet.
+// queue holds the words of a line that were not read yet.
 type queue []string
 
 // peek returns the next word, or "" at the end.

@@ -14,7 +14,7 @@ const (
 	keptEpisodes = 1000
 )
 
-// phase has the booked requests of one phase.
+// phase holds the booked requests of one phase.
 type phase struct {
 	Report
 	first             uint64 // number of its first request
@@ -121,8 +121,8 @@ func longer(a, b Gap) Gap {
 	return a
 }
 
-// endEpisode adds the episode to the phase with most of its failures. An event at the start of a phase can also fail
-// requests that were sent just before it.
+// endEpisode adds the episode to the phase in which most of its requests failed. That need not be the phase in which it
+// began, because an event at the start of a phase can also fail requests that were sent just before.
 func (l *Ledger) endEpisode() {
 	e := l.episode
 	l.episode = nil
@@ -137,8 +137,8 @@ func (l *Ledger) endEpisode() {
 	}
 }
 
-// Reports books all open requests, pending ones as lost, and returns the report of every phase. The ledger must
-// not be used afterwards.
+// Reports books all open requests, counting pending ones as lost, and returns the report of every phase. The ledger
+// must not be used afterwards.
 func (l *Ledger) Reports() []Report {
 	l.settle(math.MaxInt64)
 	if l.episode != nil {

@@ -1,6 +1,6 @@
 // Package ledger records the requests of a client and their answers. It reports which servers answered, how many
-// requests were lost, and the longest time without an answer. A Pacer determines when to send each request. Both
-// take the time as an argument.
+// requests were lost, and the longest time without an answer. A Pacer determines when to send each request. Ledger and
+// Pacer take the time as an argument.
 package ledger
 
 import (
@@ -31,7 +31,7 @@ type Ledger struct {
 	timeout time.Duration
 
 	mu    sync.Mutex
-	open  []record // requests from number first on, which are not booked yet
+	open  []record // requests that are not booked yet; the field first is the number of open[0]
 	first uint64
 
 	phases  []*phase
@@ -40,7 +40,7 @@ type Ledger struct {
 	episode *episode      // nil while all is calm
 
 	ticks  []Tick // those that Ticks has not returned yet
-	ticked int    // how many it has returned
+	ticked int    // how many ticks Ticks has returned
 }
 
 // record is one request.
@@ -58,8 +58,8 @@ func New(stream string, begin time.Time, timeout time.Duration) *Ledger {
 	return l
 }
 
-// Sent records the next request and returns its number. late is how late it was sent, and skipped how many requests
-// were not sent at all for that reason.
+// Sent records the next request and returns its number. The parameter late is the delay in sending it. The parameter
+// skipped counts the requests that were never sent because of that delay.
 func (l *Ledger) Sent(at, late time.Duration, skipped uint64) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -92,7 +92,8 @@ func (l *Ledger) Done(seq uint64, at time.Duration, outcome Outcome, server stri
 	}
 }
 
-// Surplus records an answer to request seq, which has already ended with this outcome.
+// Surplus records an answer to a request that has already ended. seq is the number of the request, and outcome is how
+// it ended.
 func (l *Ledger) Surplus(seq uint64, outcome Outcome) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -21,8 +21,8 @@ func NewPacer(begin time.Duration, rate int) *Pacer {
 // Next returns when to send the next request.
 func (p *Pacer) Next() time.Duration { return max(p.due, p.soonest) }
 
-// Sent records that the next request was sent at now, and returns how late that was. If it is more than a second
-// late, the requests that were due in the meantime are skipped, and it returns their number too.
+// Sent records that the next request was sent at now, and returns how late that was. If the request is more than a
+// second late, Sent skips the requests that were due in the meantime, and also returns their number.
 func (p *Pacer) Sent(now time.Duration) (late time.Duration, skipped uint64) {
 	late = max(now-p.due, 0)
 	p.due += p.period

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Report has the results of one stream during one phase.
+// Report holds the results of one stream during one phase.
 type Report struct {
 	Stream string `json:"stream"` // "udp" or "tcp"
 	Phase  string `json:"phase"`
@@ -62,7 +62,7 @@ func (f *Failures) count(o Outcome) {
 	}
 }
 
-// Server has the answers of one server during a phase.
+// Server counts the answers of one server during a phase.
 type Server struct {
 	Name     string `json:"name"`
 	Answered uint64 `json:"answered"`
@@ -88,7 +88,7 @@ type Gap struct {
 	// The outage was not longer than that.
 	Duration time.Duration `json:"duration_ns"`
 	// AtLeast is the time between the first and the last failed request. The outage was at least that long. If the
-	// client is punctual, the two differ by two periods.
+	// client is punctual, Duration and AtLeast differ by two request intervals.
 	AtLeast time.Duration `json:"at_least_ns"`
 	Failed  uint64        `json:"failed"`
 	// Open is set if there was no successful request after the gap.
@@ -97,7 +97,8 @@ type Gap struct {
 
 // Episode is a disturbance: failed requests without a period of Calm between them.
 type Episode struct {
-	// Start is when the last successful request before it was sent, or else the first failed one.
+	// Start is when the client sent the last successful request before the episode. If there was none, it is when the
+	// client sent the first failed request.
 	Start time.Time `json:"start"`
 	// Duration is the time from Start to the first successful request after the last failed one.
 	Duration time.Duration `json:"duration_ns"`
@@ -125,8 +126,7 @@ func spreadOf(all []time.Duration) Spread {
 	return Spread{Median: all[n/2], P99: all[n*99/100], Max: all[n-1]}
 }
 
-// Tick has the results of the requests that were sent in one tenth of a second, as known a tenth of a second
-// later.
+// Tick holds the results of the requests that were sent in one tenth of a second, as known a tenth of a second later.
 type Tick struct {
 	Stream string    `json:"stream"`
 	At     time.Time `json:"at"` // beginning

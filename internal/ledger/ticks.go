@@ -5,7 +5,8 @@ import "time"
 // TickLength is the length of one tick. A tick is returned when the next one has passed.
 const TickLength = 100 * time.Millisecond
 
-// tick returns the tick in which a request was sent. If Ticks has already returned that one, changes have no effect.
+// tick returns the tick in which a request was sent. If Ticks has already returned that tick, changes to the result
+// have no effect.
 func (l *Ledger) tick(sent time.Duration) *Tick {
 	i := int(sent/TickLength) - l.ticked
 	if i < 0 {

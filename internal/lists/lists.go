@@ -1,4 +1,4 @@
-// Package lists has the functions on slices that package slices lacks. They never change their arguments.
+// Package lists provides the functions on slices that package slices lacks. They never change their arguments.
 package lists
 
 import "slices"
@@ -30,7 +30,7 @@ func Find[T any](values []T, matches func(T) bool) (first T, found bool) {
 	return first, false
 }
 
-// Include returns the values, followed by those of the further ones that they lack.
+// Include returns the slice values, extended by each further argument that it does not contain yet.
 func Include[T comparable](values []T, further ...T) []T {
 	for _, v := range further {
 		if !slices.Contains(values, v) {

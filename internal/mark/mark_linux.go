@@ -20,7 +20,7 @@ const TableName = "haldir"
 
 const chainName = "mark"
 
-// family has the parts of rules that depend on the address family.
+// family holds the parts of rules that depend on the address family.
 type family struct {
 	six      bool
 	table    nftables.TableFamily
@@ -136,8 +136,8 @@ func (f family) expressions(r Rule, set *nftables.Set) []expr.Any {
 	}
 }
 
-// has reports whether our table has exactly the rules, which must be canonical. Without rules it must not exist. The
-// error is ENOENT if the table, its chain or a set is missing.
+// has reports whether our table contains exactly the given rules, which must be canonical. If there are no rules, the
+// table must not exist. The error is ENOENT if the table, its chain or a set is missing.
 func (f family) has(conn *nftables.Conn, rules []Rule) (bool, error) {
 	table := f.own()
 	tables, err := conn.ListTablesOfFamily(f.table)
@@ -170,7 +170,7 @@ func (f family) has(conn *nftables.Conn, rules []Rule) (bool, error) {
 	return true, nil
 }
 
-// elements returns the content of the set of a canonical rule, sorted.
+// elements returns the sorted elements of a canonical rule's address set.
 func (r Rule) elements() (all []nftables.SetElement) {
 	for _, span := range r.Addresses {
 		all = append(all, nftables.SetElement{Key: span.From.AsSlice()}, nftables.SetElement{Key: span.To.Next().AsSlice(), IntervalEnd: true})

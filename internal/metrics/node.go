@@ -50,7 +50,7 @@ func redundant(s *control.Status) float64 {
 	return boolean(s.Pair.State == "ok" || s.Pair.State == "differs")
 }
 
-// newestDirectors returns the newest director of each name. After a restart a director is listed twice for some
+// newestDirectors returns the newest entry for each director name. After a restart a director is listed twice for some
 // seconds, but a metric must not repeat a set of labels.
 func newestDirectors(s *control.Status) []control.DirectorStatus {
 	list := slices.SortedStableFunc(slices.Values(s.Directors), func(a, b control.DirectorStatus) int {

@@ -28,7 +28,8 @@ func (o objects[T]) counter(name, help string, value func(T) float64) family {
 	return f
 }
 
-// within returns the objects that find visits in each parent. They have the labels of the parent, and then their own.
+// within returns the objects that the function find visits in each parent. Each object has the labels of its parent,
+// followed by its own labels.
 func within[P, T any](parents objects[P], find func(P, visitor[T]), labels ...string) objects[T] {
 	return objects[T]{slices.Concat(parents.labels, labels), func(s *control.Status, visit visitor[T]) {
 		parents.each(s, func(parent P, inherited ...string) {
@@ -56,7 +57,7 @@ func keyed[P, T any](parents objects[P], values func(P) map[string]T, label stri
 	}, label)
 }
 
-// optional returns a part of each parent that has it.
+// optional returns one part of each parent, and skips the parents in which that part is nil.
 func optional[P, T any](parents objects[P], part func(P) *T) objects[*T] {
 	all := within(parents, func(parent P, visit visitor[*T]) { visit(part(parent)) })
 	return all.where(func(object *T) bool { return object != nil })

@@ -1,5 +1,5 @@
-// Package metrics derives the Prometheus metrics from a status. They therefore agree with haldir status, and
-// are read from the kernel and the speaker at each scrape.
+// Package metrics derives the Prometheus metrics from a status. The metrics therefore agree with the output of haldir
+// status, and are read from the kernel and the speaker at each scrape.
 package metrics
 
 import (

@@ -65,15 +65,13 @@ type AddressResult struct {
 // Err returns all failures as one error, nil if there are none.
 func (r AddressResult) Err() error { return joined(r.Failed) }
 
-// Addresses adds and removes addresses of this host. Only Read may be called by several
-// goroutines.
+// Addresses adds and removes addresses of this host. Only its method Read is safe for concurrent use.
 type Addresses struct {
-	// Interfaces accepts the interfaces on which this value may add and remove addresses.
-	// Two users on one host, such as a director and a real server, must not overlap. Nil
-	// means all interfaces.
+	// Interfaces reports whether this Addresses may add and remove addresses on an interface. Two users on one host,
+	// such as a director and a real server, must not share an interface. Nil means all interfaces.
 	Interfaces func(name string) bool
-	// Attributes has the attributes of desired addresses that need any. Reconcile replaces
-	// our addresses with different attributes.
+	// Attributes maps desired addresses to their attributes, if they need any. If one of our addresses has different
+	// attributes, Reconcile replaces it.
 	Attributes map[Address]Attributes
 
 	kernel addressKernel
@@ -81,7 +79,7 @@ type Addresses struct {
 	lastAt time.Time    // the time of last
 }
 
-// AddressChange is the interface of Change.
+// AddressChange is the interface that Change implements.
 type AddressChange interface {
 	// Remove removes our addresses that are not desired.
 	Remove(ctx context.Context) error
@@ -104,9 +102,8 @@ type addressKernel interface {
 	await(ctx context.Context, link Link, address netip.Addr)
 	// remove returns syscall.EADDRNOTAVAIL if the address does not exist.
 	remove(held heldAddress) error
-	// promote makes the kernel keep the secondary addresses of a primary one that is
-	// removed from the interface, until undo is called. After a crash it stays enabled,
-	// which is harmless.
+	// promote makes the kernel keep secondary addresses when their primary address is removed from the interface. The
+	// setting lasts until undo is called. After a crash it stays enabled, which is harmless.
 	promote(ifname string) (undo func() error, err error)
 }
 
@@ -123,7 +120,7 @@ func (t addressTable) tag() addressTag {
 type addressTable struct {
 	links map[string]Link
 	held  []heldAddress
-	// attributes has the attributes of the desired addresses.
+	// attributes holds the attributes of the desired addresses.
 	attributes map[Address]Attributes
 	// accepts is Addresses.Interfaces.
 	accepts func(ifname string) bool

@@ -16,7 +16,7 @@ import (
 
 // host is the kernel of the calling process's network namespace.
 type host struct {
-	// Both keep their socket open, because opening one takes as long as a request.
+	// Both fields keep their socket open, because opening one takes as long as a request.
 	links   *netlink.Handle
 	sockets map[int]*nl.SocketHandle
 }
@@ -80,8 +80,8 @@ func (h host) request(kind, flags, answer int, message []byte) ([][]byte, error)
 	return r.Execute(unix.NETLINK_ROUTE, uint16(answer))
 }
 
-// list returns all messages of one type and family, without their netlink header. The request consists of a
-// header of that size.
+// list returns all messages of one type and family, without their netlink header. The request consists only of a
+// header, whose length is the parameter size.
 func (h host) list(ctx context.Context, kind, answer int, family uint8, size int) ([][]byte, error) {
 	header := make([]byte, size)
 	header[0] = family

@@ -18,7 +18,7 @@ import (
 // ifaProto is IFA_PROTO of the kernel, which the libraries lack.
 const ifaProto = 11
 
-// scopeNames are the names that the ip command has for scopes.
+// scopeNames are the names that the ip command uses for scopes.
 var scopeNames = map[int]string{
 	unix.RT_SCOPE_UNIVERSE: "global", unix.RT_SCOPE_SITE: "site", unix.RT_SCOPE_LINK: "link", unix.RT_SCOPE_HOST: "host",
 }
@@ -62,8 +62,8 @@ func decodeAddress(data []byte) (heldAddress, bool) {
 			flags = int(binary.NativeEndian.Uint32(a.Value))
 		}
 	}
-	// With a peer the prefix length is the peer's and the local address is a single one;
-	// without, both attributes are equal, or IFA_LOCAL is missing (IPv6).
+	// If the address has a peer, the prefix length belongs to the peer, and the local address is a single address.
+	// Without a peer, IFA_LOCAL equals IFA_ADDRESS, or IFA_LOCAL is missing (IPv6).
 	if h.Prefix = netip.PrefixFrom(address, bits); local.IsValid() && local != address {
 		h.Prefix, h.peer = netip.PrefixFrom(local, local.BitLen()), h.Prefix
 	}
@@ -78,9 +78,8 @@ func decodeAddress(data []byte) (heldAddress, bool) {
 	return h, h.Prefix.IsValid()
 }
 
-// ourMetric is the value of IFA_RT_PRIORITY that stands for Protocol. The kernel also gives it
-// to the route of the address's network, where a smaller number wins: this one is large, so
-// that a route of the host itself is preferred.
+// ourMetric is the value of IFA_RT_PRIORITY that stands for Protocol. The kernel also uses it as the metric of the
+// route to the address's network. A smaller metric wins, so this value is large, and the host's own route is preferred.
 var ourMetric = binary.NativeEndian.AppendUint32(nil, Protocol<<8|Protocol)
 
 // newAddress returns the body of the RTM_NEWADDR that adds an address.
@@ -101,7 +100,7 @@ func newAddress(link Link, prefix netip.Prefix, with Attributes, tag addressTag)
 	if prefix.Addr().Is6() {
 		// Usable at once: VRRP ensures that no other host has it.
 		flags = unix.IFA_F_NODAD
-	} else if !broadcast.IsValid() && !hidden && prefix.Bits() < 31 { // RFC 3021: shorter networks have none
+	} else if !broadcast.IsValid() && !hidden && prefix.Bits() < 31 { // RFC 3021: /31 and /32 have no broadcast address
 		broadcast = lastAddress(prefix)
 	}
 	if with.NoRoute {

@@ -10,7 +10,7 @@ import (
 
 var (
 	errNotUnicast = errors.New("not a unicast address with a prefix length")
-	// errExcluded is for addresses that a later call would not remove.
+	// errExcluded refuses an address on an excluded interface, because a later call would not remove it.
 	errExcluded = errors.New("the interface is reserved for another use")
 )
 
@@ -21,8 +21,8 @@ type addressPlan struct {
 	failed []*ChangeError // desired, but impossible now
 }
 
-// planAddresses compares the desired and the actual addresses. It removes only our own
-// ones, and keeps a desired address of another program.
+// planAddresses compares the desired and the actual addresses. The plan removes only our own addresses. If another
+// program added a desired address, the plan keeps it.
 func planAddresses(desired []Address, actual addressTable) addressPlan {
 	var plan addressPlan
 	present := make(map[Address]int, len(actual.held)) // indexes of actual.held
@@ -82,8 +82,8 @@ func (p *addressPlan) forget(failed map[Address]*ChangeError) {
 
 func (p *addressPlan) empty() bool { return len(p.add)+len(p.remove)+len(p.failed) == 0 }
 
-// secondariesToKeep returns the secondary addresses that should stay, but that the kernel would remove
-// together with their primary address held.
+// secondariesToKeep returns the secondary addresses that should stay, but that the kernel would remove together with
+// their primary address, which is the parameter held.
 func (p *addressPlan) secondariesToKeep(held heldAddress, actual addressTable) []heldAddress {
 	if held.secondary || !held.Prefix.Addr().Is4() {
 		return nil

@@ -17,9 +17,9 @@ const (
 	usablePoll    = 200 * time.Microsecond
 )
 
-// await waits for the local route of an IPv6 address. The kernel lists the address at once,
-// but drops packets for it until a worker has added that route, sometimes milliseconds
-// later. Without a carrier it adds none.
+// await waits for the local route of an IPv6 address. The kernel lists the address at once, but drops packets for it
+// until a worker has added that route, sometimes milliseconds later. Without a carrier, the kernel does not add the
+// route.
 func (host) await(ctx context.Context, link Link, address netip.Addr) {
 	if link.Running() || link.Loopback {
 		awaitLocal(ctx, address)

@@ -7,7 +7,7 @@ import (
 	"net/netip"
 )
 
-// ClampTable is the name of the nftables table of family inet with the clamps.
+// ClampTable is the name of the nftables table that holds the clamps. Its family is inet.
 const ClampTable = "haldir_mss"
 
 // Clamp lowers the MSS option of TCP connections from an address, so that the peer sends no

@@ -10,8 +10,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/nft"
 )
 
-// clampTable has a chain after source NAT, so that its rules match the address that the peer
-// sees.
+// clampTable returns the table of clamps. Its chain runs after source NAT, so that its rules match the address that the
+// peer sees.
 func clampTable() ruleTable[Clamp] {
 	return ruleTable[Clamp]{
 		family: nftables.TableFamilyINet, name: ClampTable, chain: "postrouting", kind: nftables.ChainTypeFilter,

@@ -15,7 +15,7 @@ var ErrNoInterface = errors.New("no such interface")
 type ChangeError struct {
 	Op   string // such as "adding" or "removing"
 	What string // the object with its kind, such as "route default via 192.0.2.1"
-	// Address is set if the object is an address. For a virtual interface it has only the Interface.
+	// Address is set if the object is an address. For a virtual interface, only Address.Interface is set.
 	Address Address
 	Err     error
 }
@@ -57,7 +57,7 @@ func (e *UnsupportedError) Unwrap() error { return e.Err }
 // Is makes the error match errors.ErrUnsupported.
 func (e *UnsupportedError) Is(target error) bool { return target == errors.ErrUnsupported }
 
-// errPrivilege is the advice in an error of the kernel that means that this process lacks a privilege.
+// errPrivilege is the advice that is added to a kernel error if this process lacks a privilege.
 var errPrivilege = errors.New("needs root or the capability CAP_NET_ADMIN")
 
 // explain adds errPrivilege to EPERM. With netlink, EACCES has other meanings, such as disabled IPv6 on the interface.
@@ -78,7 +78,8 @@ func (e *SysctlError) Error() string { return e.Err.Error() }
 // Unwrap returns the reasons.
 func (e *SysctlError) Unwrap() error { return e.Err }
 
-// unlessGone returns the error of a removal, or nil if the kernel reported a missing object with the number gone.
+// unlessGone returns the error of a removal, or nil if the object was already missing. The parameter gone is the error
+// number with which the kernel reports that.
 func unlessGone(err error, gone syscall.Errno) error {
 	if errors.Is(err, gone) {
 		return nil
@@ -86,7 +87,7 @@ func unlessGone(err error, gone syscall.Errno) error {
 	return err
 }
 
-// describe adds what was being done to an error of the kernel, and explains it. It returns nil for nil.
+// describe prefixes a kernel error with the action that failed, and adds the advice from explain. It returns nil for nil.
 func describe(err error, format string, args ...any) error {
 	if err == nil {
 		return nil

@@ -13,9 +13,8 @@ const Forwarding6 = "net/ipv6/conf/all/forwarding"
 
 const forceForwarding = "force_forwarding"
 
-// ForwardIPv6 returns the sysctl that makes the kernel forward IPv6 packets from an
-// interface. Kernels before 6.17 cannot enable that for a single interface. There
-// ApplySysctls sets Forwarding6 instead.
+// ForwardIPv6 returns the sysctl that makes the kernel forward IPv6 packets from an interface. Kernels before 6.17
+// cannot enable that for a single interface. On those kernels, ApplySysctls sets Forwarding6 instead.
 func ForwardIPv6(ifname string) Sysctl {
 	return Sysctl{"net/ipv6/conf/" + ifname + "/" + forceForwarding, "1"}
 }
@@ -53,10 +52,10 @@ func (u undo) forced() ([]Sysctl, error) {
 	return on, nil
 }
 
-// keepAdvertisements adds accept_ra = 2 before Forwarding6 for interfaces that now accept
-// Router Advertisements. Otherwise an interface that forwards would ignore them, and the
-// kernel would remove the default routes that it learned (addrconf_fixup_forwarding and
-// rt6_purge_dflt_routers in the kernel). It can be repeated.
+// keepAdvertisements inserts accept_ra = 2 before Forwarding6 for each interface that currently accepts Router
+// Advertisements. Otherwise an interface that forwards would ignore them, and the kernel would remove the default
+// routes that it learned (addrconf_fixup_forwarding and rt6_purge_dflt_routers in the kernel). It is safe to call
+// keepAdvertisements repeatedly.
 func (u undo) keepAdvertisements(want []Sysctl) ([]Sysctl, error) {
 	at := slices.Index(want, Sysctl{Forwarding6, "1"})
 	if at < 0 {
@@ -88,8 +87,8 @@ func (u undo) keepAdvertisements(want []Sysctl) ([]Sysctl, error) {
 	return slices.Concat(want[:at], first, want[at:]), nil
 }
 
-// effects returns entries for the sysctls that the kernel changes together with s: Forwarding6 also changes
-// forwarding on every interface and on default (addrconf_fixup_forwarding in the kernel).
+// effects returns entries for the sysctls that the kernel changes together with s. Setting Forwarding6 also changes the
+// forwarding sysctl of every interface and of conf/default (addrconf_fixup_forwarding in the kernel).
 func (u undo) effects(s Sysctl, now string) ([]undoEntry, error) {
 	if s.Path != Forwarding6 || sameValue(now, s.Value) {
 		return nil, nil
@@ -108,7 +107,7 @@ func (u undo) effects(s Sysctl, now string) ([]undoEntry, error) {
 		if err != nil {
 			return nil, err
 		}
-		// The two values are those after setting and after restoring s.
+		// Along lists the value after s is set, and the value after s is restored.
 		entries = append(entries, undoEntry{Path: path, Earlier: earlier, Cause: s.Path, Along: []string{s.Value, now}})
 	}
 	return entries, nil

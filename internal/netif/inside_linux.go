@@ -31,8 +31,8 @@ const (
 	changeTunnel = unix.SIOCDEVPRIVATE + 3 // SIOCCHGTUNNEL
 )
 
-// setInside sets the protocol that a tunnel over IPv6 decapsulates. The device of the kernel
-// module allows no other changes, and this one by netlink only since Linux 6.13.
+// setInside sets the protocol that a tunnel over IPv6 decapsulates. The device that the kernel module creates allows no
+// other changes. Netlink can make this change only since Linux 6.13.
 func setInside(name string, proto uint8) error {
 	fd, err := unix.Socket(unix.AF_INET6, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {

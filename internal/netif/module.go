@@ -41,7 +41,7 @@ func findModule(root fs.FS, name string) (ModuleState, error) {
 	if loaded {
 		return ModuleLoaded, nil
 	}
-	// A module with a directory that is not in the list is built in.
+	// A module that has a directory in /sys/module but is not listed in /proc/modules is built in.
 	if _, err := fs.Stat(root, "sys/module/"+name); err == nil {
 		return ModuleBuiltIn, nil
 	}
@@ -68,8 +68,8 @@ func findModule(root fs.FS, name string) (ModuleState, error) {
 			return l.state, nil
 		}
 	}
-	// A kernel without loadable modules has all of them built in. Then ip_vs would have a
-	// directory, because it has parameters.
+	// A kernel without loadable modules has only built-in ones. A built-in ip_vs would have a directory in /sys/module,
+	// because it has parameters.
 	if _, err := fs.Stat(root, "proc/modules"); state == ModuleUnknown && name == "ip_vs" && errors.Is(err, fs.ErrNotExist) {
 		state = ModuleAbsent
 	}

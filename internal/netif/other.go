@@ -46,8 +46,8 @@ func (RealServer) ReplyWays(context.Context, netip.Addr) ([]Route, error) { retu
 // RouteTo requires Linux.
 func RouteTo(context.Context, netip.Addr, netip.Addr) (Route, error) { return Route{}, errOtherSystem }
 
-// These types lack the methods that change something. No caller reaches those, because each
-// one reads first and stops at the error.
+// These types lack the methods that change something. Those methods are never called, because each caller reads first
+// and stops at the error.
 type (
 	host        struct{ addressKernel }
 	kernelLinks struct{ virtualKernel }

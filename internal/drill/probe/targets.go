@@ -16,9 +16,9 @@ import (
 // maxTargets is the maximum number of probed addresses.
 const maxTargets = 20
 
-// Targets returns a target for each service of a configuration, with requests like those of its health checks. rate is the
-// total number of requests per second. It keeps as many connections open to each TCP service as lasting says.
-// untested has a sentence for each service that cannot be probed.
+// Targets returns a target for each service of a configuration, with requests like those of its health checks. rate is
+// the total number of requests per second. lasting is the number of connections to keep open to each TCP service. The
+// result untested contains a sentence for each service that cannot be probed.
 func Targets(cfg *config.Config, rate, lasting int) (targets []Target, untested []string) {
 	for _, s := range cfg.Services {
 		t, why := targetOf(s)

@@ -27,13 +27,13 @@ import (
 type Visit struct {
 	Drill netip.AddrPort
 	Key   Key
-	// Standby is set on the other director.
+	// Standby is set if this probe runs on the other director.
 	Standby Standby
 	// Say prints a line of progress.
 	Say func(format string, args ...any)
 }
 
-// refused is a permanent error, which a repetition cannot solve.
+// refused is a permanent error, so a retry cannot help.
 type refused string
 
 func (r refused) Error() string { return string(r) }
@@ -43,7 +43,7 @@ type visit struct {
 	Visit
 	http http.Client
 	said beat
-	// exchanges prove that this machine had a network at these times.
+	// exchanges lists the answered messages, which prove that the network of this machine worked at those times.
 	exchanges []exchange
 	// ahead is the difference between this clock and the drill's, measured with the quickest answer so far.
 	ahead, quickest time.Duration
@@ -58,7 +58,7 @@ func (v Visit) Run(ctx context.Context) (report.Clients, error) {
 	if err != nil {
 		return report.Clients{}, err
 	}
-	name, _ := os.Hostname() // without a name the report says none
+	name, _ := os.Hostname() // after an error, the report shows no name
 	p := &visit{Visit: v, said: beat{ID: rand.Text(), Node: name}, quickest: time.Hour}
 	p.http = http.Client{Timeout: beatBound, Transport: &http.Transport{
 		TLSClientConfig: config, TLSHandshakeTimeout: beatBound, DialContext: (&net.Dialer{Timeout: beatBound}).DialContext,
@@ -137,8 +137,9 @@ func (p *visit) orders(ctx context.Context) (Options, error) {
 	}
 }
 
-// follow exchanges messages with the drill until the drill stops the probe. If the drill cannot be reached, the probe continues
-// for a while. If the fault itself is the reason, it continues for its longest time.
+// follow exchanges messages with the drill until the drill stops the probe. If the drill cannot be reached, the probe
+// continues for a while. If the fault itself makes the drill unreachable, the probe continues for up to
+// options.Longest.
 func (p *visit) follow(ctx context.Context, prober *local, started <-chan error, options Options) error {
 	heard, missed := time.Now(), false
 	for until := time.Now().Add(options.Longest); time.Now().Before(until); {
@@ -244,7 +245,7 @@ func (p *visit) post(ctx context.Context, path string, body, into any) error {
 	return json.Unmarshal(answer, into)
 }
 
-// reached returns a short error for a failed request to the drill. It keeps ECONNREFUSED, which over needs.
+// reached returns a short error for a failed request to the drill. It keeps ECONNREFUSED, which the function over tests for.
 func reached(err error) error {
 	if errors.Is(err, secret.ErrOtherKey) || strings.Contains(err.Error(), "bad certificate") {
 		return refused("the drill has a different key: copy the one that it shows now")
@@ -255,7 +256,8 @@ func reached(err error) error {
 	return errors.New(reason(err))
 }
 
-// over reports whether a drill has ended, because its port is closed. The process that listens there survives every fault.
+// over reports whether err shows that the port of the drill is closed, which means that the drill has ended. The
+// process that listens there survives every fault.
 func over(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }
 
 // reason returns the message of the system call in an error, without addresses.

@@ -17,7 +17,7 @@ type Clients struct {
 	// Blind lists the times in which the probe could not measure, because its process was delayed or its own network failed.
 	// Requests that fail in these times do not count.
 	Blind []Blind `json:"blind,omitempty"`
-	// Untested has a sentence for each service that the probe could not reach from its machine.
+	// Untested contains a sentence for each service that the probe could not reach from its machine.
 	Untested []string `json:"untested,omitempty"`
 }
 
@@ -30,10 +30,10 @@ type Blind struct {
 
 func (b Blind) end() time.Time { return b.From.Add(b.For.Duration()) }
 
-// HeldUp is the reason for a blind time of a probe that got no processor time.
+// HeldUp is the value of Blind.Why if the probe got no CPU time.
 const HeldUp = "its machine was held up"
 
-// Stream has the results of the requests to one service.
+// Stream holds the results of the requests to one service.
 type Stream struct {
 	Service  string    `json:"service,omitempty"` // its name in the configuration
 	Address  string    `json:"address"`
@@ -46,16 +46,16 @@ type Stream struct {
 	Sent            uint64 `json:"sent"`
 	Answered        uint64 `json:"answered"`
 	ledger.Failures        // except in blind times
-	// Unmeasured requests failed while the probe could not measure.
+	// Unmeasured counts the requests that failed while the probe could not measure.
 	Unmeasured uint64 `json:"unmeasured"`
-	// Errors has one example for each kind of failure.
+	// Errors contains one example for each kind of failure.
 	Errors []string `json:"errors,omitempty"`
 
 	// Servers lists the servers that answered, if the answers identify them.
 	Servers  []Server  `json:"servers,omitempty"`
 	Troubles []Trouble `json:"troubles,omitempty"`
 
-	Median control.Milliseconds `json:"median_ms"` // of the time to the answer
+	Median control.Milliseconds `json:"median_ms"` // median response time
 	P99    control.Milliseconds `json:"p99_ms"`
 	Max    control.Milliseconds `json:"max_ms"`
 	// Late is the 99th percentile of the probe's own delay when it sent requests.
@@ -73,14 +73,15 @@ type Server struct {
 
 // Trouble is a disturbance: failed requests without a longer calm period between them.
 type Trouble struct {
-	// From is when the last good request before it was sent. For is the time until the first good request after it.
+	// From is when the probe sent the last good request before the trouble. For is the time from then until the first
+	// good request after the trouble.
 	From time.Time            `json:"from"`
 	For  control.Milliseconds `json:"for_ms"`
-	// Outage is the longest time in it without a good request. The real outage was between AtLeast and Outage.
+	// Outage is the longest time during the trouble without a good request. The real outage was between AtLeast and Outage.
 	Outage  control.Milliseconds `json:"outage_ms"`
 	AtLeast control.Milliseconds `json:"at_least_ms"`
 	Lost    uint64               `json:"lost"` // requests without a good answer
-	// Open is set if it lasted until the end of the probe.
+	// Open is set if the trouble lasted until the end of the probe.
 	Open bool `json:"open,omitempty"`
 }
 
@@ -94,7 +95,7 @@ func troubles(streams []Stream) (all []Trouble) {
 	return all
 }
 
-// Add adds the results of a ledger. Of the times to answer it keeps the longer ones.
+// Add adds the results of a ledger. For each latency figure, it keeps the larger of the two values.
 func (s *Stream) Add(r ledger.Report) {
 	s.Sent, s.Answered, s.Unmeasured = s.Sent+r.Sent, s.Answered+r.Answered, s.Unmeasured+r.Unsent
 	s.Lost, s.Refused, s.Reset, s.Wrong = s.Lost+r.Lost, s.Refused+r.Refused, s.Reset+r.Reset, s.Wrong+r.Wrong
@@ -120,7 +121,7 @@ type Lasting struct {
 	Opened int `json:"opened"`
 	Kept   int `json:"kept"`
 	Broken int `json:"broken"`
-	// Ended counts connections that the server closed normally, as servers do if they are idle.
+	// Ended counts connections that the server closed normally, as servers do with idle connections.
 	Ended  int      `json:"ended"`
 	Errors []string `json:"errors,omitempty"`
 }
@@ -217,7 +218,7 @@ func Blindness(times []Blind) (causes []Cause) {
 	return causes
 }
 
-// Moments returns for the timeline when requests started to fail and when they succeeded again.
+// Moments returns the timeline entries that show when requests started to fail and when they succeeded again.
 func (c Clients) Moments() []Moment {
 	var all []Moment
 	for _, s := range c.Streams {

@@ -25,7 +25,7 @@ type shape struct {
 	Class      string
 	X, Y, W, H float64
 	Round      float64
-	Text       string // the text, or the tooltip of a different shape
+	Text       string // the text to show, or the tooltip of a box or dot
 	IsText     bool
 }
 
@@ -66,8 +66,8 @@ func (w *window) text(class string, x, y float64, text string) {
 	w.out.Shapes = append(w.out.Shapes, shape{Class: class, X: x, Y: y, Text: text, IsText: true})
 }
 
-// draw fills d with the time between from and to. It has a lane for the requests, whose height is given, and one for each
-// director.
+// draw fills d with the time between from and to. The drawing has one lane for the requests and one for each director.
+// The parameter requests is the height of the request lane.
 func (r Report) draw(d drawing, from, to time.Time, requests float64) drawing {
 	w := &window{from: from, to: to, origin: r.origin(), width: float64(d.Width), out: &d, y: lineHeight + 4}
 	top := w.y
@@ -85,7 +85,8 @@ func (r Report) draw(d drawing, from, to time.Time, requests float64) drawing {
 	return d
 }
 
-// drawMoments draws a line through all lanes for the start and end of each fault. axis sets the height of the lines.
+// drawMoments draws a line through all lanes for the start and end of each fault. The method axis sets the height of
+// the lines later.
 func (r Report) drawMoments(w *window) {
 	moments := append(r.faultMoments(), Moment{At: r.Fault.Restored, Kind: Restored})
 	free := 0.0 // where the next text may begin
@@ -171,8 +172,8 @@ func (w *window) column(class string, x, y, width, height float64, tip string) {
 	w.box(class, x, y, width, height, tip)
 }
 
-// usual returns the number of requests in a full column. A delayed probe catches up with more, which must not shrink all other
-// columns.
+// usual returns the number of requests in a full column. A delayed probe sends extra requests to catch up, and such a
+// peak must not shrink all other columns.
 func usual(good, bad []int) float64 {
 	var sums []int
 	for i := range good {
@@ -312,14 +313,14 @@ func (w *window) roles(router string, timeline []Moment) {
 	flush(w.to)
 }
 
-// axis draws a time axis with round steps below all lanes, and sets the height of the lines of drawMoments.
+// axis draws a time axis with round steps below all lanes, and sets the height of the lines that drawMoments added.
 func (w *window) axis(top float64) {
 	for i := range w.out.Shapes {
 		if w.out.Shapes[i].Class == "moment" {
 			w.out.Shapes[i].Y, w.out.Shapes[i].H = top-4, w.y-top+4
 		}
 	}
-	const apart = 75 // minimum distance of two numbers
+	const apart = 75 // minimum distance between two labels
 	wanted := time.Duration(apart / w.width * float64(w.to.Sub(w.from)))
 	step := time.Millisecond
 	for i := 0; step < wanted; i++ {
@@ -363,7 +364,7 @@ func (r Report) span() (from, to time.Time) {
 	return from, latest(to, from.Add(time.Second))
 }
 
-// closeUp returns the time around a fault in which there were events. It ends before the next fault.
+// closeUp returns the period around a fault in which there were events. The period ends before the next fault.
 func (r Report) closeUp(fault, until time.Time) (from, to time.Time, trouble bool) {
 	const (
 		around = 5 * time.Second // later events belong to the end of the fault

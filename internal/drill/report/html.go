@@ -57,7 +57,7 @@ type compared struct {
 	This  bool
 }
 
-// view is a report with what its page shows.
+// view holds a report and the derived values that its web page shows.
 type view struct {
 	Report
 	Headline []Fact
@@ -91,7 +91,7 @@ func (r Report) view() view {
 	return view{r, r.Headline(), pictures[:last], pictures[last], earliest, rows[:len(rows)-more], more, r.compared(), r.origin()}
 }
 
-// pictures returns a picture around each fault, and at the end one of the whole drill.
+// pictures returns a picture around each fault, followed by a picture of the whole drill.
 func (r Report) pictures() []picture {
 	var all []picture
 	add := func(heading, note string, from, to time.Time, high float64) {

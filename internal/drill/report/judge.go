@@ -17,7 +17,7 @@ const (
 	NotMeasured Result = "not measured"
 )
 
-// Judge returns the result and the reason for it. A certain failure counts even if other measurements are missing.
+// Judge returns the result and the reason for it. A definite failure counts even if other measurements are missing.
 func (r Report) Judge() (Result, string) {
 	switch {
 	case r.Interrupted != "":
@@ -92,14 +92,14 @@ func (r Report) gaps() []string {
 }
 
 const (
-	// inexact is the largest difference between the clocks of two machines, and aftermath how long it may take until clients
-	// notice a change of the pair.
+	// inexact is the largest difference between the clocks of two machines. aftermath is how long clients might take to
+	// notice a change in the pair.
 	inexact   = 100 * time.Millisecond
 	aftermath = time.Second
 )
 
-// spoilt returns the blind times that may hide an outage over the budget. A delayed probe only sends its requests later and
-// loses none, so a delay matters only while the pair changes.
+// spoilt returns the blind times that might hide an outage that exceeds the budget. A delayed probe only sends its
+// requests later and loses none, so a delay matters only while the pair changes.
 func (r Report) spoilt() []Blind {
 	allMeasured := !slices.ContainsFunc(r.Clients.Streams, func(s Stream) bool { return s.Unmeasured > 0 })
 	return slices.DeleteFunc(slices.Clone(r.Clients.Blind), func(b Blind) bool {

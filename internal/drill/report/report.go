@@ -19,7 +19,7 @@ type Report struct {
 
 	By  string `json:"by"`            // the operator
 	Why string `json:"why,omitempty"` // the operator's reason
-	// From is when the drill began, and To when the pair had recovered.
+	// From is when the drill began, and To is when the pair had recovered.
 	From time.Time `json:"from"`
 	To   time.Time `json:"to"`
 	// Node is the director that the drill ran on.
@@ -39,13 +39,13 @@ type Report struct {
 	// Before and After are the state of each director.
 	Before []State `json:"before"`
 	After  []State `json:"after"`
-	// Clients has the measurements of the probe, if there was one.
+	// Clients holds the measurements of the probe, if there was one.
 	Clients *Clients `json:"clients,omitempty"`
-	// Timeline has the events of all machines, in order.
+	// Timeline lists the events of all machines, in order.
 	Timeline []Moment `json:"timeline"`
-	// Clocks are the machines whose times were corrected.
+	// Clocks lists the clock differences of the machines whose times were corrected.
 	Clocks []Clock `json:"clocks,omitempty"`
-	// Untested has a sentence for each thing that this drill does not test.
+	// Untested contains a sentence for each thing that this drill does not test.
 	Untested []string `json:"untested,omitempty"`
 	// Earlier contains previous drills with the same fault, newest first.
 	Earlier []Figures `json:"earlier,omitempty"`
@@ -53,10 +53,10 @@ type Report struct {
 
 // Fault is the failure that the drill caused.
 type Fault struct {
-	// Name is its name on the command line, and Target the interface or real server, if any.
+	// Name is the name of the fault on the command line. Target is the affected interface or real server, if any.
 	Name   string `json:"name"`
 	Target string `json:"target,omitempty"`
-	// Text describes it in sentences.
+	// Text describes the fault in sentences.
 	Text string `json:"text"`
 	// At is when the fault began. It is zero if there was none.
 	At time.Time `json:"at,omitzero"`
@@ -64,7 +64,7 @@ type Fault struct {
 	Restored time.Time `json:"restored,omitzero"`
 }
 
-// Announced is what clients may notice of a fault.
+// Announced is the predicted effect of a fault on clients.
 type Announced struct {
 	Outage control.Milliseconds `json:"outage_ms"`
 	// Breaks is set if open connections may break.
@@ -72,7 +72,7 @@ type Announced struct {
 	Text   string `json:"text"`
 }
 
-// Budget limits what clients may notice if the drill is to pass.
+// Budget is the largest effect on clients with which a drill still passes.
 type Budget struct {
 	MaxOutage control.Milliseconds `json:"max_outage_ms"`
 	MaxLost   uint64               `json:"max_lost"` // requests without a good answer
@@ -159,8 +159,8 @@ func (r Report) streams() []Stream {
 	return r.Clients.Streams
 }
 
-// MomentOf converts an event of a node's journal. news is false for events that add nothing to the timeline: actions of
-// operators, the drill itself, and changes of the pair verdict.
+// MomentOf converts an event of a node's journal. The result news is false for events that add nothing to the timeline:
+// actions of operators, the drill itself, and changes of the pair verdict.
 func MomentOf(node string, e journal.Event) (m Moment, news bool) {
 	m = Moment{At: e.At, Node: node, Kind: Other, Subject: e.Subject, Text: strings.TrimPrefix(e.String(), string(e.Kind)+" ") + "."}
 	switch e.Kind {

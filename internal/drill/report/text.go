@@ -17,7 +17,7 @@ const width = 80
 // page formats a text in lines.
 type page struct{ strings.Builder }
 
-// add appends a paragraph. A label may take part of the indentation of its first line.
+// add appends a paragraph. The label, if any, is written into the indentation of the first line.
 func (p *page) add(label string, indent int, text string) {
 	line, gap := label, ""
 	if indent > 0 {
@@ -34,7 +34,7 @@ func (p *page) add(label string, indent int, text string) {
 	p.WriteString(line + "\n")
 }
 
-// words splits a text at each possible line break, which is not between a number and its unit.
+// words splits a text at each possible line break. It keeps a number together with its unit.
 func words(text string) []string {
 	var all []string
 	for _, word := range strings.Fields(text) {
@@ -184,7 +184,7 @@ func (r Report) Headline() []Fact {
 	return facts
 }
 
-// Facts returns the results of the requests to one service. Times are offsets from origin, or times of day if that is zero.
+// Facts returns the results of the requests to one service. Times are offsets from origin, or times of day if origin is zero.
 func (s Stream) Facts(origin time.Time) []Fact {
 	during := func(from, to time.Time) string {
 		if origin.IsZero() {
@@ -298,7 +298,7 @@ func offset(d time.Duration) string {
 	return fmt.Sprintf("%+.0f", float64(m))
 }
 
-// Duration formats a duration, in milliseconds below ten seconds.
+// Duration formats a duration, using milliseconds if it is below ten seconds.
 func Duration(m control.Milliseconds) string {
 	switch {
 	case m == 0:

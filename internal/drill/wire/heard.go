@@ -25,7 +25,7 @@ type Segment struct {
 	Nodes map[netip.Addr]string
 	// Other is the name of the other director if there is exactly one.
 	Other string
-	// Routers contains the names of the virtual routers. A router with both families has two.
+	// Routers holds the names of the virtual routers. A router with both IP families has two entries.
 	Routers map[Router]string
 	// Addresses contains the virtual addresses.
 	Addresses map[netip.Addr]bool
@@ -54,7 +54,8 @@ func newEar(s Segment) *ear {
 	return &ear{Segment: s, masters: make(map[Router]string), resigns: make(map[Router]bool), ousted: make(map[Router]bool), macs: make(map[[6]byte]string)}
 }
 
-// hear processes a packet without its Ethernet header. mac is the sender, and ours is set if that is this machine.
+// hear processes a packet without its Ethernet header. mac is the address of the sender. The parameter ours is true if
+// this machine sent the packet.
 func (e *ear) hear(at time.Time, protocol uint16, mac [6]byte, ours bool, b []byte) {
 	p, isIP := rawip.Parse(b)
 	switch m := p.Payload; {
@@ -74,7 +75,8 @@ func (e *ear) hear(at time.Time, protocol uint16, mac [6]byte, ours bool, b []by
 	}
 }
 
-// sender returns the director with a MAC address, if it has sent adverts, or else the address.
+// sender returns the name of the director that uses a MAC address. If no advert came from that address, it returns the
+// address itself.
 func (e *ear) sender(mac [6]byte, ours bool) string {
 	if ours {
 		return e.Node
@@ -112,7 +114,7 @@ func (e *ear) advert(at time.Time, source netip.Addr, mac [6]byte, ours bool, m 
 		return
 	}
 	e.masters[router] = node
-	// The journal has the exact roles of this node, unless the fault stopped it.
+	// The journal records the exact roles of this node, unless the fault stopped the node.
 	if !ours || e.ousted[router] {
 		e.role(at, node, name, "master")
 	}

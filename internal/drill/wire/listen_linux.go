@@ -23,8 +23,8 @@ import (
 // wait is the longest wait for a packet, so that listen notices the end of its context.
 const wait = 50 * time.Millisecond
 
-// ListenAll captures packets on several segments. The returned function stops that and returns the results, which are
-// incomplete if there is an error. It may be called twice.
+// ListenAll captures packets on several segments. The returned function stops the capture and returns the results,
+// which are incomplete if there is an error. That function may be called twice.
 func ListenAll(segments []Segment) (stop func() ([]report.Moment, error), err error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var listening errgroup.Group
