@@ -18,8 +18,7 @@ import (
 // manyRemovals is how many removals of an address within a minute are reported as a problem.
 const manyRemovals = 3
 
-// conflictTime is how long the status shows as a problem that another station has claimed an address of
-// a master by ARP.
+// conflictTime is how long the status reports a problem after another station has claimed a master's address by ARP.
 const conflictTime = 10 * time.Second
 
 // problems lists everything that is wrong, except for the verdict on the pair.
@@ -123,7 +122,8 @@ func (v *View) problems(s *control.Status) []string {
 	return out
 }
 
-// renamed returns what the next start does after this host got a different name, if that matters.
+// renamed describes how a change of the host name will affect the next start. It returns an empty string if the name is
+// unchanged, or if the change does not matter.
 func (v *View) renamed() string {
 	part := func(node string) bool {
 		return slices.ContainsFunc(v.Config.VRRP, func(r config.VRRP) bool { return r.Priorities.For(node) != 0 })
@@ -135,7 +135,7 @@ func (v *View) renamed() string {
 	case slices.Contains(v.Config.Nodes(), v.HostName):
 		effect = "the next start of haldir will give it the priorities of " + v.HostName
 	case part(v.HostName):
-		return "" // the priorities are those of all nodes
+		return "" // the priorities apply to any node
 	}
 	return fmt.Sprintf("this host is called %s now, and haldir runs as %s: %s (remedy: the old host name, --node %[2]s, or [node] name = %[2]q in a file that only this host has)",
 		v.HostName, v.Config.Node, effect)
@@ -202,7 +202,7 @@ func (v *View) routerProblems(addf func(string, ...any), r control.RouterStatus)
 		}
 	}
 	for _, a := range r.Addresses {
-		// If this node has announced the address after the claim, clients send here again.
+		// If this node has announced the address after the claim, clients send to this node again.
 		claimed := a.Claimed != nil && a.Announced.Before(v.Now.Add(-a.Claimed.Duration()))
 		if a.PutBack >= manyRemovals {
 			addf("virtual router %q: another program keeps removing %s from %s (put back %d times within a minute)", r.Name, a.Address, a.Interface, a.PutBack)

@@ -26,16 +26,16 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Result is what a read of the kernel or of another process returned.
+// Result is the outcome of a read from the kernel or from another process.
 type Result[T any] struct {
 	Value T
 	Err   error
 }
 
-// ResultOf makes a Result of the results of a function.
+// ResultOf wraps a function's return values in a Result.
 func ResultOf[T any](value T, err error) Result[T] { return Result[T]{value, err} }
 
-// View has everything that a status depends on.
+// View holds everything that a status depends on.
 type View struct {
 	Pair
 	Path    string // of the configuration, as shown to operators
@@ -45,8 +45,8 @@ type View struct {
 	// UndoneAt is when the previous configuration returns unless an operator confirms the running
 	// one. Zero means that there is nothing to confirm.
 	UndoneAt time.Time
-	// RolledBack is when a previous configuration replaced that of the files.
-	// Zero means that the file's configuration is running.
+	// RolledBack is when a previous configuration replaced the one in the files. Zero means that the configuration in
+	// the files is running.
 	RolledBack time.Time
 	Health     map[string]healthcheck.Verdict
 	Probes     *desired.Probes
@@ -57,7 +57,7 @@ type View struct {
 	Tracking   Tracking
 
 	MaintenanceProblem string
-	Lost               []string // may have empty ones
+	Lost               []string // further problems, such as the consequences of damaged files; entries can be empty
 	CleanupProblem     string
 	Overrides          desired.Overrides
 	Records            desired.Overrides // see desired.Overrides.Split
@@ -65,15 +65,15 @@ type View struct {
 	KeyProblem         string                // why the pair key is not used
 	Ignored            []string              // problems with senders whose messages do not count
 	CopyKey            string                // see verdict.Facts
-	Partners           []control.Partnership // none without a key
+	Partners           []control.Partnership // empty without a pair key
 	Different          map[string][]string   // how the configurations of partners differ, by node
-	OtherWaits         bool                  // a change waits to be confirmed on one of them
+	OtherWaits         bool                  // a change waits to be confirmed on a partner
 	JournalProblem     string
 	EventsLost         uint64
 	WebProblem         string
 
-	// These were read for this status.
-	HostName    string // empty if the name of this node does not depend on it
+	// The following fields were read for this status report.
+	HostName    string // empty if the name of this node does not depend on the host name
 	Speaker     Result[speaker.State]
 	Announced   Result[map[arp.Target]arp.TargetStatus]
 	Addresses   Result[[]netif.PresentAddress]
@@ -82,7 +82,7 @@ type View struct {
 	SyncDaemons Result[[]ipvsctl.SyncDaemon]
 	SyncCounts  Result[*control.SyncConnections]
 	SyncBacklog Result[ipvsctl.SyncBacklog]
-	Units       Result[map[string]string] // the states of the units of all blocks
+	Units       Result[map[string]string] // the state of each systemd unit in the [[vrrp]] blocks
 	// OpenFirewall is a command that opens the firewall of this host for the other directors. It is empty if
 	// nothing drops packets, or if FirewallMatters returns false.
 	OpenFirewall Result[string]
@@ -237,7 +237,7 @@ func (v *View) service(s config.Service, listen netip.AddrPort) control.ServiceS
 		r := v.real(s, real, v.Probes.TargetsAt(&s, i, listen), listen, live)
 		if i < len(pool.Entries) {
 			r.Rising = pool.Entries[i].Full
-			if !pool.Unreached || pool.State == desired.PoolUnreached { // not if only this node gets no answer, but clients do
+			if !pool.Unreached || pool.State == desired.PoolUnreached { // skip this if clients get answers and only this node does not
 				v.addReach(&r, v.Probes.ReachOf(&s, i, listen), pool.Entries[i].Blamed)
 			}
 		}

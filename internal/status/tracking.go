@@ -14,7 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/track"
 )
 
-// Tracking has the states of trackers and notifications.
+// Tracking holds the states of trackers and notifications.
 type Tracking struct {
 	Readings desired.TrackerStates
 	Since    map[desired.InterfaceTracker]time.Time
@@ -69,7 +69,7 @@ func (v *View) group(g config.SyncGroup) control.GroupStatus {
 
 // trackingProblems adds the problems of trackers and notifications.
 func (v *View) trackingProblems(addf func(string, ...any), s *control.Status) {
-	reported := make(map[string]bool) // by block: its routers of both families share the notifications
+	reported := make(map[string]bool) // by block, because a block's IPv4 and IPv6 routers share their notifications
 	for _, r := range s.Routers {
 		for _, t := range r.Trackers {
 			what := fmt.Sprintf("virtual router %q: %s", r.Name, t.Name)
@@ -102,12 +102,12 @@ func (v *View) trackingProblems(addf func(string, ...any), s *control.Status) {
 	}
 }
 
-// result describes the last check of a tracker, or its state if it has no check.
+// result describes a tracker's last check. For a tracker without a check, it describes the state.
 func result(t control.TrackerStatus) string {
 	return cmp.Or(strings.TrimSuffix(t.Reason+", "+t.Detail, ", "), "it is "+t.State)
 }
 
-// trackerState describes a tracker that makes its router not eligible.
+// trackerState describes a tracker that makes its router ineligible.
 func trackerState(t control.TrackerStatus) string {
 	if t.State == track.Up.String() {
 		return t.Detail // the number that the tracker has read from its file

@@ -13,14 +13,15 @@ import (
 // Released is the latest commit that counts as released.
 const Released = "1dde6dd"
 
-// earlierVariable names a folder with the programs of earlier commits, for machines without git and Go.
+// earlierVariable is the environment variable that names a folder with binaries of earlier commits, for machines
+// without git and Go.
 const earlierVariable = "HALDIR_EARLIER"
 
 // ErrNoCommit is wrapped by the error of BuildEarlier if the repository lacks the commit, as a shallow clone does.
 var ErrNoCommit = errors.New("needs git and an earlier commit")
 
-// Earlier returns the path of haldir as of an earlier commit. Building it makes the test a long one. It skips the test
-// if the repository lacks the commit.
+// Earlier returns the path of a haldir binary built from an earlier commit. It marks the test as long, because of the
+// build. It skips the test if the repository lacks the commit.
 func Earlier(tb testing.TB, commit string) string {
 	tb.Helper()
 	Long(tb)

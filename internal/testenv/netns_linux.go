@@ -95,8 +95,7 @@ func NewNetns(tb testing.TB) *Netns {
 	return n
 }
 
-// Connect adds an interface to n and one with the same name to other. They are connected to each other,
-// and down.
+// Connect joins the namespaces n and other with a veth pair. Both ends get the same name, and are down.
 func (n *Netns) Connect(tb testing.TB, name string, other *Netns) {
 	tb.Helper()
 	attrs := netlink.NewLinkAttrs()
@@ -108,8 +107,8 @@ func (n *Netns) Connect(tb testing.TB, name string, other *Netns) {
 	Must(tb, err)
 }
 
-// Settle waits until the kernel uses the namespace's IPv6 addresses that skip duplicate
-// address detection, which takes a moment on a busy machine.
+// Settle waits until the namespace's IPv6 addresses are usable, which takes a moment on a busy machine. It considers
+// only addresses that skip duplicate address detection.
 func (n *Netns) Settle(tb testing.TB) {
 	tb.Helper()
 	const pending = unix.IFA_F_NODAD | unix.IFA_F_TENTATIVE
@@ -124,8 +123,8 @@ func (n *Netns) Settle(tb testing.TB) {
 // Fd returns the descriptor of the namespace, valid until the test ends.
 func (n *Netns) Fd() int { return int(n.handle) }
 
-// Do runs fn on a thread in the namespace. Sockets and processes that fn creates stay in the
-// namespace, but its goroutines run outside.
+// Do runs fn on a thread in the namespace. Sockets and processes that fn creates stay in the namespace, but goroutines
+// that fn starts run outside it.
 func (n *Netns) Do(tb testing.TB, fn func()) {
 	tb.Helper()
 	var err error

@@ -9,8 +9,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/wake"
 )
 
-// Stalls are the times for which the machine was too busy to run a thread that was due. If a test measures how long other
-// processes take, this part of a delay is not their fault.
+// Stalls records the periods in which the machine was too busy to run a thread that was due. A test that measures how
+// long other processes take should not blame them for these periods.
 type Stalls struct {
 	mu  sync.Mutex
 	all []stall // in order

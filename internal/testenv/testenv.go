@@ -1,9 +1,9 @@
 // Package testenv provides what tests need from their environment: privileges, kernel features
 // and network namespaces.
 //
-// A test skips if something is missing, and names it. The environment variable
-// HALDIR_TEST_REQUIRE lists requirements, separated by commas ("root,ipvs"). If one of these is
-// missing, the test fails, so that continuous integration cannot pass by skipping.
+// A test skips if a requirement is missing, and names that requirement. The environment variable HALDIR_TEST_REQUIRE
+// lists requirements, separated by commas ("root,ipvs"). If one of these is missing, the test fails, so that continuous
+// integration cannot pass by skipping.
 package testenv
 
 import (
@@ -42,7 +42,7 @@ func Must(tb testing.TB, err error) {
 	}
 }
 
-// List returns a whole list from the kernel, even while it changes.
+// List returns a whole list from the kernel, even while the list is changing.
 func List[T any](tb testing.TB, read func() ([]T, error)) []T {
 	tb.Helper()
 	list, err := dump.Whole(context.Background(), read)
@@ -53,7 +53,7 @@ func List[T any](tb testing.TB, read func() ([]T, error)) []T {
 // requireVariable names the environment variable that turns skips into failures.
 const requireVariable = "HALDIR_TEST_REQUIRE"
 
-// lack skips the test, or fails it if HALDIR_TEST_REQUIRE lists need.
+// lack skips the test, or fails it if HALDIR_TEST_REQUIRE lists the given requirement.
 func lack(tb testing.TB, need, what string) {
 	tb.Helper()
 	if Required(need) {
@@ -62,7 +62,7 @@ func lack(tb testing.TB, need, what string) {
 	tb.Skipf("needs %s: %s", need, what)
 }
 
-// Required reports whether HALDIR_TEST_REQUIRE lists need.
+// Required reports whether HALDIR_TEST_REQUIRE lists the given requirement.
 func Required(need string) bool {
 	return slices.Contains(strings.Split(os.Getenv(requireVariable), ","), need)
 }
@@ -103,8 +103,8 @@ func Suspension(tb testing.TB) {
 	}
 }
 
-// Program returns the path of a program, which may be in /usr/sbin, outside an ordinary user's
-// PATH on Debian. It skips the test if the program is missing.
+// Program returns the path of a program. It also searches /usr/sbin, which is not in an ordinary user's PATH on Debian.
+// It skips the test if the program is missing.
 func Program(tb testing.TB, need, name string) string {
 	tb.Helper()
 	for _, name := range []string{name, "/usr/sbin/" + name} {

@@ -1,4 +1,4 @@
-// Package thread runs functions on temporary threads. They can change the state of their thread, such as
+// Package thread runs functions on temporary threads. The functions can change the state of their thread, such as
 // namespaces, capabilities and scheduling, without affecting other goroutines.
 package thread
 
@@ -18,8 +18,8 @@ func Do(fn func()) {
 			fn()
 			return // a locked thread ends with its goroutine
 		}
-		// The main thread never ends, so it would keep a changed namespace, which /proc/self would show.
-		// This goroutine occupies it, so that the next call of Do gets another thread.
+		// The main thread never ends, so it would keep a changed namespace, which /proc/self would show. This goroutine
+		// occupies the main thread, so that the next call of Do gets another thread.
 		Do(fn)
 		runtime.UnlockOSThread()
 	}()

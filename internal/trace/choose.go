@@ -10,9 +10,8 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// service finds the service in the kernel's table that matches the packet, in the kernel's
-// order: first the exact port, then any port. The kernel tries firewall-mark services before
-// these; service ignores them.
+// service finds the service in the kernel's table that matches the packet, in the kernel's order: first the exact port,
+// then any port. This function ignores firewall-mark services, although the kernel tries them first.
 func service(in Input) (ipvsctl.LiveService, bool) {
 	for _, port := range []uint16{in.Target.Port(), 0} {
 		for _, s := range in.Host.Table {
@@ -91,9 +90,9 @@ func candidatesOf(s ipvsctl.LiveService) []Candidate {
 	return list
 }
 
-// load returns the load and weight that the kernel compares: the lowest load per weight wins.
-// An active connection counts as much as 256 inactive ones, or inactive ones do not count. It
-// returns false for schedulers that look at more than connections.
+// load returns the load and weight that the kernel compares: the lowest load per weight wins. With lc and wlc, an
+// active connection counts as much as 256 inactive ones. The other schedulers ignore inactive connections. The result
+// known is false for schedulers that look at more than connections.
 func load(scheduler string, c Candidate) (load, weight uint64, known bool) {
 	switch scheduler {
 	case "lc":
@@ -137,7 +136,7 @@ func schedule(s ipvsctl.LiveService, candidates []Candidate) Choice {
 	return choice
 }
 
-// hashes has the input of the schedulers that choose by a hash.
+// hashes maps each hashing scheduler to the input of its hash.
 var hashes = map[string]string{
 	"sh": "the client's address", "dh": "the destination's address", "mh": "the client's address", "lblc": "the destination's address", "lblcr": "the destination's address",
 }
@@ -148,7 +147,7 @@ func winners(scheduler string, in []Candidate) (*Candidate, int) {
 	if _, _, known := load(scheduler, in[0]); !known {
 		return nil, 0
 	}
-	if scheduler == "nq" { // an idle one comes first
+	if scheduler == "nq" { // an idle server comes first
 		if idle := lists.Filter(in, func(c Candidate) bool { return c.Active == 0 }); len(idle) > 0 {
 			return &idle[0], len(idle)
 		}

@@ -16,8 +16,8 @@ const snap = 192
 // accept captures the frame.
 var accept = bpf.RetConstant{Val: snap}
 
-// addressFilter accepts frames with the address as source or destination, and all tunnel
-// packets, whose inner addresses Watch checks.
+// addressFilter accepts frames whose source or destination is addr. It also accepts all tunnel packets; Watch checks
+// their inner addresses later.
 func addressFilter(addr netip.Addr) []bpf.Instruction {
 	const ip = etherLen // where the IP header begins
 	ip4 := ifTunnel(ip+9, bpf.LoadMemShift{Off: ip}, bpf.LoadIndirect{Off: ip + udpLen, Size: 2})
@@ -40,8 +40,8 @@ func ifEqual(value uint32, then ...bpf.Instruction) []bpf.Instruction {
 	return append([]bpf.Instruction{bpf.JumpIf{Cond: bpf.JumpEqual, Val: value, SkipFalse: uint8(len(then))}}, then...)
 }
 
-// ifTunnel accepts packets that carry another packet, by their protocol or by a UDP payload
-// that begins like GUE. load loads its first two bytes.
+// ifTunnel accepts packets that carry another packet. It recognises them by their protocol, or by a UDP payload that
+// begins like GUE. The instructions in load fetch the first two bytes of that payload.
 func ifTunnel(protocolAt uint32, load ...bpf.Instruction) []bpf.Instruction {
 	gue := slices.Concat(load, []bpf.Instruction{bpf.ALUOpConstant{Op: bpf.ALUOpAnd, Val: gueKind<<8 | 0xff}},
 		ifEqual(rawip.IPIP, accept), ifEqual(rawip.IPv6, accept))

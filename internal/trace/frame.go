@@ -87,9 +87,9 @@ func flags(bits byte) string {
 // Watch selects the frames to capture.
 type Watch struct {
 	Interfaces []string
-	Client     netip.AddrPort // with any port if that is 0
-	// Ends are the other ends of the client's connections: the target, and the real servers,
-	// whose addresses NAT packets have.
+	Client     netip.AddrPort // port 0 matches any port
+	// Ends lists the far ends of the client's connections: the target and the real servers. The real servers are
+	// included because their addresses appear in NAT packets.
 	Ends     []netip.AddrPort
 	Protocol uint8
 }
@@ -114,8 +114,8 @@ const (
 	gueKind = 0xe0
 )
 
-// tunnel returns the type of tunnel that p may belong to, and the length of its header, or
-// -1 if it belongs to none. GUE can use any port; other UDP payloads that begin like GUE
+// tunnel returns the type of tunnel that p might belong to, and the length of the tunnel header. The length is -1 if p
+// is not a tunnel packet. The port is ignored, because GUE can use any port. Other UDP payloads that begin like GUE
 // hardly ever continue with a valid packet.
 func tunnel(p rawip.Packet) (by ipvsctl.TunnelType, header int) {
 	b := p.Payload

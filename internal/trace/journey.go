@@ -7,7 +7,7 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// Input has the facts for Predict.
+// Input holds the facts for Predict.
 type Input struct {
 	doctor.Input
 	Directory *doctor.Directory
@@ -15,7 +15,7 @@ type Input struct {
 	Client   netip.AddrPort
 	Target   netip.AddrPort
 	Protocol ipvsctl.Protocol
-	// Connections are the entries for the client's address in the kernel's table, and the
+	// Connections lists entries of the kernel's connection table: those for the client's address, and the persistence
 	// templates.
 	Connections []ipvsctl.Connection
 }
@@ -32,7 +32,7 @@ type Journey struct {
 	Service *Service `json:"service,omitempty"`
 	Choice  *Choice  `json:"choice,omitempty"`
 	Hops    []Hop    `json:"hops"`
-	// Needs are the conditions for an answer of the real server.
+	// Needs lists what the real server needs in order to answer.
 	Needs []string `json:"needs,omitempty"`
 	// Reply describes the path of the reply.
 	Reply string `json:"reply,omitempty"`
@@ -68,7 +68,7 @@ type Candidate struct {
 	Weight   uint32         `json:"weight"`
 	Active   uint32         `json:"active"`
 	Inactive uint32         `json:"inactive"`
-	// Out is the reason why it cannot be chosen; empty if it can.
+	// Out is the reason why the server cannot be chosen; empty if it can.
 	Out string `json:"out,omitempty"`
 }
 

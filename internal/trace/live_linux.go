@@ -18,9 +18,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/rawip"
 )
 
-// Capture calls sink for every frame of the client's traffic on the interfaces, in both
-// directions, until ctx ends or sink returns false. Calls of sink never overlap. Capture
-// calls ready when it captures on all interfaces. It needs CAP_NET_RAW.
+// Capture calls sink for every frame of the client's traffic on the interfaces, in both directions, until ctx ends or
+// sink returns false. Calls of sink never overlap. Capture calls ready once capturing has started on all interfaces. It
+// needs CAP_NET_RAW.
 func Capture(ctx context.Context, w Watch, names *doctor.Directory, ready func(), sink func(Frame) bool) error {
 	conns := make(map[*net.Interface]*packet.Conn)
 	for _, name := range w.Interfaces {
@@ -72,7 +72,7 @@ func named(f Frame, ifi *net.Interface, names *doctor.Directory) Frame {
 	return f
 }
 
-// tap opens a socket that captures the frames of an address, in both directions.
+// tap opens a socket that captures the frames to and from an address.
 func tap(name string, client netip.Addr) (*packet.Conn, *net.Interface, error) {
 	ifi, err := net.InterfaceByName(name)
 	if err != nil {

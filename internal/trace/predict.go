@@ -113,14 +113,14 @@ func (r *route) arrives() {
 	r.journey.Hops = append(r.journey.Hops, hop)
 }
 
-// near reports whether an address is in a network of this host's interface.
+// near reports whether addr is in one of the networks on this host's interface ifname.
 func (r *route) near(ifname string, addr netip.Addr) bool {
 	return slices.ContainsFunc(r.Host.Addresses, func(a facts.Address) bool {
 		return a.Interface == ifname && a.Prefix.Contains(addr)
 	})
 }
 
-// service finds the matching service: on the master in the kernel, elsewhere in the
+// service finds the matching service. On the master it searches the kernel's table, and on other hosts the
 // configuration.
 func (r *route) service() (ipvsctl.LiveService, bool) {
 	named, configured := r.configured()
@@ -145,7 +145,7 @@ func (r *route) service() (ipvsctl.LiveService, bool) {
 	return live, true
 }
 
-// configured returns the service that listens on the target in the configuration.
+// configured returns the configured service that listens on the target.
 func (r *route) configured() (config.Service, bool) {
 	return lists.Find(cmp.Or(r.Config, &config.Config{}).Services, func(s config.Service) bool {
 		return s.Protocol == r.Protocol.String() && slices.Contains(s.Listen, r.Target)
@@ -203,7 +203,7 @@ func (r *route) forwarded(d ipvsctl.Dest) {
 func hiddenNeeds(vip netip.Addr) []string {
 	held := fmt.Sprintf("%s/%d on lo, or its kernel drops the packet", vip, vip.BitLen())
 	if vip.Is6() {
-		return []string{held} // on lo it answers no neighbour solicitations
+		return []string{held} // the kernel answers no neighbour solicitations for an address on lo
 	}
 	return []string{held, "arp_ignore 1 and arp_announce 2, or it answers ARP for the address instead of the director"}
 }
@@ -220,8 +220,7 @@ func tunnelNeeds(d ipvsctl.Dest, vip netip.Addr) []string {
 	return needs
 }
 
-// direct adds the hops with direct routing and tunnels: the real server replies directly to
-// the client.
+// direct adds the hops for direct routing and tunnels: the real server replies directly to the client.
 func (r *route) direct(server string, hop Hop, needs []string) {
 	arrival := r.journey.Hops[0]
 	answer := Hop{From: server, To: arrival.From, SourceMAC: hop.DestinationMAC, DestinationMAC: arrival.SourceMAC, Source: r.Target, Destination: r.Client}
@@ -236,7 +235,7 @@ func (r *route) direct(server string, hop Hop, needs []string) {
 	r.journey.Reply = "directly from the real server to the client, with " + r.Target.String() + " as its source, bypassing the director"
 }
 
-// translated adds the hops with NAT: the reply returns through the director.
+// translated adds the hops for NAT: the reply returns through the director.
 func (r *route) translated(server string, real netip.AddrPort, hop Hop) {
 	arrival := r.journey.Hops[0]
 	r.journey.Hops = append(r.journey.Hops, hop,

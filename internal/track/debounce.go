@@ -2,9 +2,9 @@ package track
 
 import "time"
 
-// Debounce filters the state of a flapping link. The status changes to down after the link
-// was down for DownDelay, and to up after it was up for UpDelay. A link that is up at first
-// counts at once. The zero value has no delays, and its status is Unknown.
+// Debounce filters the state of a flapping link. The status changes to down after the link was down for DownDelay, and
+// to up after it was up for UpDelay. If the link is up when it is first seen, the status is Up at once. The zero value
+// has no delays, and its status is Unknown.
 type Debounce struct {
 	UpDelay, DownDelay time.Duration
 	status             Status
@@ -25,15 +25,14 @@ func (d *Debounce) See(now time.Time, up bool) {
 	d.Advance(now)
 }
 
-// Advance updates the status to the time now.
+// Advance applies a change of the status that is due by the given time.
 func (d *Debounce) Advance(now time.Time) {
 	if due, waits := d.Deadline(); waits && !now.Before(due) {
 		d.status, d.since = d.seen, due
 	}
 }
 
-// Deadline returns when the status changes if the link stays as it is, or false if it does
-// not change.
+// Deadline returns when the status will change if the link stays as it is. It returns false if no change is pending.
 func (d *Debounce) Deadline() (time.Time, bool) {
 	switch {
 	case d.seen == d.status:

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// A router whose host lacks something is one of last resort, whatever its configured priority is. A node decides
-// this only by what it knows of its own host, and the election does the rest:
+// A router whose host lacks something becomes a last resort, whatever its configured priority is. A node decides this
+// only from what it knows about its own host, and the election does the rest:
 //
 //   - A node that lacks nothing takes over, even without preemption.
 //   - Nodes that lack something have equal priorities, so the master stays. If they lack different things, the
@@ -17,31 +17,32 @@ import (
 // Messages between directors also report what a host lacks, but never affect a priority, because any host can
 // forge them.
 
-// flapTime limits flapping: a Lack that returns within this time counts until it has been gone for as long. So
-// the role does not follow an interface that appears and disappears again and again.
+// flapTime limits flapping. If a Lack returns within flapTime, it keeps counting until it has been gone for flapTime.
+// So the role does not follow an interface that appears and disappears again and again.
 const flapTime = time.Minute
 
-// Lack is something that a host lacks to serve a virtual router. The zero value means nothing.
+// Lack is something that a host lacks to serve a virtual router. The zero value means that nothing is lacking.
 type Lack struct {
 	What string `json:"what"` // as in "eth1 does not exist"
-	// Address is the first virtual address that the host cannot have for that reason. It is zero if the
-	// reason concerns the services.
+	// Address is the first virtual address that the host cannot hold because of this lack. It is zero if the lack
+	// concerns the services.
 	Address netip.Addr `json:"address,omitzero"`
-	// Tried is true if only an attempt to serve has shown the lack. Then only another attempt can show its end.
+	// Tried is true if the lack was found only by trying to serve. Then only another attempt can show that the lack has
+	// ended.
 	Tried bool `json:"tried,omitempty"`
-	// Minor is true if most clients are served even so. Then it affects only the priority.
+	// Minor is true if most clients are served despite the lack. Such a lack affects only the priority.
 	Minor bool `json:"minor,omitempty"`
 }
 
-// LackRecord is what a host lacks to serve a virtual router, over time. The zero value is ready to use.
+// LackRecord tracks over time what a host lacks to serve a virtual router. The zero value is ready to use.
 type LackRecord struct {
-	Lack            // the present one
+	Lack            // the current lack
 	latest   string // the last What that was not empty
 	debounce Debounce
-	ended    time.Time // when the last one stopped counting
+	ended    time.Time // when the last lack stopped counting
 }
 
-// See records what a host lacks now. Patience is how long a lack has to last before it counts.
+// See records what a host lacks now. The argument patience is how long a lack has to last before it counts.
 func (r *LackRecord) See(now time.Time, found Lack, patience time.Duration) {
 	before := r.debounce.Status()
 	r.Lack, r.latest, r.debounce.DownDelay = found, cmp.Or(found.What, r.latest), patience
@@ -57,10 +58,11 @@ func (r *LackRecord) See(now time.Time, found Lack, patience time.Duration) {
 	}
 }
 
-// Counts reports whether the router is a last resort.
+// Counts reports whether a lack counts, which makes the router a last resort.
 func (r *LackRecord) Counts() bool { return r.debounce.Status() == Down }
 
-// Why returns what makes the router a last resort, perhaps a Lack that has just ended; empty if nothing does.
+// Why describes the lack that makes the router a last resort. That lack might have just ended. The result is empty if
+// the router is not a last resort.
 func (r *LackRecord) Why() string {
 	if !r.Counts() {
 		return ""
@@ -68,7 +70,8 @@ func (r *LackRecord) Why() string {
 	return r.latest
 }
 
-// Deadline returns when Counts changes if the host stays as it is, or false if it does not change.
+// Deadline returns when the result of Counts will change if the host stays as it is. It returns false if no change is
+// pending.
 func (r *LackRecord) Deadline() (time.Time, bool) { return r.debounce.Deadline() }
 
 // WithLack returns the priority of a router whose host lacks something.

@@ -20,17 +20,17 @@ const (
 	ReasonNotRunning healthcheck.Reason = "process not running"
 )
 
-// OnlyContainer is in the detail of a process check that cannot see the host, because haldir is the first process of a
-// container.
+// OnlyContainer is added to the detail of a failed process check if haldir is the first process of a container. Such a
+// check cannot see the host's processes.
 const OnlyContainer = "a container sees the processes of its host only with pid: host"
 
-// Process passes while enough processes with a name run on this host.
+// Process passes while enough processes with the given name run on this host.
 type Process struct {
 	// Name is the name of the program: the last element of the path in its command line, or
 	// the name in the kernel, which is cut to 15 bytes.
 	Name string `json:"name"`
-	// Arguments must occur together in the command line, separated by single spaces. If it
-	// is empty, any arguments match.
+	// Arguments holds words, separated by single spaces, that must occur in a row in the command line. If the field is
+	// empty, any arguments match.
 	Arguments string `json:"arguments,omitempty"`
 	// AtLeast is the minimum number of processes; 0 means 1.
 	AtLeast int `json:"at_least,omitempty"`

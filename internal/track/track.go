@@ -2,8 +2,8 @@
 // It also debounces links, and implements the checks of a process, a neighbour and a number
 // in a file.
 //
-// It observes nothing itself: the director passes it the states of links, pools and health
-// checks, and the checker runs its checks.
+// It observes nothing itself: the director passes in the states of links, pools and health checks, and the checker
+// process runs this package's checks.
 package track
 
 import (
@@ -34,12 +34,11 @@ func (s Status) String() string {
 	return fmt.Sprintf("Status(%d)", uint8(s))
 }
 
-// MaxWeight is the largest change of a priority by a tracker. -MaxWeight in a file makes the
-// router ineligible.
+// MaxWeight is the most that a tracker can change a priority. A tracked file that contains -MaxWeight makes the router
+// ineligible.
 const MaxWeight = 254
 
-// Owner is the priority of the owner of the addresses, which trackers do not change (RFC
-// 9568, section 5.2.4).
+// Owner is the priority of the address owner. Trackers do not change this priority (RFC 9568, section 5.2.4).
 const Owner = 255
 
 // LastResort is the priority of a router that serves only if no better node can. Its peers take
@@ -54,22 +53,22 @@ type Factor struct {
 	// Weight 0 makes the router ineligible while the tracker is down. A negative weight is
 	// added to the priority while the tracker is down, a positive one while it is up.
 	Weight int
-	// Reads is true if Number, read from a file, is the change of the priority. Weight has no
-	// meaning then.
+	// Reads is true if the tracker reads Number from a file. Number is then added to the priority, and Weight has no
+	// meaning.
 	Reads  bool
 	Number int
-	// LastResort makes the router one of last resort while the tracker is down, instead of
-	// ineligible. It has no effect on a tracker with a weight.
+	// If LastResort is set, a tracker that is down makes the router a last resort instead of ineligible. It has no
+	// effect on a tracker with a weight.
 	LastResort bool
-	// Server is true if the tracker shows whether a server on this host answers clients. NeverUp is true if it was
-	// never up here.
+	// Server is true if the tracker shows whether a server on this host answers clients. NeverUp is true if the tracker
+	// has never been up on this host.
 	Server, NeverUp bool
 }
 
 // required reports whether the tracker affects only the eligibility.
 func (f Factor) required() bool { return f.Weight == 0 && !f.Reads }
 
-// Change returns the current change of the priority by the tracker.
+// Change returns the amount that the tracker currently adds to the priority.
 func (f Factor) Change() int {
 	switch {
 	case f.Reads && f.Status == Up:
@@ -82,7 +81,7 @@ func (f Factor) Change() int {
 	return 0
 }
 
-// Worst returns the lowest possible change of the priority by the tracker.
+// Worst returns the lowest amount that the tracker can add to the priority.
 func (f Factor) Worst() int {
 	if f.Reads {
 		return -MaxWeight
@@ -90,7 +89,7 @@ func (f Factor) Worst() int {
 	return min(f.Weight, 0)
 }
 
-// Best returns the highest possible change of the priority by the tracker.
+// Best returns the highest amount that the tracker can add to the priority.
 func (f Factor) Best() int {
 	if f.Reads {
 		return MaxWeight
@@ -103,7 +102,7 @@ func (f Factor) Fails() bool {
 	return f.required() && f.Status == Down && !f.LastResort || f.Reads && f.Status == Up && f.Number <= -MaxWeight
 }
 
-// Lasts reports whether the tracker makes the router one of last resort now.
+// Lasts reports whether the tracker makes the router a last resort now.
 func (f Factor) Lasts() bool { return f.required() && f.Status == Down && f.LastResort }
 
 // Disables reports whether the tracker can make the router ineligible.
@@ -112,26 +111,26 @@ func (f Factor) Disables() bool { return f.required() || f.Reads }
 // EffectivePriority is the priority and eligibility of a virtual router with its trackers.
 type EffectivePriority struct {
 	Priority uint8 // 1..255
-	// Eligible is true if the router may become master. If not, Why has the reason.
+	// Eligible is true if the router may become master. If not, Why gives the reason.
 	Eligible bool
 	// Waiting is true if the router is ineligible only because a tracker is not checked yet.
 	Waiting bool
-	// LastResort is true if the router serves only if no better node can. Priority is LastResort then.
+	// LastResort is true if the router serves only if no better node can. Priority then equals the constant LastResort.
 	LastResort bool
 	// Why lists the trackers that affect the result; empty if there are none.
 	Why string
 	// Unserved lists the servers of this host that do not answer, as in "tcp 127.0.0.1:80 is down". It is empty if all
-	// answer, or if no tracker shows it. The weights of the trackers do not matter.
+	// answer, or if no tracker watches them. The weights of the trackers do not matter.
 	Unserved string
 }
 
 // Judge returns the effective priority of a router with a base priority of 1..255.
 //
-// While a tracker is unknown, the result depends on the previous one, before. A router that was
-// eligible stays eligible, and keeps its priority if the tracker has a weight. A router of last resort
-// remains one if the tracker is required. A router that was not eligible waits for the tracker. Once
-// late is true, it waits only for required trackers: an unknown tracker with a weight then counts at
-// its worst.
+// While a tracker is unknown, the result depends on the argument before, which is the previous result. A router that
+// was eligible stays eligible, and keeps its priority if the tracker has a weight. A last resort stays a last resort if
+// the tracker is required, that is, if it affects only the eligibility. A router that was not eligible waits for the
+// tracker. Once the argument late is true, the router waits only for required trackers: an unknown tracker with a
+// weight then counts at its worst.
 func Judge(base uint8, factors []Factor, before EffectivePriority, late bool) EffectivePriority {
 	s := EffectivePriority{Eligible: true}
 	sum := int(base)

@@ -7,11 +7,12 @@ import (
 	"strings"
 )
 
-// RuntimeDir has the settings of units that systemd forgets at a reboot.
+// RuntimeDir is the directory for unit settings that last only until the next reboot.
 const RuntimeDir = "/run/systemd/system"
 
-// OrderShutdown makes a shutdown of the host hand over before it stops units, by a setting of haldir-handover.service in
-// dir, which is missing without systemd. It reports whether systemd has to Reload.
+// OrderShutdown ensures that, when the host shuts down, the node hands over before systemd stops the given units. It
+// writes a drop-in file for haldir-handover.service below dir. If dir is missing, as on a host without systemd, it does
+// nothing. It reports whether the caller must call Systemd.Reload.
 func OrderShutdown(dir string, units []string) (changed bool, err error) {
 	if _, err := os.Stat(dir); err != nil {
 		return false, nil

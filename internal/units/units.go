@@ -1,4 +1,4 @@
-// Package units starts and stops units of systemd. Everything that it does can be repeated.
+// Package units starts and stops systemd units. All its operations are safe to repeat.
 package units
 
 import (
@@ -25,7 +25,7 @@ type Systemd struct {
 	options, env []string
 }
 
-// systemctl runs systemctl as root. The result has only the standard error, unless output is true.
+// systemctl runs systemctl as root. The result contains only standard error, unless the argument output is true.
 func (s Systemd) systemctl(ctx context.Context, output bool, args ...string) (script.Result, error) {
 	return s.Run(ctx, script.Command{Args: slices.Concat([]string{"/bin/systemctl"}, s.options, args), User: "root", Env: s.env, OnlyErrors: !output})
 }
@@ -73,7 +73,7 @@ func (s Systemd) complaint(ctx context.Context, unit string) string {
 // Stop stops units in the reverse order, and waits until they are down. It tries all of them.
 func (s Systemd) Stop(ctx context.Context, units []string) error {
 	args := []string{"stop"}
-	// During a shutdown, units may have to wait for haldir, which waits for them.
+	// During a shutdown, systemd might make the units wait for haldir, while haldir waits for the units.
 	if got, _ := s.systemctl(ctx, true, "is-system-running"); script.FirstLine(got.Output) == "stopping" {
 		args = append(args, "--job-mode=ignore-dependencies")
 	}
@@ -87,7 +87,7 @@ func (s Systemd) Stop(ctx context.Context, units []string) error {
 	return errors.Join(errs...)
 }
 
-// Cleanup stops the units of a node whose haldir has crashed, and ends nft.DropRefusals.
+// Cleanup stops the units of a node whose haldir has crashed, and undoes nft.DropRefusals.
 func (s Systemd) Cleanup(ctx context.Context, units []string) error {
 	return errors.Join(s.Stop(ctx, units), nft.DropRefusals(nil))
 }
@@ -114,7 +114,7 @@ func (s Systemd) show(ctx context.Context, args ...string) (string, error) {
 	return string(got.Output), nil
 }
 
-// Problem returns why a unit is not fit to follow a virtual router; empty if nothing is known against it.
+// Problem explains why a unit cannot follow a virtual router. It returns an empty string if it finds no problem.
 func (s Systemd) Problem(ctx context.Context, unit string) string {
 	text, err := s.show(ctx, "--property=LoadState,UnitFileState", unit)
 	switch {

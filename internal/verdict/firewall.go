@@ -2,8 +2,8 @@ package verdict
 
 import "github.com/haldir-lb/haldir/internal/lists"
 
-// withFirewalls changes the verdict on a virtual router so that it names the firewalls that drop adverts. They may be the
-// reason for a second master. A backup still receives adverts that its own firewall drops.
+// withFirewalls changes the verdict on a virtual router so that it names the firewalls that drop adverts. Such a
+// firewall might be the reason for a second master. A backup still receives adverts that its own firewall drops.
 func (f Facts) withFirewalls(r Router, state State, text string) (State, string) {
 	drops := f.dropping()
 	switch {

@@ -40,8 +40,8 @@ func (f Facts) remedy(state State, r Router) string {
 	case state == Differs:
 		return "install the same file on both nodes, then run haldir reload"
 	}
-	// The node that has the addresses only needs its server. Otherwise an end of the maintenance is the fastest step,
-	// and a repair takes longest.
+	// Prefer the fastest step. A node that already holds the addresses only needs its server started. Next comes ending
+	// a maintenance, then starting a node. A repair takes longest.
 	var serve, ready, start, repair []string
 	for _, on := range r.On {
 		complete := on.Missing == "" && on.Lacks == ""
@@ -83,8 +83,8 @@ func (f Facts) abandoned(r Router) string {
 	return ""
 }
 
-// repair returns how to repair a node, and whether only a server has to be started there. here is true for this node,
-// whose status the user has just read.
+// repair returns how to repair a node, and whether only a server has to be started there. The argument here is true for
+// the local node, whose status the user has just read.
 func (on On) repair(here bool) (step string, server bool) {
 	details := "; haldir status there has the details"
 	if here {
@@ -113,7 +113,7 @@ func (on On) repair(here bool) (step string, server bool) {
 			names[i] = "the server that " + name + " checks"
 		}
 		if kind != "tcp" {
-			verb = "start or repair " // it may run, and give wrong answers
+			verb = "start or repair " // the server might be running, but give wrong answers
 		}
 	}
 	step = verb + join(names) + " on " + on.Node
@@ -123,8 +123,9 @@ func (on On) repair(here bool) (step string, server bool) {
 	return step, true
 }
 
-// downServers returns the names of the trackers in a text such as "tcp 127.0.0.1:80 and process haproxy are down". never
-// is true if none of them was ever up. down is false if the text is about something else.
+// downServers returns the names of the trackers in a text such as "tcp 127.0.0.1:80 and process haproxy are down". The
+// result never is true if none of the trackers was ever up. The result down is false if the text is about something
+// else.
 func downServers(missing string) (names []string, never, down bool) {
 	for _, end := range []string{" is down", " was never up"} {
 		if name, found := strings.CutSuffix(missing, end); found {

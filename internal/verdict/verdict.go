@@ -18,7 +18,7 @@ type State string
 // The states of a pair or of one virtual router, from best to worst.
 const (
 	OK           State = "ok"            // a node serves, and another one can take over
-	Differs      State = "differs"       // the same, but with a different configuration
+	Differs      State = "differs"       // like OK, but the configurations differ
 	Unknown      State = "unknown"       // a node serves; whether another one can take over is unknown
 	NotRedundant State = "not redundant" // a node serves, and no other one can take over
 	TwoMasters   State = "two masters"
@@ -30,16 +30,17 @@ var severity = []State{OK, Differs, Unknown, NotRedundant, TwoMasters, CutOff, N
 
 func (s State) rank() int { return slices.Index(severity, s) }
 
-// Facts has everything that the verdict depends on.
+// Facts holds everything that the verdict depends on.
 type Facts struct {
-	// Keyed is true if the nodes have a key with which one can reload both.
+	// Keyed is true if the nodes have a pair key, which lets one node reload both.
 	Keyed bool
 	// Unconfirmed is true if a change of the configuration waits to be confirmed. Until then, reloads are refused.
 	Unconfirmed bool
-	// CopyKey says where to copy the pair key, if signed adverts need that. It is empty if the keys are the same.
+	// CopyKey is the remedy if signed adverts need the pair key to be copied. It names the node to copy to or from. It
+	// is empty if the keys are the same.
 	CopyKey string
 	Now     time.Time
-	// Since is when this node started to listen to the others.
+	// Since is when this node started to listen to the other nodes.
 	Since time.Time
 	// Silence is the longest time without a message from a healthy node.
 	Silence time.Duration
@@ -52,18 +53,18 @@ type Facts struct {
 type Node struct {
 	Name string
 	Here bool // this node
-	// Heard is when the last message of another node arrived. Zero means never.
+	// Heard is when the last message from the node arrived, if it is not this node. Zero means never.
 	Heard time.Time
 	// Maintenance is set while an operator keeps the node from serving. Reason may be empty.
 	Maintenance bool
 	Reason      string
-	// Stopped is set if its last message was that haldir is stopped there.
+	// Stopped is set if the node's last message reported that haldir is stopped.
 	Stopped bool
-	// OtherConfig is set if its configuration differs from that of this node.
+	// OtherConfig is set if the node's configuration differs from the local one.
 	OtherConfig bool
-	// DropsReceived and DropsSent are set if its firewall drops the adverts that it receives or sends.
+	// DropsReceived and DropsSent are set if the node's firewall drops the adverts that the node receives or sends.
 	DropsReceived, DropsSent bool
-	// Unserved are the services for which the node reaches too few real servers.
+	// Unserved lists the services for which the node reaches too few real servers.
 	Unserved []string
 }
 
@@ -71,11 +72,12 @@ type Node struct {
 type Router struct {
 	Name    string
 	Address string // the first of its virtual addresses
-	// On has an entry for each node that takes part in the election. Unnamed is set if the
-	// configuration names no nodes, so that there may be more than those.
+	// On contains an entry for each node that takes part in the election. Unnamed is set if the configuration
+	// names no nodes, so the list might be incomplete.
 	On      []On
 	Unnamed bool
-	// Station is the MAC address of a device that also has Address, although it is no director. It is empty if there is none.
+	// Station is the MAC address of a device that is not a director, but also uses the virtual address. It is empty if
+	// there is no such device.
 	Station string
 	// Isolated is set if a second master is heard only through the gateway.
 	Isolated bool
@@ -88,30 +90,29 @@ type On struct {
 	Node string
 	// Master is set while the node is master, according to its messages or adverts.
 	Master bool
-	// Lacks is an address that the node does not hold although it is master, or would not hold if it
-	// became master. Why then is the rest of the sentence that begins with the address, as in "is
-	// missing".
+	// Lacks is an address that the node does not hold although it is master, or would not hold if it became master. The
+	// field Why then completes a sentence that begins with the address, as in "is missing".
 	Lacks string
-	// Missing is what the host of the node lacks to serve the router, as in "eth1 does not exist". Lacks is then
-	// the address that the node cannot have for that reason, and empty if the reason concerns the services.
+	// Missing describes what the node's host lacks to serve the router, as in "eth1 does not exist". The field Lacks is
+	// then the address that the node cannot hold for that reason. Lacks is empty if the reason concerns the services.
 	Missing string
-	// Untaken is the rest of a sentence that begins with the name of the node, if a cloud does not send the addresses to
-	// it, as in "is taking it".
+	// Untaken is set if a cloud does not route the addresses to the node. It completes a sentence that begins with the
+	// node's name, as in "is taking it".
 	Untaken string
-	// Can is set if the node would take over from a failed master. Otherwise Why may have the reason, as in
+	// Can is set if the node would take over from a failed master. Otherwise the field Why might give the reason, as in
 	// "tracker uplink is down".
 	Can bool
 	Why string
-	// Passing is the rest of a sentence that begins with the name of the node, if it cannot take over only for a moment,
-	// as in "is still starting".
+	// Passing is set if the node is only briefly unable to take over. It completes a sentence that begins with the
+	// node's name, as in "is still starting".
 	Passing string
-	// Silent is since when nothing has been heard from the node, if it was master until then. It is zero otherwise.
+	// Silent is the time at which the node fell silent, if it was master until then. It is zero otherwise.
 	Silent time.Time
 	// Untold is set if the node has too many virtual routers for its messages, and left out this one.
 	Untold bool
 	// Deaf is set if the node cannot receive adverts for this router.
 	Deaf bool
-	// Interfaces are those that the node has, if it lacks the one of this router.
+	// Interfaces lists the node's interfaces. It is set only if the node lacks this router's interface.
 	Interfaces []string
 	// Quiet is set if a second master sends no adverts: its host only answers requests for the addresses.
 	Quiet bool
@@ -120,11 +121,11 @@ type On struct {
 // Verdict is the state of the pair.
 type Verdict struct {
 	State State
-	// Text is the first of Lines. There is one line for each kind of state, the worst first.
+	// Text is the first entry in Lines. There is one line for each kind of state, the worst first.
 	Text  string
 	Lines []string
-	// Served is set if every virtual address is held and every service has enough real servers. By
-	// names the masters.
+	// Served is set if every virtual address is held and every service has enough real servers. The field By lists the
+	// masters.
 	Served bool
 	By     []string
 	// Remedy is the first step towards a better state, or empty.
@@ -199,7 +200,7 @@ func (f Facts) silent(n Node) bool { return !n.Here && f.Now.Sub(n.Heard) > f.Si
 type finding struct {
 	state State
 	text  string
-	// holder is the master if it has the addresses although clients are not served, or may reach another station.
+	// holder names the master if it holds the addresses, but clients are not served or might reach another station.
 	holder string
 }
 
@@ -273,7 +274,8 @@ func (f Facts) compare(r Router, masters []On) (State, string) {
 	return best, serving + ", but " + strings.Join(why, ", ")
 }
 
-// deaf returns the state on this node if it receives neither adverts nor messages from another node.
+// deaf reports whether this node receives neither adverts nor messages from another node. If so, it also returns the
+// router's state on this node.
 func (f Facts) deaf(r Router) (here On, deaf bool) {
 	for _, on := range r.On {
 		if n, known := f.node(on.Node); on.Deaf {
@@ -285,8 +287,8 @@ func (f Facts) deaf(r Router) (here On, deaf bool) {
 	return here, deaf
 }
 
-// standby reports whether a node could take over, and if not, why. The services in unserved do not
-// count: the master does not serve them either.
+// standby reports whether a node could take over, and if not, why. The services in the list unserved do not count,
+// because the master does not serve them either.
 func (f Facts) standby(on On, unserved []string) (State, string) {
 	n, known := f.node(on.Node)
 	fewer := slices.DeleteFunc(slices.Clone(n.Unserved), func(s string) bool { return slices.Contains(unserved, s) })
@@ -337,13 +339,14 @@ func (n Node) inMaintenance() string {
 	return fmt.Sprintf("%s is in maintenance (%s)", n.Name, n.Reason)
 }
 
-// beginnings has the first words of a line of the verdict.
+// beginnings maps a state to the first words of its line in the verdict.
 var beginnings = map[State]string{
 	OK: "OK", Differs: "Redundant with a difference", Unknown: "Unknown whether another node can take over",
 	NotRedundant: "Not redundant", TwoMasters: "Two masters", CutOff: "Cut off",
 }
 
-// sentence returns the line of the verdict for some virtual routers. If named is true, it has their names.
+// sentence returns the line of the verdict for some virtual routers. If the argument named is true, the line includes
+// the routers' names.
 func (g finding) sentence(routers []Router, named bool) string {
 	addresses := list(lists.Map(routers, func(r Router) string { return r.Address }))
 	switch {

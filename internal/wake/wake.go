@@ -35,8 +35,8 @@ func Retry(ctx context.Context, log *slog.Logger, what string, run func(context.
 // LastError is the error of the last attempt at something that is repeated. It is empty after a success.
 type LastError string
 
-// Record records the result of an attempt. It reports whether it is a different error than the last one, so that the caller can
-// log each error once.
+// Record records the result of an attempt. It reports whether err is an error that differs from the last one, so that
+// the caller can log each error once.
 func (e *LastError) Record(err error) (isNew bool) {
 	before := *e
 	if *e = ""; err != nil {

@@ -35,7 +35,7 @@ func Handler(node Node) http.Handler {
 		s, err := node.Status(r.Context())
 		for i := range s.Routers {
 			for j := range s.Routers[i].Trackers {
-				s.Routers[i].Trackers[j].Target = "" // it depends on options that may be secret
+				s.Routers[i].Trackers[j].Target = "" // the target is derived from options that might be secret
 			}
 		}
 		return s, err
@@ -48,7 +48,7 @@ func Handler(node Node) http.Handler {
 	mux.HandleFunc("GET /status", read(slots, false, status, sendJSON))
 	mux.HandleFunc("GET /events", read(slots, false, func(r *http.Request) (control.EventsResult, error) {
 		request, err := control.ParseEventsRequest(r.URL.Query())
-		request.Wait, request.Others = 0, false // do not occupy a slot, or other directors
+		request.Wait, request.Others = 0, false // do not hold a slot while waiting, and do not query other directors
 		if err != nil {
 			return control.EventsResult{}, err
 		}
@@ -71,8 +71,8 @@ func Handler(node Node) http.Handler {
 	return mux
 }
 
-// read answers a request with the result of get. patient requests wait for their turn, because a load balancer
-// would take a refusal for a dead node.
+// read answers a request with the result of the function get. If patient is set, a request waits for a free slot,
+// because a load balancer would mistake a refusal for a dead node.
 func read[T any](slots *semaphore.Weighted, patient bool, get func(*http.Request) (T, error), answer func(http.ResponseWriter, *http.Request, T)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if !slots.TryAcquire(1) {
@@ -85,7 +85,7 @@ func read[T any](slots *semaphore.Weighted, patient bool, get func(*http.Request
 			}
 		}
 		result, err := get(r)
-		slots.Release(1) // release it first: a client that does not read must not block others
+		slots.Release(1) // release the slot before answering: a client that does not read must not block others
 		switch {
 		case errors.Is(err, control.ErrInvalid):
 			http.Error(w, err.Error(), http.StatusBadRequest)

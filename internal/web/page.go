@@ -18,7 +18,8 @@ var style string
 //go:embed page.js
 var script string
 
-// page is page.html with the style and the script inside. policy allows only these two, and requests to this server.
+// page is page.html with the style and the script inside. policy is its Content-Security-Policy, which allows only that
+// style, that script, and requests to this server.
 var page, policy = func() ([]byte, string) {
 	whole := strings.NewReplacer(
 		`<link rel="stylesheet" href="page.css">`, "<style>"+style+"</style>",
