@@ -34,8 +34,8 @@ func (t Table) search(key ServiceKey) int {
 	return i
 }
 
-// Replace overwrites the services of t that have the same keys as the given ones, and returns those
-// that have changed. It ignores given services that are not in t. Both tables must be canonical.
+// Replace overwrites each service in t with the given service that has the same key, and returns the services that have
+// changed. It ignores given services that are not in t. Both tables must be canonical.
 func (t Table) Replace(services Table) (changed Table) {
 	for _, s := range services {
 		if i := t.search(s.Key); i < len(t) && t[i].Key == s.Key && !same(&t[i], &s) {

@@ -43,13 +43,13 @@ var DefaultSyncGroup = netip.AddrFrom4([4]byte{224, 0, 0, 81})
 // SyncDaemon is one of the kernel's two daemons that synchronise the connections of directors.
 type SyncDaemon struct {
 	Role      SyncRole   `json:"role"`
-	Interface string     `json:"interface"` // for the messages; it needs an address
+	Interface string     `json:"interface"` // carries the sync messages; must have an address
 	ID        uint8      `json:"id"`        // a daemon ignores messages with a different ID
 	Group     netip.Addr `json:"group"`     // default: DefaultSyncGroup
 	Port      uint16     `json:"port"`      // UDP port; default: DefaultSyncPort
 	TTL       uint8      `json:"ttl"`       // default: DefaultSyncTTL
-	// MaxLen is the maximum length of a message in bytes. Zero means as much as the MTU of the
-	// interface allows. If the desired daemon has zero, Same ignores MaxLen.
+	// MaxLen is the maximum length of a message in bytes. Zero means as much as the MTU of the interface allows. If
+	// MaxLen is zero in the desired daemon, the method Same ignores it.
 	MaxLen uint16 `json:"max_len,omitempty"`
 }
 
@@ -96,9 +96,9 @@ type SyncResult struct {
 	Live    []SyncDaemon // the running daemons after the last change
 }
 
-// ReconcileSync starts and stops daemons until the desired ones are running. It never restarts a daemon
-// that already matches, and never stops one for which owned returns false: if such a daemon prevents
-// the start of a desired one, that is a failure. It returns an error only if the daemons cannot be read.
+// ReconcileSync starts and stops daemons until the desired ones are running. It never restarts a daemon that already
+// matches, and never stops one for which the function owned returns false. If such a foreign daemon prevents the start
+// of a desired one, the result lists a failure. ReconcileSync returns an error only if the daemons cannot be read.
 func ReconcileSync(ctx context.Context, h SyncHandle, desired []SyncDaemon, owned func(SyncDaemon) bool) (SyncResult, error) {
 	var result SyncResult
 	live, err := h.SyncDaemons(ctx)
@@ -146,14 +146,14 @@ func ReconcileSync(ctx context.Context, h SyncHandle, desired []SyncDaemon, owne
 // SyncSetting is a kernel parameter in net/ipv4/vs for the synchronisation of connections.
 type SyncSetting struct{ Name, Value string }
 
-// SyncSettings returns the kernel parameters for the synchronisation of connections. The kernel sends an
-// active connection again after refresh, with up to retries repetitions in between. The argument queue
-// limits the number of waiting messages. Zero keeps the kernel's default.
+// SyncSettings returns the kernel parameters for the synchronisation of connections. The argument refresh is the time
+// after which the kernel sends an active connection again. The argument retries limits the repetitions in between. The
+// argument queue limits the number of waiting messages; zero keeps the kernel's default limit.
 func SyncSettings(refresh time.Duration, retries uint8, queue uint32) []SyncSetting {
 	settings := []SyncSetting{
 		{"sync_version", "1"},
-		// Synchronise by time, not by the number of packets: the kernel sends each connection as
-		// soon as it is established, and one with little traffic as often as others.
+		// Synchronise by time, not by the number of packets: the kernel then sends each connection as soon as it is
+		// established, and sends quiet connections as often as busy ones.
 		{"sync_threshold", "0 0"},
 		{"sync_refresh_period", strconv.Itoa(int(refresh / time.Second))},
 		{"sync_retries", strconv.Itoa(int(retries))},
@@ -171,8 +171,8 @@ func SyncSettings(refresh time.Duration, retries uint8, queue uint32) []SyncSett
 // SyncBacklog is the amount of data in the sockets of the synchronisation daemons.
 type SyncBacklog struct {
 	Sockets int // number of sockets
-	// Unsent and Unread are the bytes that wait to be sent, and to be read by the backup daemon.
+	// Unsent counts the bytes that wait to be sent. Unread counts the bytes that the backup daemon has not read yet.
 	Unsent, Unread uint64
-	// Lost is the number of messages dropped since the daemon started because the socket was full.
+	// Lost counts the messages that were dropped because the socket was full. The count starts with the daemon.
 	Lost uint64
 }

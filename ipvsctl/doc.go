@@ -5,6 +5,6 @@
 // and never deletes a service that the caller does not own. Plan computes the differences without
 // applying them. ReconcileSync does the same for the daemons that synchronise connections.
 //
-// The package has no state, clock or sockets of its own. It accesses the table through a Handle:
-// package ipvsnl implements it for the kernel, package ipvstest in memory for tests.
+// The package has no state, clock or sockets of its own. It accesses the table through a Handle: package ipvsnl
+// implements one for the kernel, and package ipvstest implements one in memory for tests.
 package ipvsctl

@@ -13,9 +13,9 @@ type Handle interface {
 	// ReadServices returns the services with the given keys, sorted. It skips services that do not exist.
 	ReadServices(ctx context.Context, keys []ServiceKey) (LiveTable, error)
 
-	// Apply executes the operations in order, and continues after a failure. It returns nil if
-	// all have succeeded, else a slice with one entry for each operation, which is nil if that
-	// operation has succeeded. The errors wrap those of this package.
+	// Apply executes the operations in order, and continues after a failure. It returns nil if all operations have
+	// succeeded. Otherwise it returns one entry for each operation, with nil for a success. The errors wrap this
+	// package's error values.
 	Apply(ctx context.Context, ops []Op) []error
 
 	// Close releases the handle. It does not change the table.
@@ -35,7 +35,7 @@ var (
 	// ErrNoModule: the kernel has no scheduler or persistence engine with this name, and no module
 	// for it.
 	ErrNoModule = errors.New("no such scheduler or persistence engine")
-	// ErrNoTunnel: the kernel ignored the encapsulation of a destination, because it does not know it.
+	// ErrNoTunnel: the kernel does not know a destination's encapsulation, and has ignored it.
 	ErrNoTunnel = errors.New("this kernel does not support the tunnel type or its checksum")
 	// ErrInvalid: the kernel rejects the combination of values.
 	ErrInvalid = errors.New("rejected as invalid")
@@ -44,6 +44,6 @@ var (
 	// ErrOutcomeUnknown: the operation was sent, but the kernel's answer was lost. Read the table
 	// to find out whether it was executed.
 	ErrOutcomeUnknown = errors.New("outcome unknown")
-	// ErrNotTaken: the kernel reported success, but the table does not have the change.
+	// ErrNotTaken: the kernel reported success, but the table does not show the change.
 	ErrNotTaken = errors.New("the kernel reported success, but has not applied it")
 )

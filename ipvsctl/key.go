@@ -146,7 +146,7 @@ func (k ServiceKey) Compare(o ServiceKey) int {
 // DestKey identifies a destination (real server) within its service.
 type DestKey struct {
 	Address netip.Addr
-	Port    uint16 // zero keeps the port of the packet; only for firewall-mark services or for every port
+	Port    uint16 // zero keeps the port of the packet; only in firewall-mark services and services with port 0
 }
 
 // String returns "198.51.100.1:8080".

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Stats has the counters of a service or destination since it was added or its counters were reset,
-// and the kernel's estimates of the current rates.
+// Stats holds the counters of a service or destination since it was added or its counters were reset, and the kernel's
+// estimates of the current rates.
 type Stats struct {
 	Conns                             uint64
 	InPackets, OutPackets             uint64
@@ -17,8 +17,8 @@ type Stats struct {
 	InBytesPerSec, OutBytesPerSec     uint64
 }
 
-// LiveService is a service in the kernel's table. Its destinations are in Dests. Those of the embedded
-// Service are nil.
+// LiveService is a service in the kernel's table. Its destinations are in Dests. The field Dests of the embedded
+// Service is nil.
 type LiveService struct {
 	Service
 	Stats Stats
@@ -99,7 +99,7 @@ func compareLiveDests(a, b LiveDest) int       { return a.Key.Compare(b.Key) }
 type Connection struct {
 	Protocol Protocol       // zero for a persistence template by firewall mark
 	Client   netip.AddrPort // with port 0 in a persistence template
-	Virtual  netip.AddrPort // the address of the service; a template by firewall mark has the mark as address
+	Virtual  netip.AddrPort // the address of the service; in a template by firewall mark, the address is the mark
 	Dest     netip.AddrPort // the real server
 	State    string         // as the kernel names it, such as "ESTABLISHED"
 	Expires  time.Duration  // time until the entry is deleted unless a packet arrives, in whole seconds
@@ -107,6 +107,6 @@ type Connection struct {
 	Learned bool
 }
 
-// Template reports whether the entry is a persistence template: not a connection, but the real server
-// of a persistent client.
+// Template reports whether the entry is a persistence template. A template is not a connection: it records the real
+// server of a persistent client.
 func (c Connection) Template() bool { return c.Client.Port() == 0 }

@@ -2,9 +2,9 @@ package ipvsctl
 
 import "iter"
 
-// pairs iterates over two lists that are sorted by key. It yields each key once, with the first entry of
-// each list, or nil if the list has none. Further entries with the same key are skipped: the kernel may
-// list an entry twice, and the second one must not look like an undesired one.
+// pairs iterates over two lists that are sorted by key. For each key it yields the first matching entry of each list,
+// or nil for a list that lacks the key. Further entries with the same key are skipped, because the kernel might list an
+// entry twice, and the duplicate must not look like an undesired entry.
 func pairs[A, B, K any](a []A, b []B, keyOfA func(*A) K, keyOfB func(*B) K, compare func(K, K) int) iter.Seq2[*A, *B] {
 	return func(yield func(*A, *B) bool) {
 		for len(a) > 0 || len(b) > 0 {

@@ -1,14 +1,13 @@
 package ipvsctl
 
-// Plan returns the operations that turn actual into desired, in the order in which they must be
+// Plan returns the operations that turn the actual table into the desired one, in the order in which they must be
 // executed. It has no side effects.
 //
-// If a desired service exists, Plan updates it in place, and never deletes and adds it again. It deletes
-// a service that is not desired only if owned returns true for its key. If owned is nil, it deletes no
-// service. All additions and updates come before the deletions. Deleting a service also deletes its
-// destinations.
+// If a desired service exists, Plan updates it in place, and never deletes and adds it again. It deletes a service that
+// is not desired only if the function owned returns true for its key. If owned is nil, it deletes no service. All
+// additions and updates come before the deletions. Deleting a service also deletes its destinations.
 //
-// The table must pass Validate. If it has several entries with the same key, Plan uses the first one.
+// The desired table must pass Validate. If it has several entries with the same key, Plan uses the first one.
 func Plan(desired Table, actual LiveTable, owned func(ServiceKey) bool) []Op {
 	return plan(desired.Canonical(), actual, owned)
 }
@@ -46,7 +45,8 @@ func Foreign(desired Table, actual LiveTable, owned func(ServiceKey) bool) []Ser
 	return foreign
 }
 
-// growth returns how many more objects desired has than actual: about the number of additions.
+// growth returns how many more objects the desired table contains than the actual one. This estimates the number of
+// additions.
 func growth(desired Table, actual LiveTable) int {
 	n := len(desired) - len(actual)
 	for i := range desired {

@@ -39,9 +39,9 @@ func (r Result) Err() error {
 	return errors.Join(lists.Map(r.Failed, func(f OpError) error { return f })...)
 }
 
-// Reconcile reads the table, applies the operations of Plan, and reads back what it changed. It returns
-// an error only if the table cannot be read; the Result then has the operations so far. A failed operation
-// does not stop the others. It is in Result.Failed, and the next Reconcile tries it again.
+// Reconcile reads the table, applies the operations of Plan, and reads back what it changed. It returns an error only
+// if the table cannot be read; the Result then lists the operations so far. A failed operation does not stop the
+// others. It is listed in Result.Failed, and the next Reconcile tries it again.
 func (r *Reconciler) Reconcile(ctx context.Context, desired Table, owned func(ServiceKey) bool) (Result, error) {
 	return r.reconcile(ctx, desired, owned, r.handle.Read)
 }
@@ -53,8 +53,8 @@ func (r *Reconciler) Load(ctx context.Context, desired Table, owned func(Service
 	return r.Reconcile(ctx, desired, owned)
 }
 
-// ReconcileServices is like Reconcile, but reads and changes only the services with the given keys. Keys
-// and desired must be sorted.
+// ReconcileServices is like Reconcile, but reads and changes only the services with the given keys. The keys and the
+// desired table must be sorted.
 func (r *Reconciler) ReconcileServices(ctx context.Context, desired Table, keys []ServiceKey, owned func(ServiceKey) bool) (Result, error) {
 	read := func(ctx context.Context) (LiveTable, error) { return r.handle.ReadServices(ctx, keys) }
 	return r.reconcile(ctx, desired.Of(keys), owned, read)
@@ -85,8 +85,8 @@ func (r *Reconciler) reconcile(ctx context.Context, desired Table, owned func(Se
 	return result, nil
 }
 
-// readBack returns the table after the operations. It reads the changed services, or the whole table if most of it was
-// changed, or if another program has changed it.
+// readBack returns the table after the operations. It normally reads only the changed services. It reads the whole
+// table if most services were changed, or if another program has changed the table.
 func (r *Reconciler) readBack(ctx context.Context, desired Table, before LiveTable, ops []Op, errs []error, read func(context.Context) (LiveTable, error)) (live LiveTable, err error) {
 	keys := touched(ops)
 	if stale(ops, errs) || 2*len(keys) > len(before) {
@@ -109,9 +109,9 @@ func (r *Reconciler) readBack(ctx context.Context, desired Table, before LiveTab
 	return live, err
 }
 
-// missing returns the keys of the desired services that a list lacks. They may exist even so: the kernel lists the
-// services in parts, and counts its position in a hash table that all network namespaces share. So while a container
-// deletes its services, every list may skip some of ours.
+// missing returns the keys of the desired services that a list lacks. These services might still exist. The kernel
+// lists services in parts, and resumes by position in a hash table that all network namespaces share. So while a
+// container deletes its services, any listing might skip some of our services.
 func missing(desired Table, listed LiveTable) (keys []ServiceKey) {
 	for want, got := range servicePairs(desired, listed) {
 		if got == nil {
@@ -146,8 +146,8 @@ func stale(ops []Op, errs []error) bool {
 	return false
 }
 
-// failures returns an OpError for each operation in rest, which is still necessary. The causes are
-// the errors of the previous attempt, and live is the table after that attempt.
+// failures returns an OpError for each operation in the list rest, which holds the operations that are still necessary.
+// The causes are the errors of the previous attempt. The argument live is the table after that attempt.
 func failures(ops []Op, errs []error, rest []Op, live LiveTable) []OpError {
 	if len(rest) == 0 {
 		return nil

@@ -40,8 +40,9 @@ type Dest struct {
 	Key     DestKey
 	Forward Forward
 	Weight  uint32 // up to MaxWeight; zero means no new connections
-	// A destination with Upper connections gets no new ones until it has fewer than Lower. If Upper is
-	// zero, there is no limit. Lower must not exceed Upper; the default is three quarters of it.
+	// Upper and Lower are connection thresholds. A destination that reaches Upper gets no new connections until it
+	// falls below Lower. If Upper is zero, there is no limit. Lower must not exceed Upper, and defaults to three
+	// quarters of Upper.
 	Upper, Lower uint32
 	Tunnel       Tunnel // requires TUN
 }
@@ -115,7 +116,7 @@ const (
 // SchedFlags are options of a scheduler. Each scheduler defines their meaning.
 type SchedFlags uint8
 
-// The options. Only the schedulers sh and mh use them, and none uses the third one.
+// The options. Only the schedulers sh and mh use them, and neither uses SchedFlag3.
 const (
 	SchedFlag1 SchedFlags = 1 << iota
 	SchedFlag2

@@ -10,9 +10,9 @@ import (
 // Table is the desired state of an IPVS table.
 type Table []Service
 
-// Canonical returns the table in canonical form: sorted by key, with IPv4-mapped addresses as IPv4, with
-// all defaults, and with zero in fields that have no meaning in their context. It does not modify t, and
-// returns t itself if that is canonical.
+// Canonical returns the table in canonical form: sorted by key, with IPv4-mapped addresses as IPv4, with all defaults,
+// and with zero in fields that have no meaning in their context. It does not modify t, and returns t itself if t is
+// already canonical.
 func (t Table) Canonical() Table {
 	if t.isCanonical() {
 		return t
@@ -83,8 +83,8 @@ func (s *Service) isCanonical() bool {
 	return true
 }
 
-// canonical gives a destination without a port the port of its service. If the service has none either, the
-// port stays zero, which means that IPVS keeps the port of each packet.
+// canonical fills in the service's port if the destination has no port. If the service has no port either, the port
+// stays zero, which means that IPVS keeps the port of each packet.
 func (d Dest) canonical(service ServiceKey) Dest {
 	d.Key.Address = d.Key.Address.Unmap()
 	d.Key.Port = cmp.Or(d.Key.Port, service.Port)

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Timeouts has the times after which idle connections are deleted, in whole seconds.
+// Timeouts holds the times after which idle connections are deleted, in whole seconds.
 type Timeouts struct {
 	TCP    time.Duration `json:"tcp,omitempty"`     // established
 	TCPFin time.Duration `json:"tcp_fin,omitempty"` // after a FIN
@@ -29,7 +29,7 @@ type HeldTimeouts struct {
 	Set     Timeouts `json:"set"`
 }
 
-// Plan returns the timeouts to set, and the record afterwards. A timeout that is no longer desired gets its
+// Plan returns the timeouts to set, and the updated record. A timeout that is no longer desired is restored to its
 // original value, unless another program has changed it in the meantime.
 func (h HeldTimeouts) Plan(desired, live Timeouts) (set Timeouts, held HeldTimeouts) {
 	held = h
@@ -52,8 +52,8 @@ func (h HeldTimeouts) Plan(desired, live Timeouts) (set Timeouts, held HeldTimeo
 	return set, held
 }
 
-// KeepTimeouts sets the desired timeouts, reads them back, and returns those that it had to change. It
-// calls keep to save the record before it changes a timeout, and again after it has restored one.
+// KeepTimeouts sets the desired timeouts, reads them back, and returns those that it had to change. The function keep
+// must save the record. It is called before a timeout is changed, and again after a timeout was restored.
 func KeepTimeouts(ctx context.Context, h TimeoutHandle, held HeldTimeouts, desired Timeouts, keep func(HeldTimeouts) error) (Timeouts, error) {
 	live, err := h.Timeouts(ctx)
 	if err != nil {

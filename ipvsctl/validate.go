@@ -12,8 +12,8 @@ const (
 	maxPersistence = 31 * 24 * time.Hour
 )
 
-// Validate returns an error for each setting that the kernel would reject, or accept without effect. They
-// are joined in the order of the table, and each names its service or destination.
+// Validate returns an error for each setting that the kernel would reject, or accept without effect. The errors are
+// joined in the order of the table, and each names its service or destination.
 func (t Table) Validate() error {
 	var errs []error
 	seen := make(map[ServiceKey]bool, len(t))
@@ -102,7 +102,7 @@ func validateName(what, name string) error {
 	return nil
 }
 
-// flagless has the kernel's schedulers without flags.
+// flagless is the set of kernel schedulers that take no flags.
 var flagless = map[string]bool{
 	"rr": true, "wrr": true, "lc": true, "wlc": true, "lblc": true, "lblcr": true, "dh": true,
 	"sed": true, "nq": true, "fo": true, "ovf": true, "twos": true, "none": true,
@@ -158,5 +158,5 @@ func (d *Dest) validate(service ServiceKey, duplicate bool) (p problems) {
 	return p
 }
 
-// tunnelFlags has the flags that each encapsulation supports.
+// tunnelFlags maps each encapsulation to the flags that it supports.
 var tunnelFlags = [...]TunnelFlags{GUE: TunnelChecksum | TunnelRemoteChecksum, GRE: TunnelChecksum}

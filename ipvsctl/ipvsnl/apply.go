@@ -63,14 +63,14 @@ func (l *link) apply(ctx context.Context, ops []ipvsctl.Op, errs []error) error 
 	return nil
 }
 
-// batch has the requests of one send.
+// batch holds the requests that are sent in one system call.
 type batch struct {
 	indices  []int // of the operations
 	requests messages
 }
 
-// encode encodes the operations in another goroutine, so that one batch is encoded while the kernel executes
-// the previous one. It sets the error of operations that cannot be encoded. The returned function stops it.
+// encode encodes the operations in another goroutine, so that one batch is encoded while the kernel executes the
+// previous one. It sets the error of operations that cannot be encoded. The returned function stops the goroutine.
 func (l *link) encode(ops []ipvsctl.Op, errs []error) (<-chan *batch, func()) {
 	batches, stop := make(chan *batch), make(chan struct{})
 	var done sync.WaitGroup
@@ -100,8 +100,8 @@ func (l *link) encode(ops []ipvsctl.Op, errs []error) (<-chan *batch, func()) {
 // arrives.
 const firstBatch = 100
 
-// fill encodes operations from index begin, until the batch has most requests or about maxBytes bytes. It
-// returns the index of the next operation.
+// fill encodes operations, starting with ops[begin], until the batch is full. The argument most limits the number of
+// requests, and maxBytes roughly limits their total size. fill returns the index of the next operation.
 func (b *batch) fill(ops []ipvsctl.Op, errs []error, begin, most, maxBytes int) (end int) {
 	const longest = 1024 // more than any request
 	b.indices = b.indices[:0]
@@ -116,8 +116,8 @@ func (b *batch) fill(ops []ipvsctl.Op, errs []error, begin, most, maxBytes int) 
 	return end
 }
 
-// familyGone reports whether the netlink family has disappeared or has a new number. It asks the kernel only
-// if one of the verdicts may mean that.
+// familyGone reports whether the netlink family has disappeared or has a new number. It asks the kernel only if one of
+// the verdicts might mean that.
 func (l *link) familyGone(ctx context.Context, verdicts []error) (bool, error) {
 	if !slices.ContainsFunc(verdicts, func(v error) bool { return errors.Is(v, syscall.ENOENT) }) {
 		return false, nil

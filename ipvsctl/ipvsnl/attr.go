@@ -72,7 +72,7 @@ const (
 	dstTunnelFlags     = 15 // u16
 )
 
-// Attributes of statistics. In the 64-bit form all are u64. In the other one only the bytes are u64, and the
+// Attributes of statistics. In the 64-bit form all are u64. In the 32-bit form only the byte counters are u64, and the
 // rest are u32.
 const (
 	statConns = iota + 1

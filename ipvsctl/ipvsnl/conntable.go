@@ -17,19 +17,20 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// connTable has the connection table of the calling thread's network namespace, with the origin of each entry.
-// The kernel has no other interface for it.
+// connTable is the file that lists the IPVS connections in the calling thread's network namespace, with the origin of
+// each entry. The kernel offers no other interface for this table.
 const connTable = "/proc/thread-self/net/ip_vs_conn_sync"
 
-// Connections calls fn with each entry of the connection table of the process's network namespace, until fn
-// returns false or ctx ends. Reading a million connections takes minutes, because the kernel searches its table
-// from the beginning for each page of text, so set a time limit. Connections that open or close in the meantime
-// may be missing or appear twice.
+// Connections calls fn with each entry of the connection table of the process's network namespace, until fn returns
+// false or ctx ends. Set a time limit: reading a million connections takes minutes, because the kernel searches its
+// table from the beginning for each page of text. Connections that open or close in the meantime may be missing or
+// appear twice.
 func Connections(ctx context.Context, fn func(ipvsctl.Connection) bool) error {
 	return readText(connTable, "the connection table", func(r io.Reader) error { return readConnections(ctx, r, fn) })
 }
 
-// readText calls read with a file of IPVS in /proc, which is missing until the module is loaded.
+// readText opens an IPVS file in /proc and passes it to the function read. The file is missing until the module is
+// loaded.
 func readText(path, what string, read func(io.Reader) error) error {
 	f, err := os.Open(path)
 	if err == nil {

@@ -19,8 +19,8 @@ var errTruncated = errors.New("the reply of the kernel is truncated")
 // attributes is an encoded sequence of attributes.
 type attributes []byte
 
-// each calls fn with every attribute. An error of fn is returned with the number of the attribute. Each
-// attribute takes at least four bytes, so the loop terminates for any input.
+// each calls fn with every attribute. If fn fails, the returned error includes the attribute's number. Each attribute
+// takes at least four bytes, so the loop terminates for any input.
 func (a attributes) each(what string, fn func(typ uint16, v value) error) error {
 	const flags = nested | 1<<14
 	for len(a) > 0 {
@@ -115,8 +115,8 @@ func eachNested(message []byte, typ uint16, what string, fn func(typ uint16, v v
 	return inner.each(what, fn)
 }
 
-// rawService collects the attributes of a service. They have to be complete before the address can be decoded,
-// because its format depends on the family.
+// rawService collects the attributes of a service. All attributes must be read before the address can be decoded,
+// because the address format depends on the family.
 type rawService struct {
 	live                 ipvsctl.LiveService
 	af, protocol, port   uint16

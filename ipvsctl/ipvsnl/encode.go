@@ -12,9 +12,9 @@ import (
 // nested is the flag of an attribute that contains other attributes.
 const nested = 1 << 15
 
-// buffer has the encoded requests of a whole batch. An encoder that allocates memory for each attribute takes
-// longer than the kernel needs for the request. For the same reason, each attribute with a fixed length is
-// appended in one step, including its padding to a multiple of four bytes.
+// buffer holds the encoded requests of a whole batch. Allocating memory for each attribute would take longer than the
+// kernel needs to execute the request. For the same reason, each attribute with a fixed length is appended in one step,
+// including its padding to a multiple of four bytes.
 type buffer []byte
 
 func (b *buffer) attr(typ uint16, data ...byte) {
@@ -105,7 +105,7 @@ func newRequest(cmd uint8) (b buffer) {
 	return b
 }
 
-// commands has the netlink command of each operation.
+// commands maps each kind of operation to its netlink command.
 var commands = [...]uint8{
 	ipvsctl.AddService:    cmdNewService,
 	ipvsctl.UpdateService: cmdSetService,
@@ -115,7 +115,7 @@ var commands = [...]uint8{
 	ipvsctl.DeleteDest:    cmdDelDest,
 }
 
-// op appends the request for an operation. After an error it has appended nothing.
+// op appends the request for an operation. If it fails, it appends nothing.
 func (b *buffer) op(op *ipvsctl.Op) error {
 	if op.Kind < ipvsctl.AddService || int(op.Kind) >= len(commands) {
 		return fmt.Errorf("%w: unknown kind of operation %d", ipvsctl.ErrInvalid, op.Kind)
@@ -200,8 +200,7 @@ func flagsOf(s *ipvsctl.Service) uint32 {
 	return flags
 }
 
-// netmask appends the netmask of persistence. The kernel requires it even without persistence, and rejects 0 for
-// IPv6.
+// netmask appends the persistence netmask. The kernel requires it even without persistence, and rejects 0 for IPv6.
 func (b *buffer) netmask(s *ipvsctl.Service) {
 	limit := prefixLimit(s.Key)
 	prefix := s.PersistencePrefix

@@ -7,7 +7,7 @@ import (
 	"io"
 )
 
-// tableText has the IPVS table of the calling thread's network namespace as text.
+// tableText is the file that shows the IPVS table of the calling thread's network namespace as text.
 const tableText = "/proc/thread-self/net/ip_vs"
 
 // Fingerprint returns a hash of the IPVS table of the process's network namespace. It covers services with their
@@ -25,7 +25,7 @@ func Fingerprint() (sum uint64, err error) {
 func fingerprint(r io.Reader) (uint64, error) {
 	hash := fnv.New64a()
 	lines := bufio.NewScanner(r)
-	lines.Scan() // skip the heading: it has the size of the connection table, which newer kernels change at any time
+	lines.Scan() // skip the heading: it shows the size of the connection table, which newer kernels change at any time
 	for lines.Scan() {
 		line := bytes.TrimSpace(lines.Bytes())
 		if bytes.HasPrefix(line, []byte("->")) {

@@ -73,9 +73,9 @@ func (h *Handle) drop() error {
 	return err
 }
 
-// transact calls fn with a link that has the current number of the netlink family. It discards the link after any
-// error that is not a verdict of the kernel. It also does so after a cancellation, which may still change the
-// deadline of the socket.
+// transact calls fn with a link that has the current number of the netlink family. It discards the link after any error
+// that is not a verdict of the kernel. It also discards the link after ctx has ended, because the cancellation might
+// still change the socket's deadline.
 func (h *Handle) transact(ctx context.Context, fn func(*link) error) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -140,7 +140,7 @@ func (h *Handle) read(ctx context.Context, find func(*link) (ipvsctl.LiveTable, 
 }
 
 // If more than listFrom services are requested, ReadServices reads the list of all services instead of each one
-// separately. Before a takeover, the table has none of them, so the list is short.
+// separately. Before a takeover, the table contains none of the requested services, so the list is short.
 const listFrom = 200
 
 // list reads all services without their destinations.
@@ -183,8 +183,8 @@ func (l *link) find(ctx context.Context, keys []ipvsctl.ServiceKey) (ipvsctl.Liv
 	return found, nil
 }
 
-// addDests reads the destinations of each service. The kernel only lists the destinations of one service, and one
-// list at a time on a socket.
+// addDests reads the destinations of each service. One request lists the destinations of only one service, and a socket
+// handles only one such request at a time.
 func (l *link) addDests(ctx context.Context, table ipvsctl.LiveTable) error {
 	var b buffer
 	for i := range table {
@@ -202,9 +202,9 @@ func (l *link) addDests(ctx context.Context, table ipvsctl.LiveTable) error {
 	return nil
 }
 
-// loadModule loads ip_vs with the program that the kernel itself uses. Since Linux 5.15 the kernel does so when a
-// program asks for the netlink family. If loading fails, for example in a container, the family stays missing, and
-// the error about that has a remedy.
+// loadModule loads ip_vs with the program that the kernel itself uses. Since Linux 5.15 the kernel loads the module by
+// itself when a program asks for the netlink family. If loading fails, for example in a container, the family stays
+// missing, and the resulting error includes a remedy.
 func loadModule(ctx context.Context) {
 	modprobe, err := os.ReadFile("/proc/sys/kernel/modprobe")
 	if err != nil {

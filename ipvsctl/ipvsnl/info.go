@@ -92,7 +92,7 @@ func (h *Handle) Zero(ctx context.Context, key ipvsctl.ServiceKey) error {
 	})
 }
 
-// get sends a request whose reply has top-level attributes, and calls take with each of them.
+// get sends a request, and calls the function take with each top-level attribute of the reply.
 func (h *Handle) get(ctx context.Context, doing string, cmd uint8, take func(uint16, value) error) error {
 	return h.transact(ctx, func(l *link) error {
 		answers, err := l.ask(ctx, 0, newRequest(cmd))

@@ -23,9 +23,8 @@ const (
 	// load the module of its scheduler.
 	patience = 10 * time.Second
 
-	// socketBuffer is the requested buffer size in both directions. The kernel charges about
-	// 1 KiB for each verdict that waits to be read, so with the default of
-	// 208 KiB a batch of 400 failing requests loses some.
+	// socketBuffer is the requested buffer size in both directions. The kernel charges about 1 KiB for each verdict
+	// that waits to be read, so with the default of 208 KiB a batch of 400 failing requests loses some verdicts.
 	socketBuffer = 4 << 20
 	verdictCost  = 1100
 
@@ -109,11 +108,12 @@ func newLink(w wire) *link {
 	return l
 }
 
-// limit applies the time limit patience and ctx to all operations of the socket, until the returned function is called.
+// limit makes all socket operations fail when ctx ends, or when the timeout in the constant patience expires. Calling
+// the returned function stops it from watching ctx.
 func (l *link) limit(ctx context.Context) (end func() bool, err error) {
 	end = context.AfterFunc(ctx, func() { _ = l.conn.SetDeadline(time.Unix(1, 0)) })
 	err = l.conn.SetDeadline(time.Now().Add(patience))
-	// If ctx has ended, this call may have overwritten the deadline that ended all operations.
+	// If ctx has ended, this call might have overwritten the expired deadline that aborts all operations.
 	if err = cmp.Or(err, ctx.Err()); err != nil {
 		end()
 		return nil, err
@@ -121,7 +121,7 @@ func (l *link) limit(ctx context.Context) (end func() bool, err error) {
 	return end, nil
 }
 
-// resolve reads the number of the netlink family. It changes when the module is loaded again. This request makes
+// resolve reads the number of the netlink family. The number changes when the module is reloaded. This request makes
 // the kernel load the module if possible, from Linux 5.15 on.
 func (l *link) resolve(ctx context.Context) error {
 	end, err := l.limit(ctx)
@@ -174,7 +174,7 @@ func (l *link) ask(ctx context.Context, flags netlink.HeaderFlags, data []byte) 
 
 // send sends the requests in one system call, and stores the kernel's verdict on each of them, nil for success. The
 // kernel executes them in order, continues after a failure, and reports each failure with the sequence number of the
-// request. It acknowledges only the last one. After an error, some verdicts are missing.
+// request. It acknowledges only the last request. If send returns an error, some verdicts are missing.
 func (l *link) send(ctx context.Context, requests *messages, verdicts []error) error {
 	end, err := l.limit(ctx)
 	if err != nil {
@@ -221,7 +221,7 @@ func isVerdict(err error) (*netlink.OpError, bool) {
 	return op, ok
 }
 
-// messages has the encoded requests of one send.
+// messages holds the encoded requests that are sent in one system call.
 type messages struct {
 	bytes  buffer
 	starts []int // offset of each request
@@ -242,7 +242,7 @@ func (m *messages) add(write func(*buffer) error) error {
 	return nil
 }
 
-// setHeaders writes the headers. The sequence numbers start at first, and only the last request asks for an
+// setHeaders writes the headers. The argument first is the first sequence number. Only the last request asks for an
 // acknowledgement.
 func (m *messages) setHeaders(family uint16, first uint32) {
 	end := len(m.bytes)

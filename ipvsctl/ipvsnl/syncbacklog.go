@@ -22,7 +22,8 @@ func ReadSyncBacklog(port uint16) (ipvsctl.SyncBacklog, error) {
 	return syncBacklog(f, port)
 }
 
-// syncBacklog parses a list of sockets in the format of proc(5), and sums up those with the port at either end.
+// syncBacklog parses a list of sockets in the format of proc(5), and sums up the sockets whose local or remote port is
+// the given one.
 func syncBacklog(r io.Reader, port uint16) (ipvsctl.SyncBacklog, error) {
 	var sum ipvsctl.SyncBacklog
 	suffix := fmt.Sprintf(":%04X", port)

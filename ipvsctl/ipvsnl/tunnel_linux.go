@@ -13,10 +13,9 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// SupportsTunnel reports whether the kernel's IPVS supports an encapsulation. It stores a destination
-// with this encapsulation in a temporary network namespace and reads it back, because older kernels
-// ignore what they do not support. It changes nothing else, and needs root. If the module ip_vs is not
-// loaded, it loads it.
+// SupportsTunnel reports whether the kernel's IPVS supports an encapsulation. It stores a destination with this
+// encapsulation in a temporary network namespace and reads it back, because older kernels ignore what they do not
+// support. It changes nothing else, and needs root. It loads the module ip_vs if necessary.
 func SupportsTunnel(ctx context.Context, tunnel ipvsctl.Tunnel) (bool, error) {
 	var h *Handle
 	var err error
@@ -26,7 +25,7 @@ func SupportsTunnel(ctx context.Context, tunnel ipvsctl.Tunnel) (bool, error) {
 			err = fmt.Errorf("creating a network namespace: %w", err)
 			return
 		}
-		// While lo is down, the kernel accepts no address of a destination.
+		// While lo is down, the kernel rejects every destination address.
 		lo := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: 1}}
 		if err = netlink.LinkSetUp(lo); err != nil {
 			err = fmt.Errorf("setting lo up in a new network namespace: %w", err)
@@ -41,8 +40,8 @@ func SupportsTunnel(ctx context.Context, tunnel ipvsctl.Tunnel) (bool, error) {
 	return supported, errors.Join(err, h.Close())
 }
 
-// stores reports whether an empty table stores an encapsulation. It leaves the table empty, because the
-// kernel removes a namespace some time after its last user.
+// stores adds a destination with the given encapsulation to an empty table, and reports whether the encapsulation is
+// kept. It then empties the table, because the kernel removes a namespace only some time after its last user is gone.
 func stores(ctx context.Context, h ipvsctl.Handle, tunnel ipvsctl.Tunnel) (bool, error) {
 	address := netip.AddrFrom4([4]byte{192, 0, 2, 1})
 	service := ipvsctl.Service{Key: ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: address, Port: 80}, Scheduler: "none"}

@@ -47,7 +47,7 @@ func (f *Fake) locked(change func()) {
 // Refuse makes an operation fail if fn returns an error for it, until Refuse is called with nil.
 func (f *Fake) Refuse(fn func(ipvsctl.Op) error) { f.locked(func() { f.refuse = fn }) }
 
-// FailReads makes every read fail with err, until it is called with nil.
+// FailReads makes every read fail with err, until FailReads is called with nil.
 func (f *Fake) FailReads(err error) { f.locked(func() { f.readErr = err }) }
 
 // Log returns the operations since the last call of Log, in order, including those that failed.

@@ -11,7 +11,7 @@ import (
 
 // FakeSync is an ipvsctl.SyncHandle in memory.
 type FakeSync struct {
-	// Interfaces has the names of the existing interfaces.
+	// Interfaces lists the names of the existing interfaces.
 	Interfaces []string
 
 	mu      sync.Mutex
@@ -21,7 +21,7 @@ type FakeSync struct {
 
 var _ ipvsctl.SyncHandle = (*FakeSync)(nil)
 
-// Fail makes every call fail with err, until it is called with nil.
+// Fail makes every call fail with err, until Fail is called with nil.
 func (f *FakeSync) Fail(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -56,7 +56,7 @@ func wantSync(t *testing.T, h ipvsctl.SyncHandle, want ...ipvsctl.SyncDaemon) {
 	}
 }
 
-// fullSync returns a daemon without default values.
+// fullSync returns a daemon whose settings differ from the defaults.
 func fullSync(role ipvsctl.SyncRole, ifname string) ipvsctl.SyncDaemon {
 	return ipvsctl.SyncDaemon{
 		Role: role, Interface: ifname, ID: 200, Group: netip.MustParseAddr("239.1.2.3"), Port: 9000, TTL: 3,
