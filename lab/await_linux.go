@@ -92,7 +92,7 @@ func (n *Node) awaitServing(ctx context.Context) error {
 	return n.AwaitPool(ctx, n.cluster.Spec.pool())
 }
 
-// AwaitPool waits until the node's kernel has this number of real servers in each service.
+// AwaitPool waits until each service in the node's kernel contains the given number of real servers.
 func (n *Node) AwaitPool(ctx context.Context, size int) error {
 	return Await(ctx, fmt.Sprintf("%d real servers in every service on %s", size, n.Name), func(ctx context.Context) error {
 		status, err := n.Status(ctx)

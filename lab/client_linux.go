@@ -10,8 +10,8 @@ import (
 // ClientRun is a running client.
 type ClientRun = traffic.Client
 
-// StartClient starts the client of the Spec. It calls watch, which may be nil, for each tick in order; watch must
-// not block.
+// StartClient starts the client of the Spec. The function watch is called for each tick, in order. It may be nil, and
+// must not block.
 func (c *Cluster) StartClient(_ context.Context, watch func(traffic.Tick)) (*ClientRun, error) {
 	client, err := traffic.Start(c.Spec.clientConfig(), c.Node(Client).ns.path(), watch)
 	if err == nil {

@@ -46,7 +46,7 @@ func (s Spec) service(protocol string) (Service, bool) {
 	return lists.Find(s.Services, func(service Service) bool { return service.Protocol == protocol && !service.Stream })
 }
 
-// realPorts returns the ports of the real servers: those of services with Stream, or those of all others.
+// realPorts returns the real servers' ports for the services whose field Stream equals the argument streams.
 func (s Spec) realPorts(streams bool) []uint16 {
 	var ports []uint16
 	for _, service := range s.Services {

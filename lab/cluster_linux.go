@@ -65,8 +65,8 @@ func New(spec Spec, options Options) (*Cluster, error) {
 	return c, nil
 }
 
-// Dir returns the lab's directory, with the configuration and the run directory and logs of each node. Close
-// removes it.
+// Dir returns the lab's directory, which contains the configuration, and each node's run directory and logs. Close
+// removes the directory.
 func (c *Cluster) Dir() string { return c.lease.dir }
 
 // Node returns the node with this name; it panics if there is none.

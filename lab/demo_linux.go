@@ -21,18 +21,18 @@ const demoBound = 110 * time.Second
 // DemoOptions configures a demonstration.
 type DemoOptions struct {
 	Options
-	// Spec is the cluster: at least two directors, and two real servers unless it balances nothing.
+	// Spec is the cluster: at least two directors, and two real servers if the cluster balances load.
 	Spec Spec
 	Out  io.Writer
 	// Kernel is the name of the kernel in the first line.
 	Kernel string
-	// Report gets a report about the demonstration; may be nil.
+	// Report, if not nil, is filled with a report about the demonstration.
 	Report *report.Report
 }
 
 // Demo demonstrates a cluster: the election, and the crash and the return of the master. A pair without real servers
-// also shows a killed process and a planned stop. At the end Demo prints a table of the client's outages. It returns an
-// error if the cluster did not behave as expected, and removes everything.
+// also shows a killed process and a planned stop. At the end Demo prints a table of the client's outages. It always
+// removes the cluster, and returns an error if the cluster did not behave as expected.
 func Demo(ctx context.Context, o DemoOptions) (err error) {
 	if o.Spec.Lab.Directors < 2 || o.Spec.balances() && o.Spec.Lab.RealServers < 2 || o.Spec.Client.UDP == 0 {
 		return errors.New("a demonstration needs two directors, two real servers and UDP requests")
@@ -113,11 +113,11 @@ type act struct {
 	title string
 	// step is the fault or repair; empty in the first act.
 	step Step
-	// floor is the outage that follows from the timers; zero if there should be none.
+	// floor is the outage that the timers cause; zero if no outage is expected.
 	floor time.Duration
-	// why explains the floor.
+	// The text in why explains the floor.
 	why string
-	// spotless acts must not lose a request.
+	// spotless is set if the act must not lose a request.
 	spotless bool
 }
 
@@ -237,7 +237,7 @@ type scene struct {
 	act
 	name   string
 	begins string
-	// When the scene ends, the node called master must be master, and answer all requests.
+	// When the scene ends, the node named in the field master must be the VRRP master, and answer all requests.
 	master string
 	ends   string
 }
@@ -306,7 +306,8 @@ func (d *demo) show(ctx context.Context, s scene) error {
 	return nil
 }
 
-// calm waits until no request has failed for some time. Every real server must answer, or the master if there are none.
+// calm waits until no request has failed for some time. Every real server must answer. If there are no real servers,
+// the master must answer.
 func (d *demo) calm(ctx context.Context, master string) error {
 	by := []string{master}
 	if d.spec.balances() {

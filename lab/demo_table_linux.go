@@ -13,8 +13,8 @@ import (
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
-// demoAllowance is how much longer than its timers an outage may be before it counts as a fault of
-// the cluster. An emulated guest on a busy machine is slow.
+// demoAllowance is how far an outage may exceed the time that the timers cause before it counts as a fault of the
+// cluster. An emulated guest on a busy machine is slow.
 const demoAllowance = time.Second
 
 // result formats the result of the demonstration.
@@ -69,9 +69,8 @@ func served(r traffic.Report) string {
 	return strings.Join(lists.Map(r.Servers, func(s traffic.Server) string { return fmt.Sprintf("%s %d", s.Name, s.Answered) }), ", ")
 }
 
-// judge returns the unexpected losses and outages as an error. If the client itself was late by more
-// than an advert interval, it returns them only as notes: on such a slow machine adverts are late
-// too.
+// judge returns the unexpected losses and outages as an error. If the client itself was late by more than an advert
+// interval, judge returns them only as notes, because on such a slow machine adverts are late too.
 func (d *demo) judge(reports []traffic.Report) (notes []string, fault error) {
 	var faults []error
 	for _, a := range d.acts {
@@ -101,7 +100,7 @@ func (a act) wrong(r traffic.Report) string {
 	return ""
 }
 
-// explain adds the ends of the nodes' logs to an error, unless the user interrupted the demonstration.
+// explain adds the last lines of the directors' logs to an error, unless the user interrupted the demonstration.
 func (d *demo) explain(ctx context.Context, err error) error {
 	if errors.Is(context.Cause(ctx), context.Canceled) {
 		return err

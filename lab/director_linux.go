@@ -44,7 +44,7 @@ func (n *Node) Running() bool { return n.director.running() }
 // Ended returns a channel that is closed when the latest supervisor has ended.
 func (n *Node) Ended() <-chan struct{} { return n.director.ended }
 
-// StopDirector stops the node like an operator, and waits for its end.
+// StopDirector stops haldir on the node as an operator would, and waits until it has exited.
 func (n *Node) StopDirector(ctx context.Context) error {
 	if !n.director.running() {
 		return fmt.Errorf("stopping the director of %s: %w", n.Name, ErrNotRunning)

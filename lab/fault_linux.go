@@ -42,8 +42,8 @@ func (n *Node) signal(role process.Role, sig syscall.Signal) (int, error) {
 	return pid, nil
 }
 
-// KillAll kills all processes of the node and waits for their end. It stops them first, so that none
-// notices the end of another. It kills the supervisor last, because the kernel continues the stopped
+// KillAll kills all processes of the node and waits until they have exited. It first pauses them with SIGSTOP, so that
+// no process notices the death of another. It kills the supervisor last, because the kernel continues the stopped
 // children of a dead parent.
 func (n *Node) KillAll() error {
 	processes, err := n.Processes()

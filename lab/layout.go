@@ -68,7 +68,7 @@ const Router2 = "router2"
 // Interface is the name of the interface of every node except the switch. The router has further ones.
 const Interface = "eth0"
 
-// clientPort is the router's interface to the client, uplinkPort that to the second router.
+// clientPort is the router's interface to the client, and uplinkPort is its interface to the second router.
 const (
 	clientPort = "eth1"
 	uplinkPort = "eth2"
@@ -118,7 +118,7 @@ type place struct {
 	// gateway is the host number of the default router in that network; 0 for none.
 	gateway int
 	mac     net.HardwareAddr
-	private bool // it is only in the private network
+	private bool // the node is only in the private network
 }
 
 // network returns the network of a node other than the switch.

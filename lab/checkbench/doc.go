@@ -1,3 +1,3 @@
-// Package checkbench measures the cost of health checks: of the checker process, which it drives
-// like a director, and of keepalived. It contains only benchmarks; make bench-checks runs them.
+// Package checkbench measures what health checks cost in the checker process and in keepalived. It drives the checker
+// process as a director would. It contains only benchmarks; make bench-checks runs them.
 package checkbench

@@ -34,15 +34,15 @@ func install(ctx context.Context, progress Progress, pkg string) error {
 	return try()
 }
 
-// oldReleases maps series of kernels to the older releases of Debian that have them.
+// oldReleases maps a kernel series to the older Debian release that contains it.
 var oldReleases = map[string]string{"5.10": "bullseye"}
 
-// mirrors have the older releases. Debian moves a release from the first one to the second one
-// some time after its support has ended.
+// mirrors lists the servers that carry the older releases. Some time after support for a release has ended, Debian
+// moves it from the first server to the second.
 var mirrors = []string{"http://deb.debian.org/debian", "http://archive.debian.org/debian"}
 
-// refresh downloads to dir the package lists that have the kernels of a series, and returns the package with the newest
-// one. That needs no root, but takes longer than the machine's own lists.
+// refresh downloads the package lists for a kernel series to dir, and returns the package with the newest kernel. This
+// does not need root, but takes longer than using the machine's own lists.
 func refresh(ctx context.Context, dir, series string) (string, error) {
 	for _, sub := range []string{"lists/partial", "cache/archives/partial"} {
 		if err := os.MkdirAll(filepath.Join(dir, sub), 0o755); err != nil {
@@ -79,8 +79,8 @@ func downloadLists(ctx context.Context, dir, series string) error {
 // sourcesName is the name of a list of package sources that replaces the machine's own sources.
 const sourcesName = "sources.list"
 
-// kernelPackage returns the package with the newest cloud kernel of a series, according to the
-// lists in dir. The meta-package of the series or of the release depends on it.
+// kernelPackage returns the package with the newest cloud kernel of a series, according to the lists in dir. It finds
+// that package among the dependencies of the meta-package for the series or for the release.
 func kernelPackage(ctx context.Context, dir, series string) (string, error) {
 	var found []string
 	for _, meta := range []string{"linux-image-" + series + "-cloud-amd64", "linux-image-cloud-amd64"} {
@@ -108,14 +108,14 @@ func kernelPackage(ctx context.Context, dir, series string) (string, error) {
 	return "", fmt.Errorf("kernel %s: %w: neither linux-image-%s-cloud-amd64 nor linux-image-cloud-amd64 of Debian", series, errNoPackage, series)
 }
 
-// dependsField matches the dependencies in the record of a package, and imagePackage the kernels among them.
+// dependsField matches the dependencies in the record of a package, and imagePackage matches the kernels among them.
 var (
 	dependsField = regexp.MustCompile(`(?m)^Depends:.*`)
 	imagePackage = regexp.MustCompile(`linux-image-[^\s,]+`)
 )
 
-// apt runs a program of apt in dir and returns its output. It uses the package lists and sources in dir, and where it has
-// none, or is empty, those of the machine.
+// apt runs one of apt's programs in dir and returns its output. It uses the package lists and sources in dir. If dir
+// lacks them, or is an empty string, it uses the machine's own.
 func apt(ctx context.Context, dir string, argv ...string) (string, error) {
 	if dir != "" {
 		argv = append(argv, "-o", "APT::Sandbox::User=root")
@@ -129,8 +129,8 @@ func apt(ctx context.Context, dir string, argv ...string) (string, error) {
 	return run(ctx, dir, argv...)
 }
 
-// run runs a program in dir and returns its output. An error quotes the last lines of its messages. The environment makes apt
-// ask no questions, and go build static binaries.
+// run runs a program in dir and returns its output. An error quotes the last lines of the program's standard error. The
+// environment keeps apt from asking questions, and makes the go command build static binaries.
 func run(ctx context.Context, dir string, argv ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	var messages strings.Builder

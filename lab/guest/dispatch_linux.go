@@ -6,9 +6,8 @@ import (
 	"github.com/haldir-lb/haldir/lab/guest/internal/pid1"
 )
 
-// Dispatch runs the guest's init if this process was started as that, and returns its exit status
-// and true. Every executable that calls RunAll must call Dispatch first
-// in main or TestMain:
+// Dispatch runs the guest's init if this process was started as that init. It then returns the exit status and true.
+// Every executable that calls RunAll must call Dispatch first in main or TestMain:
 //
 //	if status, ok := guest.Dispatch(); ok {
 //		os.Exit(status)

@@ -5,7 +5,7 @@ import (
 	"os"
 )
 
-// passedOn are the variables of the host's environment that programs in the guest get.
+// passedOn lists the host's environment variables that are passed on to programs in the guest.
 var passedOn = [...]string{"TERM", "COLORTERM", "NO_COLOR", "CLICOLOR_FORCE", "LANG", "TZ", "GOTRACEBACK", "GODEBUG"}
 
 // Environment returns the variables of this process that affect output, for Options.Env.

@@ -8,15 +8,14 @@ import (
 	"strings"
 )
 
-// Files are the files of the guest: host paths by guest path. A directory includes everything
-// below it. A host path can be a symbolic link, which is followed; links below a directory are
-// copied. In the guest /bin, /sbin, /lib and /lib64 are links to the directories in /usr.
+// Files maps paths in the guest to the host paths that provide their contents. A directory includes everything below
+// it. A host path can be a symbolic link, which is followed; links below a directory are copied. In the guest /bin,
+// /sbin, /lib and /lib64 are links to the directories in /usr.
 type Files map[string]string
 
-// AddProgram adds an installed program at its own path, with its interpreter and shared
-// libraries. A name without a slash is searched in PATH and the sbin directories. A script
-// includes the interpreter in its first line. AddProgram does not find data files, and
-// libraries that a program loads at run time, such as plug-ins.
+// AddProgram adds an installed program at its own path, with its interpreter and shared libraries. A name without a
+// slash is searched in PATH and the sbin directories. For a script, it also adds the interpreter that the first line
+// names. AddProgram finds neither data files nor libraries that a program loads at run time, such as plug-ins.
 func (f Files) AddProgram(name string) error {
 	if err := f.addProgram(name); err != nil {
 		return fmt.Errorf("adding program %s to the guest: %w", name, err)

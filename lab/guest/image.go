@@ -21,17 +21,17 @@ const (
 	programDir = "/usr/bin/"
 )
 
-// merged are links to the directories of the same name in /usr.
+// merged lists the paths that are links to the directories of the same name in /usr.
 var merged = [...]string{"/bin", "/sbin", "/lib", "/lib64"}
 
-// emptyDirs always exist. The init process mounts file systems on some of them.
+// emptyDirs lists the directories that always exist. The init process mounts file systems on some of them.
 var emptyDirs = [...]string{
 	"/dev", "/etc", "/proc", "/root", "/run", "/sys", "/tmp",
 	"/usr/bin", "/usr/sbin", "/usr/lib", "/usr/lib64", "/var/cache", "/var/lib", "/var/log", "/var/tmp",
 }
 
-// hostTables are files of the host with the names of users and protocols and the paths of
-// libraries. The guest gets those that exist.
+// hostTables lists the host's files with user names, protocol names and library paths. The guest gets a copy of each
+// file that exists.
 var hostTables = [...]string{
 	"/etc/group", "/etc/ld.so.cache", "/etc/nsswitch.conf", "/etc/passwd", "/etc/protocols", "/etc/services",
 }
@@ -39,7 +39,7 @@ var hostTables = [...]string{
 // entry is a file, link or directory in the image.
 type entry struct {
 	mode fs.FileMode
-	host string // the file of the host with the contents, if any
+	host string // the host file that provides the contents, if any
 	text string // otherwise the contents, or the target of a symbolic link
 }
 
@@ -49,7 +49,7 @@ func symlink(target string) entry { return entry{mode: fs.ModeSymlink | fs.ModeP
 // image is the guest's root file system, by path. It has no entry for the root itself.
 type image map[string]entry
 
-// newImage creates the root file system: executable as init, the kernel's modules and the
+// newImage creates the root file system. It contains the given executable as init, the kernel's modules and the
 // caller's files.
 func newImage(executable string, kernel Kernel, files Files) (image, error) {
 	img := image{}
@@ -140,7 +140,7 @@ func (img image) dir(at string) {
 	}
 }
 
-// inUsr resolves the links in merged.
+// inUsr resolves the links in the list merged, so that /bin/sh becomes /usr/bin/sh.
 func inUsr(at string) string {
 	for _, dir := range merged {
 		if at == dir || strings.HasPrefix(at, dir+"/") {

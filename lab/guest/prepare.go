@@ -31,8 +31,7 @@ const layout = "v2"
 
 const qemuProgram = "qemu-system-x86_64"
 
-// ErrUnprepared means that the guest lacks something that could not be installed. The message
-// has the remedy.
+// ErrUnprepared means that the guest lacks something that could not be installed. The message includes the remedy.
 var ErrUnprepared = errors.New("guest kernel cannot be prepared")
 
 // Kernel is an unpacked kernel.
@@ -42,11 +41,10 @@ type Kernel struct {
 	Modules string // path of the modules and their index: lib/modules/RELEASE
 }
 
-// Prepare ensures that QEMU and kmod are installed and that the cache has a kernel of a series, such
-// as "6.1"; an empty series means DefaultKernel. If the cache has none, it downloads the newest one in
-// the machine's package lists. An interrupted download leaves no partial kernel. As root on Debian,
-// Prepare installs the packages qemu-system-x86 and kmod if they are missing. It never installs a
-// kernel. RunAll calls Prepare.
+// Prepare ensures that QEMU and kmod are installed and that the cache contains a kernel of the given series, such as
+// "6.1"; an empty series means DefaultKernel. If the cache has none, it downloads the newest one in the machine's
+// package lists. An interrupted download leaves no partial kernel. As root on Debian, Prepare installs the packages
+// qemu-system-x86 and kmod if they are missing. It never installs a kernel. RunAll calls Prepare.
 func Prepare(ctx context.Context, series string, progress Progress) (Kernel, error) {
 	series = cmp.Or(series, DefaultKernel)
 	if runtime.GOOS != "linux" || runtime.GOARCH != "amd64" {
@@ -90,7 +88,7 @@ func lock(ctx context.Context, progress Progress) (unlock func()) {
 	for errors.Is(syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
 		announce()
 		if wake.After(ctx, 100*time.Millisecond) != nil {
-			break // the caller's next step reports it
+			break // the caller's next step reports that ctx has ended
 		}
 	}
 	return func() { file.Close() }
@@ -128,8 +126,8 @@ func openKernel(dir string) (Kernel, error) {
 	return Kernel{Release: filepath.Base(modules), Image: image, Modules: modules}, nil
 }
 
-// prepareProgram installs the Debian package pkg if the program is missing. On other systems it returns an error
-// that tells the user to install what.
+// prepareProgram installs the Debian package pkg if the program is missing. On systems without apt-get it returns an
+// error that tells the user to install the software. The argument what names the software in that error.
 func prepareProgram(ctx context.Context, progress Progress, program, pkg, what string) error {
 	if _, err := lookProgram(program); err == nil {
 		return nil

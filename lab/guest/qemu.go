@@ -30,7 +30,7 @@ const (
 	initrdFD  = "/dev/fd/4"
 )
 
-// qemu returns QEMU's command line. QEMU's stdin carries the steps, and its stdout the frames.
+// qemu returns QEMU's command line. QEMU's stdin carries the steps, and its stdout carries the frames.
 func (o Options) qemu(kernel Kernel) []string {
 	verbosity := "quiet loglevel=5"
 	if o.KernelLog != nil {

@@ -2,7 +2,7 @@ package guest
 
 import "strings"
 
-// quote formats the last n lines of a program's output that are not empty, for the end of an error message.
+// quote formats the last n non-empty lines of a program's output, for the end of an error message.
 func quote(output string, n int) string {
 	var lines []string
 	for line := range strings.Lines(output) {

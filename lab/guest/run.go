@@ -23,8 +23,9 @@ type Options struct {
 	Memory int    // in MiB, at least 256; default 2048
 
 	BootTimeout time.Duration // until the first program can start; default 5 minutes
-	// Begin starts the first program when it is closed. Until then the guest is prepared and booted with the lowest
-	// priority, so that it does not disturb other programs. Nil means at once, and normal priority.
+	// Begin delays the first program until the channel is closed. Until then the guest is prepared and booted with the
+	// lowest priority, so that it does not disturb other programs. If Begin is nil, there is no delay, and the guest
+	// boots with normal priority.
 	Begin <-chan struct{}
 
 	Stdout, Stderr io.Writer // get the programs' output immediately; nil discards it
@@ -50,7 +51,7 @@ var (
 )
 
 // RunAll boots a guest, runs several programs in it, one after another, and ends the guest. The programs share the
-// state of the kernel. Remaining processes of a program are killed when it ends. A Result shows whether a program
+// state of the kernel. When a program ends, its remaining processes are killed. A Result shows whether a program
 // failed. If the guest fails, RunAll returns the results so far, and an error.
 func RunAll(ctx context.Context, o Options, steps []Step) (results []Result, err error) {
 	if o.Begin == nil {
@@ -69,7 +70,7 @@ func runAll(ctx context.Context, o Options, steps []Step) ([]Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A file without a name disappears with this process, however that ends.
+	// A file without a name disappears with this process, no matter how the process ends.
 	initrd, err := os.CreateTemp("", "haldir-guest-")
 	if err != nil {
 		return nil, fmt.Errorf("creating the guest's image: %w", err)

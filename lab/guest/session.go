@@ -88,9 +88,9 @@ func (s *session) converse(to io.Writer, from io.Reader) error {
 	return nil
 }
 
-// await passes on the guest's output, and returns the next frame that has none. It ends the guest with the reason hung if
-// that takes longer than patience; zero means no limit. Only the waiting counts against the guest, not the time that the
-// host takes for a frame, as it may be busy.
+// await passes on the guest's output, and returns the next frame without output. The argument patience is the time
+// limit; zero means no limit. After that time, await ends the guest, with the error in hung as the cause. Only time
+// spent waiting for the guest counts. Time spent handling a frame does not count, because the host might be busy.
 func (s *session) await(frames *gob.Decoder, patience time.Duration, hung error) (wire.Frame, error) {
 	for patience = cmp.Or(patience, math.MaxInt64); ; {
 		var f wire.Frame

@@ -17,8 +17,8 @@ const (
 	modulesDir = "lib/modules"
 )
 
-// moduleFiles are the prefixes of the modules to keep: those for networks of namespaces and for
-// the port to the host, and their dependencies.
+// moduleFiles lists the path prefixes of the modules to keep. These are the modules for networking between namespaces,
+// the drivers for the virtio-serial port, and their dependencies.
 var moduleFiles = [...]string{
 	"kernel/arch/x86/crypto/", "kernel/crypto/", "kernel/lib/",
 	"kernel/drivers/char/virtio_console.",
@@ -80,14 +80,14 @@ func unpackKernel(ctx context.Context, deb, dir string) error {
 	return err
 }
 
-// wanted reports whether to keep a file of the modules.
+// wanted reports whether to keep a file in the modules directory.
 func wanted(name string) bool {
 	return strings.HasPrefix(name, "modules.") || // for depmod
 		slices.ContainsFunc(moduleFiles[:], func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 }
 
-// simplify decompresses a module, and removes its signature. Both would take the emulated processor long: 100 ms for each
-// signed module.
+// simplify decompresses a module, and removes its signature. Decompressing and verifying modules would be slow on the
+// emulated processor: 100 ms for each signed module.
 func simplify(ctx context.Context, file string) error {
 	if name, compressed := strings.CutSuffix(file, ".xz"); compressed {
 		if _, err := run(ctx, "", "xz", "--decompress", file); err != nil {

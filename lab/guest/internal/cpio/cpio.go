@@ -14,12 +14,12 @@ import (
 // Trailer is the name of the empty file that ends an archive.
 const Trailer = "TRAILER!!!"
 
-// typeBits has the bits of each type in a mode, as in inode(7).
+// typeBits maps each file type to its mode bits, as in inode(7).
 var typeBits = map[fs.FileMode]uint32{0: 0o100000, fs.ModeDir: 0o040000, fs.ModeSymlink: 0o120000}
 
-// Write writes a regular file, a directory, or a symbolic link whose contents are its target, and returns the number of
-// bytes. The parent directory must have been written before. All files belong to root. All times are zero, so that
-// archives are reproducible. So are the numbers of inodes, which matter only for hard links.
+// Write writes a regular file, a directory or a symbolic link, and returns the number of bytes written. For a link, the
+// argument contents is the target. The parent directory must have been written before. All files belong to root. All
+// times are zero, so that archives are reproducible. Inode numbers are zero too; they matter only for hard links.
 func Write(w io.Writer, name string, mode fs.FileMode, contents []byte) (int, error) {
 	if int64(len(contents)) > math.MaxUint32 {
 		return 0, fmt.Errorf("size of %d bytes, at most %d", len(contents), uint32(math.MaxUint32))

@@ -55,7 +55,7 @@ func run() error {
 	}
 }
 
-// loadModules loads the drivers of the port to the host, ip_vs and its schedulers, with their dependencies.
+// loadModules loads ip_vs, its schedulers, and the drivers for the virtio-serial port, with their dependencies.
 func loadModules() error {
 	args := []string{"-a", "virtio_pci", "virtio_console", "ip_vs"}
 	files, _ := filepath.Glob("/lib/modules/*/kernel/net/netfilter/ipvs/*.ko") // fails only for an invalid pattern
@@ -75,8 +75,8 @@ func clock() time.Duration {
 	return time.Duration(now.Nano())
 }
 
-// configure sets the host name, the limit of open files and the loopback interface. It also sets the variables of all programs,
-// instead of those that the kernel made of its parameters.
+// configure sets the host name, the limit of open files and the loopback interface. It also sets the environment for
+// all programs, replacing the variables that the kernel derived from its command line.
 func configure() error {
 	var name unix.Utsname
 	if err := unix.Uname(&name); err != nil {

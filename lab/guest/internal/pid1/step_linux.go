@@ -57,8 +57,8 @@ func wait(pid int, timeout time.Duration) (result wire.Result) {
 	return result
 }
 
-// reap collects children until the one with this PID has ended, and returns its status. For zero it collects all of them. Package
-// os would wait only for its own children, but process 1 also inherits orphans.
+// reap collects children until the one with this PID has ended, and returns that child's status. If pid is zero, it
+// collects all children. Package os would wait only for its own children, but process 1 also inherits orphans.
 func reap(pid int) (status syscall.WaitStatus) {
 	for {
 		ended, err := syscall.Wait4(-1, &status, 0, nil)

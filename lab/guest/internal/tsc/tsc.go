@@ -1,13 +1,13 @@
 // Package tsc measures the frequency of this machine's time stamp counter.
 //
-// QEMU's emulated processors use the host's counter. On a busy host, a guest kernel that measures
-// the frequency itself can be wrong by a factor of ten, and so are all its clocks.
+// QEMU's emulated processors use the host's counter. On a busy host, a guest kernel that measures the frequency itself
+// can be wrong by a factor of ten, and then all its clocks are wrong too.
 package tsc
 
 import "time"
 
-// span is the duration of the measurement. tries is the number of readings at each end, one of
-// which should be without an interruption.
+// span is the duration of the measurement. The constant tries is the number of readings at its start and at its end, so
+// that at least one reading is likely to be uninterrupted.
 const (
 	span  = 40 * time.Millisecond
 	tries = 20

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// MarkVariable is the environment variable with the release of the guest's kernel. Every
-// program in the guest has it. Init gets it from the kernel's command line.
+// MarkVariable is the environment variable with the release of the guest's kernel. It is set for every program in the
+// guest. Init gets it from the kernel's command line.
 const MarkVariable = "HALDIR_GUEST"
 
 // Step is one of several programs in the same guest. It starts when the previous one has ended.
@@ -21,12 +21,12 @@ type Step struct {
 	Timeout time.Duration // 0 means no limit
 }
 
-// Frame is a message of init. Apart from output, init sends one when it has booted and loaded its modules, and one at the
-// end of each step.
+// Frame is a message from init. Besides the frames with output, init sends one frame when it has booted and loaded its
+// modules, and one at the end of each step.
 type Frame struct {
 	Stdout, Stderr []byte        // of the running step
 	Result         Result        // at the end of a step
-	Clock          time.Duration // the guest's monotonic clock, except with output
+	Clock          time.Duration // the guest's monotonic clock; not set in frames with output
 }
 
 // Result is the result of a step.
