@@ -11,11 +11,11 @@ import (
 )
 
 const (
-	// leaseRoot has a directory for each lab on this machine.
+	// leaseRoot contains a directory for each lab on this machine.
 	leaseRoot = "/run/haldir-lab"
-	// netnsRoot has the named network namespaces, as for ip-netns(8).
+	// netnsRoot is the directory where ip-netns(8) keeps named network namespaces.
 	netnsRoot = "/run/netns"
-	// namePrefix is the prefix of the namespaces of all labs.
+	// namePrefix begins the name of every lab namespace.
 	namePrefix = "haldir-"
 	lockName   = "lock"
 )
@@ -87,7 +87,7 @@ func Sweep() ([]string, error) {
 	for _, entry := range entries {
 		lock, err := lockFile(filepath.Join(leaseRoot, entry.Name(), lockName), 0)
 		if err != nil {
-			continue // it is in use, or being created or removed
+			continue // the lab is in use, or is being created or removed
 		}
 		if err := removeTraces(entry.Name()); err != nil {
 			errs = append(errs, err)

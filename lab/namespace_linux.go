@@ -13,8 +13,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/thread"
 )
 
-// namespace is a network namespace with a thread in it, which starts processes. They also have a host name of
-// their own. Their death signal is tied to that thread, so close it after they have ended.
+// namespace is a network namespace with its own host name, and a thread that starts processes in it. The processes
+// get their death signal when that thread ends, so close the namespace only after they have ended.
 type namespace struct {
 	name  string // below netnsRoot
 	fd    netns.NsHandle
@@ -39,8 +39,8 @@ func newNamespace(name string) (*namespace, error) {
 	return n, nil
 }
 
-// mountNames makes the directory of named namespaces a mount point, like ip-netns(8) at its first use.
-// If ip-netns did that during a lab, it would hide the lab's mounts, which could not be removed then.
+// mountNames makes the directory of named namespaces a mount point, as ip-netns(8) does at its first use. If ip-netns
+// did that while a lab runs, the new mount would hide the lab's mounts, and they could no longer be removed.
 func mountNames() error {
 	if err := os.MkdirAll(netnsRoot, 0o755); err != nil {
 		return err
@@ -66,10 +66,11 @@ func (n *namespace) enter() (err error) {
 	return setUp(n, "lo")
 }
 
-// path is the file that stands for the namespace.
+// path returns the file that represents the namespace.
 func (n *namespace) path() string { return filepath.Join(netnsRoot, n.name) }
 
-// change changes an interface of the namespace. what describes the change in errors: "setting up".
+// change changes an interface of the namespace. The parameter what describes the change in error messages, for
+// example "setting up".
 func (n *namespace) change(what, name string, do func(netlink.Link) error) error {
 	link, err := n.links.LinkByName(name)
 	if err == nil {
@@ -89,7 +90,7 @@ func (n *namespace) do(fn func() error) error {
 	return <-done
 }
 
-// sysctl sets kernel parameters. Each has a path below /proc/sys and a value.
+// sysctl sets kernel parameters. Each setting is a path below /proc/sys and a value.
 func (n *namespace) sysctl(settings ...[2]string) error {
 	return n.do(func() error {
 		for _, s := range settings {

@@ -22,12 +22,12 @@ import (
 type Node struct {
 	Name string
 	Kind Kind
-	// Address is the node's own: on the segment, of the client on its own side.
+	// Address is the node's own address on the segment. The client's address is in the client-side network.
 	Address netip.Addr
 	MAC     net.HardwareAddr // of Interface
-	// ConfigPath is the node's own configuration. It is empty if the node uses that of the cluster.
+	// ConfigPath is the node's own configuration file. It is empty if the node uses the cluster's file.
 	ConfigPath string
-	// Program is the node's own copy of haldir. It is empty if the node uses that of the cluster.
+	// Program is the node's own copy of haldir. It is empty if the node uses the cluster's copy.
 	Program string
 
 	cluster   *Cluster
@@ -50,7 +50,7 @@ func (n *Node) program() string { return cmp.Or(n.Program, n.cluster.options.Hal
 // LogPath returns the log of a program on the node, such as "haldir".
 func (n *Node) LogPath(sort string) string { return filepath.Join(n.RunDir(), sort+".log") }
 
-// Do runs fn on a thread in the node's namespace. Sockets of fn belong to the node.
+// Do runs fn on a thread in the node's namespace. Sockets that fn opens belong to the node.
 func (n *Node) Do(fn func() error) error { return n.ns.do(fn) }
 
 // Rename changes the host name of the node. haldir finds its own part of the configuration by that name.
@@ -61,7 +61,7 @@ func (n *Node) Rename(name string) error {
 // Has reports whether the node's kernel has an address, on any interface.
 func (n *Node) Has(address netip.Addr) (bool, error) { return n.HasOn("", address) }
 
-// HasOn is like Has for one interface, or all if it is empty.
+// HasOn is like Has, but checks only the named interface. An empty name means all interfaces.
 func (n *Node) HasOn(name string, address netip.Addr) (bool, error) {
 	present, err := n.addresses(name)
 	return slices.Contains(present, address), err

@@ -25,7 +25,7 @@ type PlayOptions struct {
 	HTML bool
 }
 
-// readyBound limits the time until the cluster answers all requests.
+// readyBound limits how long a new cluster can take before it answers all requests.
 const readyBound = time.Minute
 
 // Play builds a lab, runs the steps of its Spec while the client sends requests, and prints the results

@@ -21,8 +21,8 @@ type program struct {
 	err   error
 }
 
-// start starts argv in ns. Its standard error goes to the file log, and so does its standard output
-// if out is nil. in may be nil.
+// start starts argv in ns. The program's standard error is appended to the file at the path log. If the writer out is
+// nil, standard output goes there too. The reader in may be nil.
 func start(ns *namespace, name, log string, argv []string, in io.Reader, out io.Writer) (*program, error) {
 	file, err := os.OpenFile(log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -75,7 +75,7 @@ func (p *program) wait(ctx context.Context) error {
 	}
 }
 
-// run runs argv in ns until it ends. An error includes its output.
+// run runs argv in ns until it ends. An error includes the program's output.
 func run(ctx context.Context, ns *namespace, argv ...string) (string, error) {
 	var out bytes.Buffer
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)

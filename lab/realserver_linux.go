@@ -18,7 +18,7 @@ func (n *Node) realServer(ctx context.Context, args ...string) error {
 	return nil
 }
 
-// Haldir runs the binary under test on the node, and returns its output when it has ended.
+// Haldir runs the binary under test on the node, waits for it to end, and returns its output.
 func (n *Node) Haldir(ctx context.Context, args ...string) (string, error) {
 	return run(ctx, n.ns, append([]string{n.program()}, args...)...)
 }

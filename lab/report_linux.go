@@ -41,7 +41,7 @@ func (c *Cluster) record(wanted bool) (*recorder, error) {
 		segment.Addresses[vip] = true
 	}
 	for _, n := range c.Nodes(KindDirector) {
-		own, err := n.addresses("") // adverts over IPv6 have the link-local one
+		own, err := n.addresses("") // IPv6 adverts come from the link-local address
 		if err != nil {
 			return nil, err
 		}
@@ -95,7 +95,8 @@ func (r *recorder) tick(t traffic.Tick) {
 	r.pictures[t.Stream] = report.Picture{From: cmp.Or(p.From, t.At), Step: 100, Good: append(p.Good, t.Good()), Bad: append(p.Bad, t.Sent-t.Good())}
 }
 
-// step records the next fault and its allowed outage: what the timers require, and slack for a busy machine.
+// step records the next fault and its allowed outage. That is the outage that the timers cause, plus slack for a busy
+// machine.
 func (r *recorder) step(s Step, slack time.Duration) {
 	now, name := time.Now(), s.String()
 	r.report.Fault.At = cmp.Or(r.report.Fault.At, now)
@@ -122,7 +123,7 @@ func (r *recorder) finish(ctx context.Context, accounts []traffic.Report) (repor
 	}
 	wait, cancel := context.WithTimeout(ctx, recoveryBound)
 	defer cancel()
-	_ = r.cluster.AwaitWell(wait) // otherwise the report shows the problem
+	_ = r.cluster.AwaitWell(wait) // if the wait fails, the report shows the problem
 	heard, err := r.heard()
 	if err != nil {
 		return r.report, err
@@ -151,12 +152,13 @@ func (r *recorder) finish(ctx context.Context, accounts []traffic.Report) (repor
 	return r.report, nil
 }
 
-// happened returns the directors' events about IPVS and notifications. Their roles follow from the adverts.
+// happened returns the directors' events about IPVS and notifications. Role changes are left out, because the
+// recorded adverts show them.
 func (r *recorder) happened(ctx context.Context) (all []report.Moment) {
 	for _, n := range r.cluster.Nodes(KindDirector) {
 		result, err := control.NewSoleClient(filepath.Join(n.RunDir(), control.SocketName)).Events(ctx, control.EventsRequest{Since: r.report.From})
 		if err != nil {
-			continue // the last step may have stopped it
+			continue // the last step might have stopped this director
 		}
 		for _, e := range result.Events {
 			if m, news := report.MomentOf(n.Name, e); news && (m.Kind == report.IPVS || m.Kind == report.Notification) {
@@ -167,8 +169,8 @@ func (r *recorder) happened(ctx context.Context) (all []report.Moment) {
 	return all
 }
 
-// allowed returns the allowed outage of clients and number of lost requests after a step, according to the
-// timers. It adds a tenth for a busy machine.
+// allowed returns how long an outage a step may cause, and how many requests may be lost, according to the timers. It
+// adds a tenth for a busy machine.
 func (s Spec) allowed(step Step) (outage time.Duration, lost uint64) {
 	slowest := cmp.Or(min(s.Client.UDP, s.Client.TCP), s.Client.UDP, s.Client.TCP) // of the streams with a rate
 	if slowest == 0 {
@@ -187,12 +189,12 @@ func (s Spec) allowed(step Step) (outage time.Duration, lost uint64) {
 	return 0, 0
 }
 
-// requests returns the number of requests that the client sends in a time.
+// requests returns the number of requests that the client sends during d.
 func (s Spec) requests(d time.Duration) uint64 {
 	return uint64(float64((s.Client.UDP+s.Client.TCP)*len(s.families())) * d.Seconds())
 }
 
-// stream combines the reports of a stream for all steps.
+// stream combines one stream's reports from all steps.
 func (r *recorder) stream(cfg traffic.StreamConfig, accounts []traffic.Report) report.Stream {
 	out := report.Stream{Address: cfg.Target.String(), Protocol: cfg.Protocol, Rate: cfg.Rate, Picture: r.pictures[cfg.Name()]}
 	for _, a := range accounts {

@@ -41,11 +41,11 @@ type Settings struct {
 	Directors   int `toml:"directors"`    // 1..8
 	RealServers int `toml:"real_servers"` // 1..32, none with ForwardNone
 	// DirectorsServe makes each director a real server too, as in a cluster of two machines.
-	// RealServers can be 0 then. Only for dr and tun.
+	// RealServers can then be 0. DirectorsServe requires dr or tun.
 	DirectorsServe bool   `toml:"directors_serve"`
 	Forward        string `toml:"forward"` // dr, tun, nat, none
-	// PrivateReal puts the real servers into a private network without the virtual address, with a
-	// separate router for their replies. Only for dr.
+	// PrivateReal puts the real servers into a private network that does not contain the virtual address. A separate
+	// router carries their replies. PrivateReal requires dr.
 	PrivateReal bool `toml:"private_real"`
 	// IPv6 adds IPv6 addresses, and a second set of services and client streams, whose names end in 6.
 	IPv6 bool `toml:"ipv6"`
@@ -60,7 +60,7 @@ type Settings struct {
 	CheckRise  int           `toml:"check_rise"`
 	// CheckVIP sends the checks to the virtual address, through the forwarding path.
 	CheckVIP bool `toml:"check_vip"`
-	// VMAC gives the virtual addresses the MAC addresses of VRRP.
+	// VMAC gives the virtual addresses the virtual MAC addresses that VRRP defines.
 	VMAC bool `toml:"vmac"`
 	// Extra is appended to the generated configuration.
 	Extra string `toml:"extra"`
@@ -80,14 +80,14 @@ type Service struct {
 	Port      uint16 `toml:"port"`      // on the virtual address
 	RealPort  uint16 `toml:"real_port"` // default Port; different only with ForwardNAT
 	Scheduler string `toml:"scheduler"` // default rr
-	// Stream makes the real servers send without end on each connection.
+	// Stream makes the real servers send data continuously on each connection.
 	Stream bool `toml:"stream"`
-	// Extra are lines that are added to the generated [[service]].
+	// Extra holds lines that are added to the generated [[service]].
 	Extra string `toml:"extra"`
 }
 
-// servicePort is the port of the default services on the virtual address, mappedPort their port on the real
-// servers with ForwardNAT.
+// servicePort is the port of the default services on the virtual address. With ForwardNAT, mappedPort is their port
+// on the real servers.
 const (
 	servicePort = 8000
 	mappedPort  = 9000

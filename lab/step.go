@@ -11,13 +11,13 @@ import (
 	"github.com/haldir-lb/haldir/internal/process"
 )
 
-// Step is a fault or repair in a running lab, and the time for which the client is observed after it.
+// Step describes a fault or repair in a running lab, and how long to observe the client afterwards.
 type Step struct {
-	// Do is the action, one of the verbs.
+	// Do is the action. It must be a key of the map verbs.
 	Do string `toml:"do"`
 	// Node is the target; empty for verbs that concern the whole cluster.
 	Node string `toml:"node"`
-	// Process is the process of a director to kill, pause or resume.
+	// Process names the director's process to kill, pause or resume.
 	Process string `toml:"process"`
 	// For is the time until the next step: 0..10m, default 3s.
 	For *time.Duration `toml:"for"`
@@ -55,7 +55,7 @@ const (
 	onMachine // a director or a real server
 )
 
-// verbs has the kind of target of each action.
+// verbs maps each action to the kind of target that it takes.
 var verbs = map[string]target{
 	"wait":      onCluster,
 	"partition": onCluster, // separate the directors
@@ -82,13 +82,13 @@ var verbs = map[string]target{
 	"maintenance off": onDirector,
 }
 
-// repairs has the verb that ends each lasting fault.
+// repairs maps each lasting fault to the verb that ends it.
 var repairs = map[string]string{
 	"partition": "heal", "pause": "resume", "stop": "start", "crash": "reboot", "cut": "restore", "silence": "restore", "close": "open",
 	"maintenance on": "maintenance off",
 }
 
-// unrepaired returns the steps that end the faults which these steps leave.
+// unrepaired returns a repair step for each fault that is still active after the given steps.
 func unrepaired(steps []Step) (left []Step) {
 	for _, s := range steps {
 		left = slices.DeleteFunc(left, func(repair Step) bool {

@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 )
 
-// table lays out rows in columns, with a rule below the first.
+// table lays out rows in columns, with a horizontal line below the first row.
 func table(rows [][]string) string {
 	rule := make([]string, len(rows[0]))
 	for _, r := range rows {

@@ -13,8 +13,8 @@ import (
 
 const bridgeName = "lan"
 
-// baseline are the initial kernel parameters of every node. Without them a new namespace inherits those of
-// the host.
+// baseline returns the initial kernel parameters of every node. Without them, a new namespace inherits the host's
+// values.
 func (s Spec) baseline() [][2]string {
 	settings := [][2]string{{"net/ipv4/ip_forward", "0"}}
 	if s.Lab.IPv6 {
@@ -141,12 +141,14 @@ func makeBridge(ns *namespace) error {
 	return ns.links.LinkSetUp(bridge)
 }
 
-// connect creates a pair of interfaces: Interface in a, and port in b.
+// connect joins the namespaces a and b with a veth pair. The end in a is named Interface, and the parameter port
+// names the end in b.
 func connect(a, b *namespace, port string, address net.HardwareAddr) error {
 	return cable(a, Interface, b, port, address)
 }
 
-// cable creates a pair of interfaces: name in a, with this MAC address unless it is nil, and port in b.
+// cable joins the namespaces a and b with a veth pair. The parameters name and port name the ends in a and b. The end
+// in a gets the given MAC address, unless that is nil.
 func cable(a *namespace, name string, b *namespace, port string, address net.HardwareAddr) error {
 	pair := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: port}, PeerName: name, PeerHardwareAddr: address, PeerNamespace: netlink.NsFd(int(a.fd))}
 	if err := b.links.LinkAdd(pair); err != nil {

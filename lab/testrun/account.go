@@ -12,8 +12,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/testenv"
 )
 
-// name identifies a top-level test. If test is empty, it identifies a package that was not built
-// or ended before its tests.
+// name identifies a top-level test. If the field test is empty, it identifies a package that failed to build or ended
+// before its tests had finished.
 type name struct{ pkg, test string }
 
 func (n name) String() string {
@@ -23,8 +23,8 @@ func (n name) String() string {
 	return short(n.pkg) + " " + n.test
 }
 
-// among returns the tests to repeat for n: the test itself, or all tests of a package. It selects
-// them from tests, unless that is empty.
+// among returns the tests to repeat for n: the test itself, or all tests of a package. If the list tests is not
+// empty, a package's tests are limited to that list.
 func (n name) among(tests []name) []name {
 	if n.test == "" && len(tests) > 0 {
 		return slices.DeleteFunc(slices.Clone(tests), func(t name) bool { return t.pkg != n.pkg })
@@ -40,7 +40,7 @@ const module = "github.com/haldir-lb/haldir/"
 
 func short(pkg string) string { return strings.TrimPrefix(pkg, module) }
 
-// outcome is the result of a test. The greatest of several results counts.
+// outcome is the result of a test. If a test has several results, the highest value counts.
 type outcome int
 
 const (
@@ -51,7 +51,7 @@ const (
 	failed
 )
 
-// outcomes are the results of tests.
+// outcomes maps tests to their results.
 type outcomes map[name]outcome
 
 // read returns the results in the output of go test.
@@ -71,7 +71,7 @@ func read(e *testjson.Execution) outcomes {
 	return found
 }
 
-// nameOf returns the name of a test, or of the top-level test of a subtest.
+// nameOf returns the name of a test, or for a subtest the name of its top-level test.
 func nameOf(t testjson.TestCase) name {
 	root, _ := t.Test.Split()
 	return name{t.Package, root}
@@ -90,8 +90,8 @@ func skips(e *testjson.Execution) outcomes {
 	return found
 }
 
-// endedEarly reports whether a package was not built or crashed, so that some tests may not have
-// run. After a complete run with failed tests, its output has a line FAIL.
+// endedEarly reports whether a package was not built or crashed, so that some tests might not have run. If a package
+// ran to the end with failed tests, its output contains the line FAIL.
 func endedEarly(p *testjson.Package) bool {
 	log := packageLog(p)
 	crashed := func(line string) bool { return strings.HasPrefix(line, crashMark) }
@@ -105,7 +105,7 @@ const crashMark = "the tests ended early: "
 func packageLog(p *testjson.Package) []string { return p.OutputLines(testjson.TestCase{}) }
 
 // skippedTests returns the tests that skipped, or some of whose subtests skipped, because something
-// is missing. The guest may have it.
+// is missing. The guest might provide what is missing.
 func skippedTests(e *testjson.Execution) []name { return skips(e).of(skipped) }
 
 // of returns the tests with this result.
@@ -138,13 +138,13 @@ func (o outcomes) repeated(n name, again outcomes) {
 		switch before, there := o[t]; {
 		case !there:
 			o[t] = got
-		case before == failed: // with its package
+		case before == failed: // it failed together with its package
 			o[t] = flaky
 		}
 	}
 }
 
-// summary prints the results. Programs also read its last line.
+// summary prints the results. Other programs also read the last line of this output.
 func (o outcomes) summary(w io.Writer) {
 	fmt.Fprintln(w)
 	if n := len(o.of(left)); n > 0 {

@@ -18,11 +18,11 @@ import (
 // required lists what this machine provides, so that tests cannot skip for lack of it.
 const required = "HALDIR_TEST_REQUIRE=root,keepalived,frr,guest,firewall,nginx,haproxy,systemd,unbound,redis-server,postfix,mariadbd,postgres,pgbouncer,prometheus,chromium"
 
-// bound limits the time of a package.
+// bound limits how long the tests of one package can run.
 const bound = 30 * time.Minute
 
-// atOnce is how many programs the go command runs at the same time. More than there are processors,
-// because short tests wait more than they compute.
+// atOnce is how many programs the go command runs at the same time. It exceeds the number of processors, because
+// short tests wait more than they compute.
 var atOnce = strconv.Itoa(2 * runtime.NumCPU())
 
 // here runs tests on this machine's kernel.
@@ -49,7 +49,7 @@ func (h here) run(ctx context.Context, r *runner, tests []name) (*testjson.Execu
 	return r.scan(ctx, cgo, args)
 }
 
-// pattern returns the -run flag for the tests; empty for a whole package.
+// pattern returns the value of the -run flag that selects the tests. The value is empty for a whole package.
 func pattern(tests ...name) string {
 	var names []string
 	for _, t := range tests {

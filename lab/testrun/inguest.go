@@ -51,7 +51,7 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 		switch err := testenv.BuildEarlier(ctx, testenv.Released, earlier); {
 		case err == nil:
 			files["/data/earlier/"+testenv.Released] = earlier
-		case !errors.Is(err, testenv.ErrNoCommit): // otherwise the tests that need it skip
+		case !errors.Is(err, testenv.ErrNoCommit): // without the commit, the tests that need that version skip
 			return nil, err
 		}
 	}
@@ -98,7 +98,7 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 	return e, errors.Join(err, <-ended)
 }
 
-// byPackage groups sorted tests.
+// byPackage groups tests by their package. The tests must be sorted.
 func byPackage(tests []name) [][]name {
 	var groups [][]name
 	for i, t := range tests {
@@ -110,7 +110,7 @@ func byPackage(tests []name) [][]name {
 	return groups
 }
 
-// converter converts the output of test binaries, which run one after another, to events.
+// converter turns the output of test binaries into events. The binaries run one after another.
 type converter struct {
 	ctx     context.Context
 	program string // the path of test2json
@@ -169,8 +169,8 @@ func (c *converter) end(result guest.Result) {
 	c.finish(result.ExitStatus() != 0, why)
 }
 
-// finish ends the events of the current package, if any. why is the reason if its test binary did
-// not end by itself.
+// finish ends the events of the current package, if any. If the test binary did not end by itself, the parameter why
+// gives the reason.
 func (c *converter) finish(failed bool, why string) {
 	if c.cmd == nil {
 		return

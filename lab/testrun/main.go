@@ -48,7 +48,7 @@ func main() {
 	}
 }
 
-// run runs the tests on this machine's kernel and in guests with the given ones. It returns an error
+// run runs the tests on this machine's kernel and in guests with the given kernels. It returns an error
 // if the tests could not run. Failed tests are in r.found.
 func (r *runner) run(ctx context.Context, kernels []string) error {
 	r.found = make(outcomes)
@@ -92,7 +92,7 @@ func (r *runner) guests(ctx context.Context, kernels []string, lacking []name) e
 	return nil
 }
 
-// aboutAddresses are tests that this machine's kernel passes, but older ones may not. A name may be
+// aboutAddresses lists tests that pass on this machine's kernel, but might fail on older kernels. A name may be
 // a regular expression.
 var aboutAddresses = []name{
 	{module + "cmd/haldir", "TestCleanup.*"},
@@ -112,7 +112,7 @@ func (r *runner) onEveryKernel(lacking []name) []name {
 
 // place runs tests on a kernel.
 type place interface {
-	// run runs these tests, or all if there are none.
+	// run runs the given tests, or all tests if the list is empty.
 	run(ctx context.Context, r *runner, tests []name) (*testjson.Execution, error)
 }
 

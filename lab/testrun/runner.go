@@ -68,8 +68,8 @@ func (r *runner) fetch(ctx context.Context, kernels []string) {
 // progress prints the steps of preparing the guest.
 func (r *runner) progress(step string) { r.printf("      guest: %s\n", step) }
 
-// lint lints everything, unless make test runs or only some packages are tested.
-// With empty caches, building the linters and their results takes as long as testing.
+// lint lints everything, but only when make test-all tests all packages. With empty caches, building and running the
+// linters takes as long as testing.
 func (r *runner) lint(ctx context.Context) outcomes {
 	const target = "lint-all"
 	if !r.all || len(r.packages) > 0 {

@@ -6,8 +6,8 @@ import (
 	"gotest.tools/gotestsum/testjson"
 )
 
-// show prints a line for each package when it ends, and the output of failed tests. If none failed, such as after a data race
-// between two tests, it prints that of their package.
+// show prints a line for each package when it ends, and the output of failed tests. If a package fails without a
+// failed test, such as after a data race between two tests, show prints the package's output.
 type show struct {
 	*runner
 	testjson.EventFormatter

@@ -12,7 +12,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/wake"
 )
 
-// request is the payload of each UDP request. Responders answer nothing else, and so never one another's answers.
+// request is the payload of each UDP request. Responders ignore any other payload, so they never reply to one
+// another's answers.
 const request = "haldir lab: who are you?"
 
 // Client is a running client. Its methods are safe for concurrent use.
@@ -78,8 +79,8 @@ func (c *Client) report(begin time.Time, watch func(Tick)) {
 	}
 }
 
-// Until waits until a tick of the stream ("udp" or "tcp") meets the condition,
-// which what describes. It ignores earlier ticks.
+// Until waits until a tick of the stream ("udp" or "tcp") meets the condition. It ignores ticks from before the call.
+// The parameter what describes the condition in error messages.
 func (c *Client) Until(ctx context.Context, stream, what string, condition func(Tick) bool) error {
 	for seen := time.Now(); ; {
 		c.mu.Lock()
@@ -100,9 +101,9 @@ func (c *Client) Until(ctx context.Context, stream, what string, condition func(
 	}
 }
 
-// Mark begins a phase of the reports, which includes all later requests. It returns when the earlier requests are
-// answered, so that the next action of the lab does not make them fail. It waits at most ledger.Calm: a request
-// without an answer after that time has already failed.
+// Mark begins a new phase in the reports, and all later requests count towards that phase. It returns when the
+// earlier requests are answered, so that the next action of the lab does not make them fail. It waits at most
+// ledger.Calm: a request without an answer after that time has already failed.
 func (c *Client) Mark(ctx context.Context, phase string) error {
 	ctx, cancel := context.WithTimeout(ctx, ledger.Calm)
 	defer cancel()
@@ -117,7 +118,7 @@ func (c *Client) Mark(ctx context.Context, phase string) error {
 	return nil
 }
 
-// errStopped is the error of Until after the end of the client.
+// errStopped is the error that Until reports after the client has ended.
 var errStopped = errors.New("it has ended")
 
 // Close stops the requests without a report.

@@ -40,15 +40,15 @@ func StreamName(protocol string, target netip.Addr) string {
 	return protocol
 }
 
-// ServerConfig configures a responder. It answers on all addresses of its host.
+// ServerConfig configures a responder, which answers on all addresses of its host.
 type ServerConfig struct {
 	Name string
 	// Namespace is the path of the host's network namespace.
 	Namespace string
-	// Ports are the UDP and TCP ports on which it answers with its name.
+	// Ports are the UDP and TCP ports on which the responder answers with its name.
 	Ports []uint16
-	// IPv6 makes it answer over both IPv4 and IPv6.
+	// IPv6 makes the responder answer over both IPv4 and IPv6.
 	IPv6 bool
-	// Streams are TCP ports on which it sends data until the client closes the connection.
+	// Streams are TCP ports on which the responder sends data until the client closes the connection.
 	Streams []uint16
 }

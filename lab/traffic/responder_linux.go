@@ -71,7 +71,7 @@ func (s *Responder) answerUDP(cfg ServerConfig, port uint16) error {
 func listenUDP(cfg ServerConfig, port uint16) (*os.File, error) {
 	family, level, option := unix.AF_INET, unix.SOL_IP, unix.IP_PKTINFO
 	var at unix.Sockaddr = &unix.SockaddrInet4{Port: int(port)}
-	if cfg.IPv6 { // a socket of IPv6 receives IPv4 too
+	if cfg.IPv6 { // an IPv6 socket receives IPv4 too
 		family, level, option = unix.AF_INET6, unix.SOL_IPV6, unix.IPV6_RECVPKTINFO
 		at = &unix.SockaddrInet6{Port: int(port)}
 	}
@@ -130,8 +130,8 @@ func in(namespace string, fn func() error) (err error) {
 	return err
 }
 
-// echo answers each request with the name, from the address that it was sent to. It returns when the
-// socket is shut down or fails, which the client notices.
+// echo answers each request with the name, from the address that the request was sent to. It returns when the socket
+// is shut down or fails. The client then notices the missing answers.
 func echo(fd int, name string) {
 	buffer, control := make([]byte, 2048), make([]byte, 256)
 	for {
@@ -179,6 +179,7 @@ func trickle(conn net.Conn, name string) {
 	}
 }
 
-// stallBuffer is the size of a receive buffer. A packet takes some hundred bytes of it, so a thread that is delayed for
-// seconds loses nothing. Higher priority for the thread would only delay the cluster on a machine that is too slow.
+// stallBuffer is the size of a receive buffer. A packet takes a few hundred bytes of the buffer, so a thread that is
+// delayed for seconds loses nothing. Higher priority for the thread would only delay the cluster on a machine that is
+// too slow.
 const stallBuffer = 4 << 20

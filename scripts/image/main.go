@@ -37,7 +37,7 @@ func main() {
 		check(err)
 		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: image, Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: arch}}})
 	}
-	// Engines find the image by this name in the outer index.
+	// Container engines find the image by this name in the outer index.
 	named := mutate.IndexAddendum{Add: index, Descriptor: v1.Descriptor{Annotations: map[string]string{"org.opencontainers.image.ref.name": "haldir:" + os.Args[2]}}}
 	_, err = layout.Write(os.Args[1], mutate.AppendManifests(empty.Index, named))
 	check(err)
