@@ -33,20 +33,20 @@ func (n needs) decapsulate(service Service, outer6 bool, ifname string) {
 	if n.hostMTU[ifname] > 0 {
 		n.limitSize(service, device, n.hostMTU[ifname]-overhead)
 	}
-	// Packets from any source arrive on the tunnel, and replies leave by another
-	// interface. The kernel uses the larger rp_filter of all and the interface: 0 on the
-	// interface would not override a strict all (1), and a lower all would disable the
-	// filter of other interfaces. Loose (2) overrides both, and drops only packets from
-	// sources without a route back. IPv6 has no such filter.
+	// Packets from any source arrive on the tunnel, and replies leave by another interface. The kernel uses the
+	// larger of two rp_filter values: that of conf/all and that of the interface. So 0 on the interface would not
+	// override strict mode (1) in conf/all, and lowering conf/all would disable the filter on other interfaces. Loose
+	// mode (2) overrides both 0 and 1, and drops only packets from sources without a route back. IPv6 has no such
+	// filter.
 	if !inner6 {
 		n.set(service, "ipv4", device, "rp_filter", "2", "")
 	}
 	n.addVIPs(service, device)
 }
 
-// limitSize sets the MTU of the tunnel device, and a clamp that makes clients send
-// segments that fit into the tunnel. Replies leave by an interface with a larger MTU, so
-// that the kernel would offer clients a larger MSS.
+// limitSize sets the MTU of the tunnel device, and adds a clamp so that clients send segments that fit into the
+// tunnel. Without the clamp, the kernel would offer clients a larger MSS, because replies leave by an interface with
+// a larger MTU.
 func (n needs) limitSize(service Service, device string, mtu int) {
 	header := ipv4Header
 	if service.Listen.Addr().Is6() {

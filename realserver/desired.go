@@ -11,9 +11,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/netif"
 )
 
-// Desired returns what host needs for every service that lists one of its addresses
-// as a real server. If there is none, the error wraps ErrNoService and lists the
-// addresses of the host.
+// Desired returns the State that the host needs for all services that list one of the host's addresses as a real
+// server. If there is no such service, the error wraps ErrNoService and lists the addresses of the host.
 func Desired(cluster Cluster, host Host) (State, error) {
 	n := newNeeds(host.MTU)
 	for _, service := range cluster.Services {
@@ -72,8 +71,8 @@ func newNeeds(hostMTU map[string]int) needs {
 	}
 }
 
-// add collects what a service needs on the interface with the address of its real
-// server.
+// add collects the items that a service needs on one real server. ifname is the interface that has the server's
+// address.
 func (n needs) add(service Service, server netip.AddrPort, ifname string) error {
 	n.own[HostAddress{Interface: ifname, Address: server.Addr()}] = true
 	local := netip.AddrPortFrom(server.Addr(), cmp.Or(server.Port(), service.Listen.Port()))
@@ -105,7 +104,7 @@ func (n needs) add(service Service, server netip.AddrPort, ifname string) error 
 	return nil
 }
 
-// hideVIPs prevents ARP for addresses of other interfaces. IPv6 needs no setting:
+// hideVIPs keeps the host from using the addresses of other interfaces in ARP. IPv6 needs no setting:
 // neighbour discovery answers only for the addresses of the interface that received
 // the solicitation (RFC 4861, section 7.2.3), and sends from one of them.
 func (n needs) hideVIPs(service Service, ifname string) {
@@ -128,8 +127,8 @@ func (n needs) addVIPs(service Service, ifname string) {
 	n.addEndpoint(service, service.Listen)
 }
 
-// addEndpoint records where connections of the service end. The kernel lists only TCP
-// connections.
+// addEndpoint records the local address of the service's connections. It ignores protocols other than TCP, because
+// Kernel.Connections lists only TCP connections.
 func (n needs) addEndpoint(service Service, at netip.AddrPort) {
 	if service.Protocol == "tcp" {
 		n.endpoints[at] = true
@@ -169,7 +168,7 @@ func (n needs) state(vips []netip.Addr) State {
 	}
 }
 
-// addSilences adds one silence for each IPv4 VIP, whatever its interfaces.
+// addSilences adds one silence for each IPv4 VIP, even if the VIP is on several interfaces.
 func (s *State) addSilences() {
 	needed := map[netip.Addr]names{}
 	for _, a := range s.Addresses {
@@ -180,7 +179,8 @@ func (s *State) addSilences() {
 	s.Silences = itemsOf(needed, netip.Addr.Compare, func(vip netip.Addr, by []string) Silence { return Silence{netif.Silence{Address: vip}, by} })
 }
 
-// itemsOf returns an item for each key in the order of compare, with the sorted names of the services that need it.
+// itemsOf builds an item for each key, in the order that the function compare defines. Each item gets the sorted
+// names of the services that need it.
 func itemsOf[K comparable, T any](needed map[K]names, compare func(a, b K) int, item func(key K, by []string) T) (all []T) {
 	for _, key := range slices.SortedFunc(maps.Keys(needed), compare) {
 		all = append(all, item(key, slices.Sorted(maps.Keys(needed[key]))))

@@ -20,10 +20,9 @@ func (e *ForeignAddressError) Error() string {
 		vip, e.Has.Interface, e.Has.Prefix, e.Has.Prefix, e.Has.Interface)
 }
 
-// checkForeign returns an error for each VIP that another program added. VIPs of a
-// director on this host are allowed: as the master it has the VIP on an interface and
-// answers ARP for it, and it removes the VIP when it becomes backup. The real server
-// always keeps its own copy of the VIP on Loopback.
+// checkForeign returns an error for each VIP that another program added. It allows VIPs that a director on this host
+// added. While that director is master, it keeps the VIP on an interface and answers ARP for it. It removes the VIP
+// when it becomes backup. The real server always keeps its own copy of the VIP on Loopback.
 func checkForeign(state State, present []netif.PresentAddress) error {
 	var errs []error
 	seen := map[netif.Address]bool{}

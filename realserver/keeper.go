@@ -22,15 +22,15 @@ const (
 	// sweepInterval is how often the Keeper checks what Watch does not report, such as
 	// sysctls.
 	sweepInterval = 500 * time.Millisecond
-	// fullInterval is how often it checks everything.
+	// fullInterval is how often the Keeper checks everything.
 	fullInterval = 10 * time.Second
-	// stampInterval is how often it checks for a changed configuration.
+	// stampInterval is how often the Keeper checks for a changed configuration.
 	stampInterval = time.Second
-	// retryDelay is the pause after a failure, and after a repair in case another program
-	// undoes it again.
+	// retryDelay is the pause after a failure. The Keeper also pauses after a repair, in case another program undoes
+	// the repair.
 	retryDelay = 500 * time.Millisecond
 	// lossDelay is how long an address of this host must be missing before its services
-	// are removed, because renewing a DHCP lease may remove it briefly.
+	// are removed, because renewing a DHCP lease might remove the address briefly.
 	lossDelay = 3 * time.Second
 	// drainPoll is how often draining counts the connections.
 	drainPoll = 200 * time.Millisecond
@@ -43,15 +43,15 @@ type Keeper struct {
 	Runner *Runner
 	// Load reads and validates the configuration.
 	Load func() (Cluster, error)
-	// Stamp returns a text that changes with the files of the configuration. If it is nil,
+	// Stamp returns a string that changes whenever the configuration files change. If Stamp is nil,
 	// Run reads the configuration again only on request.
 	Stamp func() (string, error)
 	// Host reads the addresses of this host. Nil means ReadHost.
 	Host func() (Host, error)
-	// Watch calls changed, which does not block, for every change of a link or address of
-	// this host until ctx ends. Nil means the events of the kernel.
+	// Watch calls the function changed whenever a link or address on this host changes, until ctx ends. That function
+	// does not block. If Watch is nil, the Keeper watches the kernel's events.
 	Watch func(ctx context.Context, changed func()) error
-	// Leave makes Run keep the host set up when it ends.
+	// Leave keeps the host set up after Run has ended.
 	Leave bool
 	// Drain is the longest time that Run waits for open connections when it ends.
 	Drain time.Duration
@@ -59,7 +59,7 @@ type Keeper struct {
 	// Run calls these functions, which may be nil.
 
 	Ready     func()       // the host is set up, or the configuration has been read again
-	Tell      func(string) // with each new summary for people
+	Tell      func(string) // with each new human-readable summary
 	Draining  func()       // before waiting for connections
 	Reloading func()       // before reading the configuration again
 	Alive     func()       // twice a second, unless Run hangs
@@ -103,10 +103,9 @@ type keeping struct {
 	stampedAt    time.Time // the last call of Stamp
 }
 
-// Run keeps the host set up until ctx ends. A value from reload makes it read the
-// configuration again. At the end it drains and undoes everything, depending on Drain and
-// Leave. It returns an error if the first configuration is invalid or cannot be applied.
-// Later failures are logged, shown in the Record, and retried.
+// Run keeps the host set up until ctx ends. A signal on the channel reload makes Run read the configuration again. At
+// the end it drains and undoes everything, depending on Drain and Leave. It returns an error if the first
+// configuration is invalid or cannot be applied. Later failures are logged, shown in the Record, and retried.
 func (k *Keeper) Run(ctx context.Context, reload <-chan os.Signal) error {
 	if k.Runner == nil || k.Load == nil {
 		return errors.New("realserver: Keeper without Runner or Load")
@@ -166,7 +165,7 @@ func (k *keeping) begin(ctx context.Context, now time.Time) error {
 	return nil
 }
 
-// desired returns the State for this host, which is empty if no service lists it.
+// desired returns the State for this host. The State is empty if no service lists the host.
 func (k *keeping) desired() (State, error) {
 	host, err := k.Host()
 	if err != nil {
@@ -216,7 +215,7 @@ func (k *keeping) reload(ctx context.Context, now time.Time) {
 	k.applyChanges(ctx, now, true)
 }
 
-// check verifies the host and repairs it. Unless full, it checks only what Watch does not
+// check verifies the host and repairs it. If full is false, it checks only the items whose changes Watch does not
 // report.
 func (k *keeping) check(ctx context.Context, now time.Time, full bool) {
 	if now.Before(k.retryAt) {
@@ -254,9 +253,9 @@ func (k *keeping) check(ctx context.Context, now time.Time, full bool) {
 	k.succeeded(k.state, now)
 }
 
-// applyChanges applies the State for the current configuration and addresses if it
-// changed, or if asked. It returns false if there was nothing to do, so that the host
-// still has to be verified.
+// applyChanges computes the State for the current configuration and addresses. It applies that State if it has
+// changed, or if the parameter asked is true. It returns false if there was nothing to do; the caller must then still
+// verify the host.
 func (k *keeping) applyChanges(ctx context.Context, now time.Time, asked bool) bool {
 	next, err := k.desired()
 	if err != nil {

@@ -10,12 +10,12 @@ import (
 	"github.com/haldir-lb/haldir/internal/netif"
 )
 
-// Kernel is the access of a Runner to its host. Each method does all of its work or
+// Kernel gives a Runner access to its host. Each method does all of its work or
 // returns an error. To replace some methods, embed HostKernel() in a struct.
 type Kernel interface {
 	ReadSysctl(path string) (string, error)
-	// ApplySysctls sets want, and restores sysctls that an earlier call set and want
-	// lacks. It saves the previous values in the file record before the first change.
+	// ApplySysctls sets the sysctls in the list want. It restores sysctls that an earlier call set but that are no
+	// longer in the list. Before the first change, it saves the previous values in the file at the path record.
 	ApplySysctls(record string, want []netif.Sysctl) ([]netif.SysctlChange, error)
 	RestoreSysctls(record string) (netif.SysctlRestore, error)
 
@@ -34,7 +34,7 @@ type Kernel interface {
 	ReadRedirects(ctx context.Context) (netif.Redirects, error)
 	SetRedirects(ctx context.Context, want []netif.Redirect) error
 
-	// The same for clamps and silences. CanSilence reports whether this kernel supports
+	// These methods do the same for clamps and silences. CanSilence reports whether this kernel supports
 	// silences.
 	ReadClamps(ctx context.Context) (netif.Clamps, error)
 	SetClamps(ctx context.Context, want []netif.Clamp) error

@@ -2,9 +2,9 @@
 // needs for DR, TUN and NAT, applies and verifies it, and restores the previous
 // state.
 //
-// It changes only what it tagged or recorded on this host. It reports an address,
-// link state or sysctl of another program and never takes it over. A Runner applies
-// a State once. A Keeper keeps running and repairs changes.
+// It changes only what it tagged or recorded on this host. If another program set an address, link state or sysctl,
+// the package reports that and never takes the setting over. A Runner applies a State once. A Keeper keeps running
+// and repairs changes.
 package realserver
 
 import (
@@ -15,14 +15,13 @@ import (
 	"strings"
 )
 
-// ErrNoService is wrapped by the error of Desired if no service lists an address of
-// the host.
+// ErrNoService means that no service lists an address of the host. Desired returns it wrapped.
 var ErrNoService = errors.New("no service lists an address of this host")
 
 // Host is what Desired needs to know about this machine.
 type Host struct {
 	Addresses []HostAddress
-	// MTU has the MTU of each interface, in bytes.
+	// MTU maps each interface name to its MTU, in bytes.
 	MTU map[string]int
 }
 
@@ -89,8 +88,8 @@ type Service struct {
 	// VIPs are further virtual addresses, for a firewall-mark service.
 	VIPs []netip.Addr
 	Real []netip.AddrPort // port zero means the port of Listen
-	// Redirect is true for DR if the real servers do not have the virtual address, but
-	// redirect its packets to a local port.
+	// Redirect applies only to DR. If it is true, the real servers do not get the virtual address. Instead, they
+	// redirect packets for that address to a local port.
 	Redirect bool
 	Tunnel   Tunnel // with forward "tun"
 }

@@ -11,14 +11,14 @@ import (
 type Record struct {
 	PID   int       `json:"pid"`
 	Since time.Time `json:"since"`
-	// Loaded is when the Keeper read the current configuration, and Applied when it last
-	// applied and verified it.
+	// Loaded is when the Keeper read the current configuration, and Applied is when the Keeper last applied and
+	// verified that configuration.
 	Loaded   time.Time `json:"loaded"`
 	Applied  time.Time `json:"applied"`
 	Services []string  `json:"services"`
-	// Idle is the reason if this host needs no settings.
+	// Idle explains why this host needs no settings. It is empty if the host needs some.
 	Idle string `json:"idle,omitempty"`
-	// Repairs counts the repairs of changes by other programs. Repaired is the last one.
+	// Repairs counts how often the Keeper repaired changes by other programs. Repaired describes the last repair.
 	Repairs    int       `json:"repairs"`
 	Repaired   string    `json:"repaired,omitempty"`
 	RepairedAt time.Time `json:"repaired_at,omitzero"`
@@ -27,7 +27,7 @@ type Record struct {
 	ProblemSince time.Time `json:"problem_since,omitzero"`
 	// Lost lists what cannot be restored because a record was damaged.
 	Lost []string `json:"lost,omitempty"`
-	// Refused is the reason if the newest configuration is not applied.
+	// Refused explains why the newest configuration was rejected. It is empty if the configuration was accepted.
 	Refused   string    `json:"refused,omitempty"`
 	RefusedAt time.Time `json:"refused_at,omitzero"`
 }

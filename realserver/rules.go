@@ -11,13 +11,13 @@ import (
 	"github.com/haldir-lb/haldir/internal/netif"
 )
 
-// ruleSet has the wanted packet rules of one type, and functions that read and replace the rules in
+// ruleSet holds the wanted packet rules of one type, and functions that read and replace the rules in
 // the kernel.
 type ruleSet[T netif.Rule[T]] struct {
 	noun, plural string
 	table        string // with its family, as for the nft command
 	want         []T
-	services     [][]string // for each rule of want
+	services     [][]string // services[i] lists the services that need want[i]
 	read         func(context.Context) (netif.Rules[T], error)
 	set          func(context.Context, []T) error
 	log          *slog.Logger
@@ -63,8 +63,8 @@ func (s ruleSet[T]) apply(ctx context.Context, _ State) error {
 	return nil
 }
 
-// findings returns one finding for each rule, and one for a table that has other content
-// or should not exist.
+// findings returns one finding for each rule. It adds one more if the table contains other objects or should not
+// exist.
 func (s ruleSet[T]) findings(ctx context.Context, _ State) ([]Finding, error) {
 	now, err := s.read(ctx)
 	if errors.Is(err, fs.ErrPermission) && len(s.want) == 0 {
@@ -104,8 +104,8 @@ func (r *Runner) setSilences(ctx context.Context, state State) error {
 	return err
 }
 
-// addSilences adds the silences of state and keeps the others until their addresses are
-// removed.
+// addSilences adds the silences that state lists. It keeps the existing silences, which are needed until their
+// addresses are removed.
 func (r *Runner) addSilences(ctx context.Context, state State) error {
 	now, err := r.kernel().ReadSilences(ctx)
 	if err != nil {
@@ -126,8 +126,8 @@ func (r *Runner) anyRules(ctx context.Context) (bool, error) {
 	return redirects.Present || clamps.Present || silences.Present, errors.Join(err, err2, err3)
 }
 
-// ruleFindings checks the types of packet rules of which state has any. If lacking is true, it
-// checks the other types instead, which must not have any rule in the kernel.
+// ruleFindings checks each type of packet rule that occurs in state. If lacking is true, it checks the remaining
+// types instead. The kernel must hold no rules of those types.
 func (r *Runner) ruleFindings(lacking bool) finder {
 	return func(ctx context.Context, state State) ([]Finding, error) {
 		var finders []finder

@@ -48,9 +48,9 @@ const (
 
 func (r *Runner) file(name string) string { return filepath.Join(r.StateDir, name) }
 
-// Apply sets up this host according to state, and removes earlier settings that are no longer in state. It returns nil only
-// after it has verified every item. It can be repeated
-// at any time, even after a crash in the middle.
+// Apply sets up this host according to state, and removes earlier settings that are no longer in state. It returns
+// nil only after it has verified every item. It can be repeated at any time, even after a crash in the middle of a
+// call.
 //
 // If this host is not yet a real server and another program has added one of the addresses, Apply changes nothing and returns a
 // *ForeignAddressError. After any other failure on such a host, it undoes its changes. On a host that is a real server already,
@@ -112,7 +112,7 @@ func inOrder(ctx context.Context, state State, steps ...func(context.Context, St
 	return nil
 }
 
-// setSysctls sets the sysctls of state, but keeps values that are also acceptable.
+// setSysctls sets the sysctls of state, but keeps a current value that equals Sysctl.Also.
 func (r *Runner) setSysctls(_ context.Context, state State) error {
 	var want []netif.Sysctl
 	for _, s := range state.Sysctls {
@@ -183,10 +183,9 @@ func (r *Runner) readBack(ctx context.Context, state State) error {
 	return errors.Join(errs...)
 }
 
-// Remove undoes every Apply, in reverse order: addresses, packet rules, tunnels, sysctls.
-// It needs no State. It keeps what other programs created or changed, and logs that. On a
-// host that is no real server it does nothing. If a record is damaged, it undoes the rest
-// and returns an error.
+// Remove undoes every Apply, in reverse order: addresses, packet rules, tunnels, sysctls. It needs no State. It keeps
+// what other programs created or changed, and logs that. On a host that is not a real server, it does nothing. If a
+// record is damaged, it undoes the rest and returns an error.
 func (r *Runner) Remove(ctx context.Context) error {
 	lost, err := r.setAsideDamaged(func() error { return r.remove(ctx) })
 	if err = errors.Join(err, lost); err != nil {
@@ -215,8 +214,8 @@ func (r *Runner) remove(ctx context.Context) error {
 // recordContents names the settings that each record saves.
 var recordContents = map[string]string{sysctlRecord: "kernel parameters", tunnelRecord: "tunnels"}
 
-// setAsideDamaged calls do, sets a damaged record aside and tries again, because a
-// damaged file must not stop the service. The result lost lists what cannot be restored.
+// setAsideDamaged calls the function do. If that finds a damaged record, setAsideDamaged moves the record aside and
+// tries again, because a damaged file must not stop the service. The result lost lists what cannot be restored.
 func (r *Runner) setAsideDamaged(do func() error) (lost, err error) {
 	for range 3 { // there are two records
 		err = do()

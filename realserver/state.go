@@ -8,11 +8,11 @@ import (
 	"github.com/haldir-lb/haldir/internal/netif"
 )
 
-// Loopback has the VIPs of DR services on a real server. Tunnel devices have those of
-// TUN services.
+// Loopback is the interface that holds the VIPs of DR services on a real server. The VIPs of TUN services are on
+// tunnel devices.
 const Loopback = "lo"
 
-// Owns reports whether real servers have VIPs on the interface. A director on the same
+// Owns reports whether real servers use this interface for their VIPs. A director on the same
 // host ignores such interfaces.
 func Owns(ifname string) bool {
 	return ifname == Loopback || slices.Contains(netif.TunnelDevices(), ifname)
@@ -21,23 +21,23 @@ func Owns(ifname string) bool {
 // State is what a host needs to be a real server. Every item lists the services that
 // need it. The slices are sorted and have no duplicates.
 type State struct {
-	// Own are the addresses of this host that services list.
+	// Own holds the addresses of this host that services list as real servers.
 	Own []HostAddress `json:"own"`
 	// Endpoints are the local addresses of the TCP connections of the services.
 	Endpoints []netip.AddrPort `json:"endpoints"`
-	// Sysctls are set before any VIP is added.
+	// Sysctls lists the kernel settings. They are set before any VIP is added.
 	Sysctls []Sysctl `json:"sysctls"`
 	// Tunnels are the tunnel devices that must be up.
 	Tunnels []TunnelState `json:"tunnels"`
-	// Ports receive GUE.
+	// Ports lists the UDP ports that must receive GUE.
 	Ports []Port `json:"ports"`
 	// Addresses are the VIPs: on Loopback for DR, on a tunnel device for TUN.
 	Addresses []Address `json:"addresses"`
-	// Redirects replace the VIPs of services with a redirect.
+	// Redirects lists the rules that take the place of VIPs, for services that set Service.Redirect.
 	Redirects []Redirect `json:"redirects"`
-	// Clamps make clients send segments that fit into the tunnels.
+	// Clamps lists the rules that make clients send segments that fit into the tunnels.
 	Clamps []Clamp `json:"clamps"`
-	// Silences prevent ARP with the IPv4 VIPs. They are set before any VIP is added. A
+	// Silences lists the rules that keep the IPv4 VIPs out of ARP. They are set before any VIP is added. A
 	// host that is also a director has none, because the master must answer ARP.
 	Silences []Silence `json:"silences"`
 	// Directs is true if this host is also a director, which may have the VIPs on its
@@ -50,7 +50,7 @@ type State struct {
 // Sysctl is one kernel setting.
 type Sysctl struct {
 	netif.Sysctl
-	// Also is another acceptable value, which is kept if found. It may be empty.
+	// Also is a second acceptable value, or empty. If the sysctl already has this value, it is left unchanged.
 	Also     string   `json:"also,omitempty"`
 	Services []string `json:"services"`
 }
@@ -122,7 +122,7 @@ func (s State) Services() []string {
 	return slices.Compact(all)
 }
 
-// Connections counts the connections to one of the Endpoints.
+// Connections counts the connections whose local address is in s.Endpoints.
 func (s State) Connections(all []netif.Connection) int {
 	return len(lists.Filter(all, func(c netif.Connection) bool { return slices.Contains(s.Endpoints, c.Local) }))
 }

@@ -57,8 +57,8 @@ func (r *Runner) raiseTunnels(ctx context.Context, state State) error {
 	return nil
 }
 
-// recordTunnels adds the current state of further tunnels and ports to undo, and reports
-// whether it changed undo. It never replaces the first recorded state.
+// recordTunnels adds to the undo record the current state of the tunnels and ports that the record lacks. It reports
+// whether the record changed. It never replaces the first recorded state.
 func (r *Runner) recordTunnels(ctx context.Context, undo *tunnelUndo, state State) (changed bool, err error) {
 	for _, t := range state.Tunnels {
 		i := slices.IndexFunc(undo.Before, func(b changedTunnel) bool { return b.Name == t.Name })
@@ -89,8 +89,8 @@ func (r *Runner) recordTunnels(ctx context.Context, undo *tunnelUndo, state Stat
 	return changed, nil
 }
 
-// restoreTunnels restores the tunnels that state does not need. It returns an error for a
-// device that has addresses of another program.
+// restoreTunnels restores the tunnels that state does not need. It returns an error if another program has added
+// addresses to such a device.
 func (r *Runner) restoreTunnels(ctx context.Context, state State) error {
 	undo, err := r.loadTunnels()
 	if err != nil {

@@ -21,7 +21,7 @@ type Finding struct {
 	OK   bool   `json:"ok"`
 	// Remedy is how to correct the item. It is empty if OK is true.
 	Remedy string `json:"remedy,omitempty"`
-	// Services need the item. There are none if it should be absent.
+	// Services lists the services that need the item. It is empty if the item should be absent.
 	Services []string `json:"services,omitempty"`
 }
 
@@ -36,7 +36,7 @@ const (
 	noGateway = "none"
 )
 
-// compared returns the Finding for an item that Apply sets. It is OK if got is want.
+// compared returns the Finding for an item that Apply sets. The Finding is OK if got equals want.
 func compared(item, want, got string, services []string) Finding {
 	if got == want {
 		return Finding{Item: item, Want: want, Got: got, OK: true, Services: services}
@@ -44,8 +44,8 @@ func compared(item, want, got string, services []string) Finding {
 	return Finding{Item: item, Want: want, Got: got, Remedy: reapply, Services: services}
 }
 
-// Verify reads every item of state from the host and returns a Finding for each, and one
-// for each item that should be absent. It returns an error if it cannot read an item.
+// Verify reads every item of state from the host and returns a Finding for each. It adds a Finding for each item that
+// exists but should be absent. It returns an error if it cannot read an item.
 func (r *Runner) Verify(ctx context.Context, state State) ([]Finding, error) {
 	findings, err := collect(ctx, state, r.hostFindings, r.claimFindings, r.replyFindings)
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/lists"
 )
 
-// claimFindings checks that no other machine in the segment has an address of this host
-// that services list. Otherwise the director could send to that machine.
+// claimFindings checks that no other machine in the segment uses one of this host's real-server addresses. The
+// director could otherwise send packets to that machine.
 func (r *Runner) claimFindings(ctx context.Context, state State) ([]Finding, error) {
 	all, errs := make([]Finding, len(state.Own)), make([]error, len(state.Own))
 	var probes sync.WaitGroup
