@@ -9,8 +9,8 @@ import (
 // logQueueLen is how many log lines may wait for a slow log.
 const logQueueLen = 256
 
-// asyncHandler is a slog.Handler that never blocks. Another goroutine writes the lines. If it
-// cannot keep up, lines are dropped and counted.
+// asyncHandler is a slog.Handler that never blocks. Another goroutine writes the lines. If that goroutine cannot keep
+// up, lines are dropped and counted.
 type asyncHandler struct {
 	slog.Handler // writes the lines
 	queue        chan slog.Record
@@ -34,7 +34,7 @@ func (h *asyncHandler) Handle(_ context.Context, r slog.Record) error {
 func (h *asyncHandler) WithAttrs([]slog.Attr) slog.Handler { return h }
 func (h *asyncHandler) WithGroup(string) slog.Handler      { return h }
 
-// run writes lines until stop is called, and then those that are queued.
+// run writes lines until stop is called, and then writes the lines that are still queued.
 func (h *asyncHandler) run() {
 	for r := range h.queue {
 		if lost := h.lost.Swap(0); lost > 0 {
@@ -44,5 +44,5 @@ func (h *asyncHandler) run() {
 	}
 }
 
-// stop must be called after the last line. Only the loop logs, so that is when the loop has ended.
+// stop must be called after the last line. Only the loop logs, so call stop when the loop has ended.
 func (h *asyncHandler) stop() { close(h.queue) }

@@ -20,37 +20,37 @@ type RouterConfig struct {
 	Name      string `json:"name"`
 	Interface string `json:"interface"`
 	VRID      uint8  `json:"vrid"` // 1..255
-	// Via is an optional interface with the virtual MAC address of the router. While it is up,
-	// a master sends its multicast adverts through it instead of Interface. Bring it up only
-	// while this node answers for the addresses. The first advert of a new master then leaves
-	// through Interface, and switches do not move the MAC address too early.
+	// Via is an optional interface with the virtual MAC address of the router. While Via is up, a master sends its
+	// multicast adverts through Via instead of Interface. Bring Via up only while this node answers for the
+	// addresses. The first advert of a new master then leaves through Interface, and switches do not move the MAC
+	// address too early.
 	Via string `json:"via,omitempty"`
 	// Priority is the effective priority, 1..255; 255 is the address owner.
 	Priority uint8 `json:"priority"`
-	// Owner marks the address owner while its Priority is only LastResort. Its adverts can still come
-	// from the virtual addresses.
+	// Owner marks the router as the address owner while its Priority is lowered to LastResort. The router's adverts
+	// can still come from the virtual addresses.
 	Owner bool `json:"owner,omitempty"`
 	// Group makes all routers with the same Group change their state together, see
-	// [SyncGroup]. The first one by Name leads. Empty means no group.
+	// [SyncGroup]. The router whose Name sorts first leads the group. Empty means no group.
 	Group string `json:"group,omitempty"`
 	// Version is the version of VRRP: 3, or 2 over IPv4 for peers that do not support 3.
 	// Zero means 3.
 	Version uint8 `json:"version,omitempty"`
-	// Checksum is the form of the checksum in sent adverts of version 3 over IPv4. Received
+	// Checksum is the form of checksum that the router sends with version 3 over IPv4. Received
 	// adverts may have any form. Empty means ChecksumRFC5798.
 	Checksum Checksum `json:"checksum,omitempty"`
 	// Authentication is the simple-text password of version 2, at most 8 octets. Every host
 	// on the link can read it. Empty means no authentication.
 	Authentication string `json:"authentication,omitempty"`
-	// HMAC makes the router sign its adverts, and check the signatures of others. Nil means
-	// neither, and adverts with a signature are dropped.
+	// HMAC makes the router sign its adverts, and check the signatures of others. If HMAC is nil, the router does
+	// neither, and drops signed adverts.
 	HMAC *HMAC `json:"hmac,omitempty"`
 	// Interval is Advertisement_Interval: 10 ms..40.95 s, a multiple of 10 ms; in
 	// version 2 1..255 s, a multiple of 1 s.
 	Interval time.Duration `json:"interval"`
 	// Preempt is Preempt_Mode: take over from a master of lower priority.
 	Preempt bool `json:"preempt"`
-	// Ineligible is the reason why the router must not be master; empty if it may. An
+	// Ineligible is the reason why the router must not be master. It is empty for an eligible router. An
 	// ineligible master hands over, and an ineligible router stays in state Init.
 	Ineligible Reason `json:"ineligible,omitempty"`
 	// LastResort makes the router take over from a master with the priority [LastResort], even if
@@ -58,29 +58,29 @@ type RouterConfig struct {
 	// priority permanently.
 	LastResort bool `json:"last_resort,omitempty"`
 	// PreemptDelay is how long to wait before taking over from a running master of lower
-	// priority, counted from its first advert. It has no effect without Preempt.
+	// priority, counted from that master's first advert. The delay has no effect without Preempt.
 	PreemptDelay time.Duration `json:"preempt_delay"`
 	// WithoutCarrier keeps the router running while its interface has no carrier. Use it for a
-	// direct cable between two nodes, which loses the carrier when one is switched off.
+	// direct cable between two nodes, which loses the carrier when either node is switched off.
 	WithoutCarrier bool `json:"without_carrier,omitempty"`
-	// ObeyFirewall makes the router ignore adverts that the firewall of this host drops. By default
-	// it uses them.
+	// ObeyFirewall makes the router ignore adverts that the firewall of this host drops. By default, the router uses
+	// those adverts too.
 	ObeyFirewall bool `json:"obey_firewall,omitempty"`
-	// Addresses are the virtual addresses, 1..255 of one family. Adverts list them in this
-	// order, but begin with a link-local one if there is any. The family of the addresses is
-	// that of the router: IPv4 and IPv6 with the same VRID are two routers.
+	// Addresses are the virtual addresses, 1..255 of one family. Adverts list them in this order, but begin with a
+	// link-local one if there is any. The addresses determine the router's family, so IPv4 and IPv6 with the same
+	// VRID are two routers.
 	Addresses []netip.Addr `json:"addresses"`
-	// Peers makes the router unicast: it sends adverts to each of these addresses and accepts
-	// them only from there. All must be of the router's family, and over IPv6 either all or
-	// none link-local. All nodes can use the same list: the node's own address in it becomes
-	// the source of the adverts, see SourceRule. Empty means multicast.
+	// Peers makes the router unicast: it sends adverts to each of these addresses and accepts them only from there.
+	// All peers must be of the router's family. Over IPv6, either all or none of them must be link-local. All nodes
+	// can use the same list: the node's own address in it becomes the source of the adverts, see SourceRule. Empty
+	// means multicast.
 	Peers []netip.Addr `json:"peers,omitempty"`
 	// MinTTL is the lowest accepted TTL or hop limit of adverts from peers. Peers send 255 and
 	// each hop subtracts one, so 255 means the same link. Zero means no limit.
 	MinTTL uint8 `json:"min_ttl,omitempty"`
 }
 
-// Family returns the family of the addresses, which is that of the adverts. It is IPv4 if
+// Family returns the family of the addresses, which the adverts use too. It returns IPv4 if
 // there are no addresses.
 func (c *RouterConfig) Family() Family {
 	if len(c.Addresses) > 0 {

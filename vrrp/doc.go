@@ -5,9 +5,8 @@
 // each change of state to a callback. It does not configure addresses or send gratuitous
 // ARP; that is up to the callback. Package vrrpsock provides the sockets.
 //
-// Simulations can use the state machine of a single virtual router, [Machine], and that of
-// a group, [SyncGroup]. They use no clock and no socket: callers pass the time and carry out
-// the returned actions.
+// Simulations can use the state machines directly: [Machine] for a single virtual router, and [SyncGroup] for a
+// group. These use no clock and no socket: callers pass the time and carry out the returned actions.
 //
 // Quotations of the RFCs in this package are abridged. docs/deviations.md lists the
 // intentional deviations.

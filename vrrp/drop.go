@@ -24,12 +24,12 @@ const (
 	DropOtherInterval             // version 2: the interval differs from ours
 	DropVRID                      // no virtual router with this VRID on the interface
 	DropOwn                       // sent from our own address and looped back
-	DropStranger                  // of a different virtual router with the same VRID: no address is ours
+	DropStranger                  // from a different virtual router with the same VRID: it lists none of our addresses
 	DropUnsigned                  // without a trailer, although the router enforces HMAC
 	DropTrailer                   // with a trailer of an unknown form
 	DropKey                       // signed with a key whose number is unknown
 	DropHMAC                      // signed with a wrong key, or modified
-	DropReplay                    // signed before an advert that has already arrived
+	DropReplay                    // signed earlier than an advert that has already arrived
 	dropReasons                   // the number of reasons
 )
 
@@ -72,7 +72,7 @@ func (d *drops) byName() map[string]uint64 {
 	return all
 }
 
-// String returns a short text that never changes: the key in RouterStatus.Dropped.
+// String returns a short name that never changes. RouterStatus.Dropped uses it as the key.
 func (r DropReason) String() string {
 	if r < dropReasons {
 		return dropNames[r]

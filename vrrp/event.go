@@ -41,7 +41,7 @@ const (
 type Event struct {
 	Kind    EventKind
 	Silent  time.Time     // EventStart: no advert was heard since this time; zero if unknown
-	Settled time.Time     // EventStart: until this time the link may not forward yet; may be zero
+	Settled time.Time     // EventStart: the link might not forward before this time; may be zero
 	Slept   time.Duration // EventWake: how long the machine was suspended
 	Reason  Reason        // EventStart, EventStop, EventFault, EventRise, EventYield
 	From    netip.Addr    // EventPacket: the sender; EventSource: the new address
@@ -55,9 +55,9 @@ type ActionKind uint8
 
 const (
 	_ ActionKind = iota
-	// ActionSend sends Outgoing.
+	// ActionSend asks the caller to send Action.Outgoing.
 	ActionSend
-	// ActionTransition reports Transition.
+	// ActionTransition reports the state change in Action.Transition.
 	ActionTransition
 )
 

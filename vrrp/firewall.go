@@ -2,16 +2,15 @@ package vrrp
 
 import "time"
 
-// If the firewall of this host dropped all adverts, a backup would become a second master. So the
-// port can also receive adverts before the firewall (early). It does this only while no advert
-// passes the firewall, so that it usually receives each advert only once.
+// If the firewall of this host dropped all adverts, a backup would become a second master. So the port can also
+// receive adverts before the firewall, which is called listening early. The port does this only while no advert
+// passes the firewall, so it usually receives each advert only once.
 
 const (
-	// provenAfter is how long adverts must arrive without any of them passing the firewall before
-	// that is reported.
+	// provenAfter is how long the firewall must drop every arriving advert before the Speaker reports the blockage.
 	provenAfter = time.Second
-	// twinSpan is the longest time between the two receptions of one advert. The next advert of the
-	// same master comes later than that.
+	// twinSpan is the longest time between receiving an advert before the firewall and receiving it again behind the
+	// firewall. The next advert of the same master comes later than that.
 	twinSpan = MinInterval / 2
 )
 
@@ -21,22 +20,21 @@ type Blocked struct {
 	Out bool `json:"out,omitempty"` // adverts of this router
 }
 
-// Blocked makes Run call fn when the firewall of this host begins or ceases to drop the adverts of a
-// router. fn must not block.
+// Blocked makes Run call fn when the firewall of this host starts or stops dropping a router's adverts. fn must not
+// block.
 func (s *Speaker) Blocked(fn func(router string, now Blocked)) {
 	s.post(func(_ time.Time, l *loop) { l.onBlocked = fn })
 }
 
 // arrival records whether the adverts of other routers pass the firewall.
 type arrival struct {
-	early  bool      // the port also receives them before the firewall
+	early  bool      // the port also receives adverts before the firewall
 	passed time.Time // when the last advert passed the firewall
 	lost   time.Time // when the first advert after that was dropped; zero if there is none
 }
 
-// earlyAt returns when a router has to listen early, unless an advert passes the firewall before
-// that. If a master is running, at least one more of its adverts then arrives before the backup's
-// timer expires.
+// earlyAt returns the time at which a router must start to listen early if no advert passes the firewall until then.
+// That leaves time for at least one more advert from a running master before the backup's timer expires.
 func (r *router) earlyAt() (at time.Time, ok bool) {
 	if r.arrival.early || !r.link.hearsEarly || r.cfg.ObeyFirewall {
 		return at, false
@@ -76,7 +74,7 @@ func (l *loop) arrived(now time.Time, r *router, d *Datagram) {
 	l.setBlocked(r, blocked)
 }
 
-// forgetArrival stops reporting dropped adverts once no more adverts arrive.
+// forgetArrival withdraws the report that the firewall drops incoming adverts, once no more adverts arrive.
 func (l *loop) forgetArrival(now time.Time, r *router) {
 	if !r.arrival.lost.IsZero() && now.Sub(r.heard.at) > 3*r.heard.Interval {
 		r.arrival.lost = time.Time{}

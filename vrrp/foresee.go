@@ -3,11 +3,11 @@ package vrrp
 import "time"
 
 const (
-	// foresight is how long before a likely takeover the callback runs: enough time for
-	// sleeping processes to warm up, and too little for them to cool down again. The next
-	// advert of a running master comes long before that.
+	// foresight is how long before a likely takeover the callback runs. It is long enough for sleeping processes to
+	// warm up, and too short for them to cool down again. If the master is running, its next advert arrives long
+	// before the callback is due.
 	foresight = 5 * time.Millisecond
-	// foreseeEvery is the shortest time between two calls, because many routers may take over one
+	// foreseeEvery is the shortest time between two calls of the callback, because many routers might take over one
 	// after the other.
 	foreseeEvery = time.Second
 )

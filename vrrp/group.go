@@ -9,7 +9,7 @@ import (
 // of all of them.
 //
 //   - They take over together: a backup whose master is silent waits until no member hears
-//     a master. If one member is cut off from the master, no role moves.
+//     a master. If only one member is cut off from the master, no member changes its role.
 //   - They give way together: if one member yields or stalls, all become backup.
 //   - They run together: if one member cannot run, or hands over, all hand over.
 //   - The first member leads: if two masters meet, the leader's comparison of priorities and
@@ -47,8 +47,8 @@ type Move struct {
 	Event  Event
 }
 
-// Moves returns the events that the members must handle after one of them, which was in
-// state from, has handled an event or its timer.
+// Moves returns the events that the members must handle after the given member has handled an event or its timer. The
+// parameter from is that member's previous state.
 func (g *SyncGroup) Moves(member *Machine, from State) []Move {
 	var moves []Move
 	move := func(m *Machine, kind EventKind, reason Reason) {
@@ -117,7 +117,7 @@ func (m *Machine) rise(now time.Time, reason Reason) {
 	m.takeOver(now, reason)
 }
 
-// fall gives way with the group. It sends a last advert like yield, except after a stall.
+// fall gives way with the group. Like the method yield, it sends a last advert, except after a stall.
 func (m *Machine) fall(now time.Time, reason Reason) {
 	if m.state != Master {
 		return
@@ -129,10 +129,9 @@ func (m *Machine) fall(now time.Time, reason Reason) {
 	m.enterBackup(now, reason)
 }
 
-// mayYield reports whether a master that heard a better one may yield. The leader may. Any
-// other member gives its leader an interval to decide. That interval starts again if the
-// leader has just stayed master against a worse one, because then the group of the other
-// node is about to become backup.
+// mayYield reports whether a master that heard a better one may yield. The leader always may. Any other member first
+// gives its leader one interval to decide. That interval starts again if the leader has just won against a worse
+// master, because the other node's group is then about to become backup.
 func (m *Machine) mayYield(now time.Time, rivalInterval time.Duration) bool {
 	if m.leads() {
 		return true

@@ -29,14 +29,14 @@ const (
 	schemeHMAC = 1
 )
 
-// HMACMode is what a router does with signed and unsigned adverts. To introduce signatures
-// without an interruption, use the modes in this order, each on all nodes before the next.
+// HMACMode is what a router does with signed and unsigned adverts. To introduce signatures without an interruption,
+// go through the modes in the order below. Set each mode on all nodes before you go on to the next.
 type HMACMode string
 
 const (
 	// HMACReceive checks the adverts of others, accepts all of them, and sends unsigned ones.
 	HMACReceive HMACMode = "receive"
-	// HMACPermissive also signs.
+	// HMACPermissive is like HMACReceive, but signs the adverts that it sends.
 	HMACPermissive HMACMode = "permissive"
 	// HMACEnforce drops adverts that are not signed with one of the keys.
 	HMACEnforce HMACMode = "enforce"
@@ -49,7 +49,7 @@ type HMAC struct {
 	Keys []HMACKey `json:"keys"`
 }
 
-// HMACKey is a key with its number, which the trailer has in clear text.
+// HMACKey is a key with its number. The trailer carries the number in clear text.
 type HMACKey struct {
 	ID     uint8  `json:"id"`     // 1..255
 	Secret []byte `json:"secret"` // 32 to 64 octets
@@ -95,7 +95,7 @@ func (h *HMAC) sign(advert []byte, source, destination netip.Addr, number uint64
 	return b
 }
 
-// mac computes the HMAC of a trailer. b has everything before it.
+// mac computes the HMAC of a trailer. b holds the whole message up to the HMAC.
 func (k *HMACKey) mac(b []byte, source netip.Addr) []byte {
 	var address [16]byte // an IPv4 address is followed by zeros
 	copy(address[:], source.AsSlice())
@@ -109,7 +109,7 @@ func (k *HMACKey) mac(b []byte, source netip.Addr) []byte {
 	return h.Sum(nil)[:macLen]
 }
 
-// authenticate checks the trailer of an advert, which begins at end, and returns its sequence number.
+// authenticate checks the trailer of an advert and returns its sequence number. The trailer begins at b[end].
 func (h *HMAC) authenticate(b []byte, end int, source netip.Addr) (number uint64, reason DropReason) {
 	t := b[end:]
 	if len(t) == 0 {
@@ -130,18 +130,19 @@ func (h *HMAC) authenticate(b []byte, end int, source netip.Addr) (number uint64
 	return 0, reason
 }
 
-// A sequence number is a time: seconds since 1970 in 32 bits, 1/65536 of a second in 16, and a
-// counter in the last 16, which is 0 unless two adverts would get the same number or the clock went back.
+// A sequence number encodes a time. The first 32 bits count seconds since 1970, and the next 16 bits count units of
+// 1/65536 second. The last 16 bits are a counter, which is 0 unless two adverts would get the same number or the
+// clock went back.
 
 // numberAt returns the sequence number for a time.
 func numberAt(t time.Time) uint64 {
 	return uint64(uint32(t.Unix()))<<32 | uint64(t.Nanosecond())<<16/uint64(time.Second)<<16
 }
 
-// later reports whether number a comes after number b. Both may be of the same nanosecond.
+// later reports whether number a comes after number b. The two numbers might encode the same nanosecond.
 func later(a, b uint64) bool { return int64(a-b) > 0 } // the numbers overflow in 2106
 
-// ahead returns how much later the time of number a is than that of number b.
+// ahead returns the time encoded in number a minus the time encoded in number b.
 func ahead(a, b uint64) time.Duration {
 	d := int64(a - b)
 	return time.Duration(d>>32)*time.Second + time.Duration(uint64(uint32(d))*uint64(time.Second)>>32)

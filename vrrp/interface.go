@@ -59,7 +59,7 @@ func (k *keeper) session(ctx context.Context) error {
 	defer fail(nil)
 	k.report(ctx, linkUpdate{link: k.link, port: port, sources: sources, deaf: early.err})
 	again := time.Now().Add(keepEvery) // when to report even without a change
-	var lost time.Time                 // since when a source is missing; zero if none is
+	var lost time.Time                 // when a source disappeared; zero if none is missing
 	wait := keepEvery
 	reader.Go(func() { fail(k.read(ctx, port)) })
 	for k.pause(ctx, wait) {
@@ -93,8 +93,8 @@ func (k *keeper) session(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// sources finds the source address for each of the wanted lists of peers. It fails if there
-// is none for any of them.
+// sources finds the source address for each of the wanted lists of peers. It fails if none of the lists has a source
+// address, not even a pending one.
 func (k *keeper) sources(port Port, before []source) ([]source, error) {
 	want := k.wanted.Load()
 	found := make([]source, 0, len(want.peers))
@@ -195,7 +195,7 @@ type earlyFilter struct {
 	err   error
 }
 
-// update passes changed VRIDs to the port. It returns true when that fails, and never tries again.
+// update passes changed VRIDs to the port. If that fails, it returns true, and later calls do not try again.
 func (f *earlyFilter) update(port Port) (failed bool) {
 	early, able := port.(EarlyPort)
 	if now := *f.vrids.Load(); able && f.err == nil && now != f.set {

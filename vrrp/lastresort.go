@@ -5,28 +5,27 @@ import (
 	"time"
 )
 
-// LastResort is the priority of a router that serves only if no better one can, for example
-// because its server does not answer. With RouterConfig.LastResort, other routers take over
-// from such a master like from one that has resigned: after Skew_Time, and even without
-// Preempt. It serves until it hears its successor.
+// LastResort is the priority of a router that serves only if no better one can, for example because its server does
+// not answer. With RouterConfig.LastResort, other routers take over from such a master as if it had resigned: after
+// Skew_Time, and even without Preempt. The master serves until it hears its successor.
 //
 // A node therefore needs to know only its own health. If all nodes have this priority, the
 // master remains master. A router that does not know this rule preempts as the RFC says.
 const LastResort = 1
 
-// relieves reports whether the router takes over from a master with the given priority because
-// that master is a last resort.
+// relieves reports whether the router takes over from a master with the given priority because that master's priority
+// is LastResort.
 func (c *RouterConfig) relieves(master uint8) bool {
 	return c.LastResort && master == LastResort && c.Priority > LastResort
 }
 
 // relievedBy reports whether the router, as master, gives way to a router with the given priority
-// because it is itself a last resort.
+// because its own priority is LastResort.
 func (c *RouterConfig) relievedBy(other uint8) bool {
 	return c.LastResort && c.Priority == LastResort && other > LastResort
 }
 
-// relieve handles an advert of a master of last resort as backup.
+// relieve handles an advert that a backup receives from a master with the priority LastResort.
 func (m *Machine) relieve(now time.Time, from netip.Addr, interval time.Duration) {
 	if m.asBackup.ready { // waits for the rest of its group
 		return

@@ -20,8 +20,8 @@ func LatenessBounds() []time.Duration { return latenessBounds[:] }
 // Lateness is a histogram of the delays between the time when an advert was due and the time
 // when it was sent, for all routers of a Speaker.
 type Lateness struct {
-	// Buckets counts adverts by delay: up to the bound with the same index, and above the
-	// previous bound. The last bucket has the delays above all bounds.
+	// Buckets counts adverts by delay. Bucket i counts the delays that are above bound i-1 and at most bound i. The
+	// last bucket counts the delays above all bounds.
 	Buckets [len(latenessBounds) + 1]uint64 `json:"buckets"`
 	Sum     time.Duration                   `json:"sum"`
 	Max     time.Duration                   `json:"max"`

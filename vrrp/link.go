@@ -22,13 +22,14 @@ type link struct {
 	routers [256]*router // by VRID
 	heard   VRIDs        // received before the first Set
 	carrier bool
-	// After the carrier was lost, settled is when the link forwards for certain again.
+	// seenDown is true if the carrier was ever lost. settled is the time from which the link is sure to forward
+	// again.
 	seenDown bool
 	settled  time.Time
 	drained  uint64 // the last turn in which the waiting packets were handled
 	port     Port   // nil while it cannot be opened
-	// hearsEarly is true if the port can receive packets before the firewall. If it cannot, deaf
-	// may have the error.
+	// hearsEarly is true if the port can receive packets before the firewall. If it cannot, the field deaf holds the
+	// error, if there was one.
 	hearsEarly bool
 	deaf       error
 	sources    []source // where adverts come from; empty while port is nil
@@ -41,8 +42,8 @@ type link struct {
 	outToOf []*router  // the sender of each
 	dropped drops      // of all VRIDs
 	limits  [dropReasons]logLimit
-	// strangers are the received VRIDs without a router here. recalled is when the port last
-	// began to accept them again, or zero.
+	// strangers holds the VRIDs that were received but have no router here. recalled is when the port last began to
+	// accept such VRIDs again; it is zero before the first time.
 	strangers map[uint8]stranger
 	recalled  time.Time
 
@@ -90,7 +91,7 @@ func (k *link) enqueue(r *router, o Outgoing) {
 	k.out, k.outOf = append(k.out, o.Message), append(k.outOf, r)
 }
 
-// logLimit passes one log line a minute.
+// logLimit allows one log line a minute.
 type logLimit struct {
 	next       time.Time
 	suppressed int
@@ -118,18 +119,18 @@ type keeper struct {
 	opened   Port // the first port, if it is already open
 	wanted   atomic.Pointer[wanted]
 	vrids    atomic.Pointer[VRIDs]
-	early    atomic.Pointer[VRIDs] // those to receive before the firewall too
+	early    atomic.Pointer[VRIDs] // the VRIDs to receive before the firewall too
 	kick     chan struct{}         // capacity 1, see nudge
 	updates  chan<- linkUpdate
 	ready    chan<- *link  // reports that the link has packets to receive
-	received chan received // capacity 1: the answer of the loop to ready
+	received chan received // capacity 1: the loop's answer to a message on the channel ready
 }
 
 // wanted describes the source addresses that a keeper has to find, see SourceRule.
 type wanted struct {
 	virtual, owned []netip.Addr
 	peers          [][]netip.Addr // one source for each list; the empty list means multicast
-	interval       time.Duration  // the shortest one of the link's routers; zero if there is none
+	interval       time.Duration  // the shortest interval among the link's routers; zero if there is none
 }
 
 // source is the source address of adverts to one list of peers.

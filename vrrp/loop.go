@@ -16,8 +16,8 @@ import (
 const (
 	// batchLen is how many datagrams are received at once.
 	batchLen = 32
-	// drainLen is how many batches of a link are handled before its timers. That is enough
-	// for an advert of each virtual router, and a flood cannot hold adverts back.
+	// drainLen is how many batches of a link are handled before its timers. That is enough for one advert from each
+	// virtual router, but few enough that a flood cannot delay our own adverts.
 	drainLen = 8
 )
 
@@ -37,10 +37,10 @@ type loop struct {
 	desired    []RouterConfig    // the last Set, sorted by name
 	resume     map[string]Resume // of the last Set
 	configured bool              // Set was called
-	// Until the first Set: since when the ports given to Speaker.Listen have been receiving,
-	// and since when the loop has been reading them.
+	// listening is when the ports given to Speaker.Listen began to receive, and reading is when the loop began to
+	// read them. The first Set resets both times to zero.
 	listening, reading time.Time
-	settled            time.Time // when those links forward for certain; zero if they do already
+	settled            time.Time // when those links are sure to forward; zero if they already do
 	stopping           bool
 	waiting            []chan<- struct{} // calls of Shutdown
 
@@ -189,7 +189,7 @@ func (l *loop) advance(now time.Time) {
 	l.join(now)
 }
 
-// join adds the adverts that are nearly due to those that are about to be sent.
+// join sends adverts that are almost due in the same batch as the adverts of this turn.
 func (l *loop) join(now time.Time) {
 	if len(l.sending) == 0 {
 		return
@@ -213,7 +213,7 @@ func (l *loop) step(now time.Time, r *router, ev Event) {
 	}
 	was, late, running := r.state(), now.Sub(r.deadline), r.Queued()
 	l.drive(now, r, &ev)
-	// The overdue advert of a master that heard its successor first also counts as late.
+	// If a stalled master hears its successor before it sends its overdue advert, that advert still counts as late.
 	if running && was == Master && r.state() == Backup && r.machine.reason == ReasonStalled {
 		r.noteLateness(late)
 		l.lateness.add(late)
@@ -255,7 +255,7 @@ func (l *loop) perform(r *router, actions []Action) {
 			if a.Transition.From != a.Transition.To {
 				r.entered[a.Transition.To]++
 			}
-			if !a.Transition.To.Holds() { // it sends nothing that could show the end
+			if !a.Transition.To.Holds() { // it stops sending, so it could not notice that the firewall is open again
 				l.setBlocked(r, Blocked{In: r.blocked.In})
 			}
 			l.sweep = l.sweep || a.Transition.To == Init || a.Transition.From == Leaving
@@ -313,8 +313,8 @@ func sameSource(of []*router) int {
 	return n
 }
 
-// sendAll sends one message for each entry of the list, in which a router may occur more
-// than once. If a message cannot be sent, it continues with the next one.
+// sendAll sends one message for each router in the list. A router can occur more than once. If a message cannot be
+// sent, sendAll continues with the next one.
 func (l *loop) sendAll(k *link, of []*router, send func(i int) (int, error)) {
 	for _, r := range of {
 		r.sendFailed = false

@@ -73,7 +73,7 @@ func (l *loop) updateSource(now time.Time, r *router) {
 	}
 }
 
-// logUse logs the source addresses of a link that are not among the previous ones.
+// logUse logs the source addresses of a link that are new compared with the list before.
 func (l *loop) logUse(k *link, before []source) {
 	for _, s := range k.sources {
 		known := slices.ContainsFunc(before, func(b source) bool { return b.address == s.address })
@@ -154,7 +154,8 @@ func (l *loop) fault(now time.Time, k *link, reason Reason) {
 	}
 }
 
-// reportObstacle reports why a new router cannot run yet. The router has no machine that would report it.
+// reportObstacle reports why a new router cannot run yet. Such a router has no machine yet that could report the
+// reason.
 func (l *loop) reportObstacle(now time.Time, r *router, reason Reason) {
 	if r.machine != nil || r.resume != nil || r.hindrance == reason {
 		return
@@ -184,13 +185,13 @@ func (l *loop) makeMachine(now time.Time, r *router) {
 	source := cmp.Or(r.source, r.cfg.Family().unspecified()) // it may not be known yet
 	r.machine = NewMachine(*r.cfg, source, now)
 	r.cfg = r.machine.cfg
-	r.machine.actions = l.actions // safe, because each turn performs them at once
+	r.machine.actions = l.actions // safe to share, because the loop performs actions at once
 	if r.group != nil {
 		r.group.bind()
 	}
 }
 
-// begin starts the machine of a router. The first start has ReasonStart, or resumes the role
+// begin starts the machine of a router. The first start reports ReasonStart, or resumes the role
 // of an earlier process.
 func (l *loop) begin(now time.Time, r *router, reason Reason) {
 	l.makeMachine(now, r)
@@ -284,8 +285,7 @@ func (l *loop) packetIn(now time.Time, k *link, d *Datagram) {
 	l.step(now, r, Event{Kind: EventPacket, From: d.Source, Packet: &l.packet})
 }
 
-// logDrop logs a dropped packet, at most one a minute for each link and reason. It reports
-// whether it did.
+// logDrop logs a dropped packet, at most one a minute for each link and reason. It reports whether it wrote a line.
 func (l *loop) logDrop(now time.Time, k *link, d *Datagram, reason DropReason) bool {
 	ok, suppressed := k.limits[reason].pass(now)
 	if ok {

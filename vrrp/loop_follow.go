@@ -2,9 +2,9 @@ package vrrp
 
 import "time"
 
-// Follow makes Run call able before a backup takes over. While able returns false, because
-// the addresses would not be set up, the router stays backup. A master stays master in any
-// case. able must not block.
+// Follow makes Run call the function able before a backup takes over. The result false means that the addresses would
+// not be set up, so the router stays backup for as long as able returns false. A master stays master in any case. The
+// function must not block.
 func (s *Speaker) Follow(able func() bool) {
 	s.post(func(_ time.Time, l *loop) { l.able = able })
 }
@@ -12,7 +12,7 @@ func (s *Speaker) Follow(able func() bool) {
 // Call makes Run call fn, and returns at once.
 func (s *Speaker) Call(fn func()) { s.post(func(time.Time, *loop) { fn() }) }
 
-// takeoverBlocked reports whether backups must not take over, and logs each change of that.
+// takeoverBlocked reports whether backups must not take over, and logs each time that the answer changes.
 func (l *loop) takeoverBlocked() bool {
 	blocked := l.able != nil && !l.able()
 	if blocked != l.blocked {

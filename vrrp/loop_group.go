@@ -64,7 +64,7 @@ func (r *router) canRun() bool {
 	return r.invalid == "" && r.cfg.Ineligible == "" && r.usable
 }
 
-// obstacle returns the first member that cannot run, or nil. It keeps the others in Init.
+// obstacle returns the first member that cannot run, or nil. Such a member keeps the other members in Init.
 func (g *group) obstacle() *router {
 	first, _ := lists.Find(g.routers, func(r *router) bool { return !r.canRun() })
 	return first
@@ -83,7 +83,7 @@ func (g *group) problemOf(r *router) string {
 }
 
 // startGroup starts the members of r's group once all of them can run and no handover is in
-// progress. The reason is that of r.
+// progress. The given reason applies only to r.
 func (l *loop) startGroup(now time.Time, r *router, reason Reason) {
 	g := r.group
 	for _, m := range g.routers {
@@ -110,8 +110,8 @@ func (l *loop) startGroup(now time.Time, r *router, reason Reason) {
 	}
 }
 
-// hinderGroup reports that the new members of a group cannot run because of another one, unless
-// that only waits for its first check.
+// hinderGroup reports that the new members of a group cannot run because the given member cannot. It reports nothing
+// if that member is only waiting for its first check.
 func (l *loop) hinderGroup(now time.Time, other *router) {
 	if other.hindrance == "" && (other.cfg.Ineligible == "" || other.cfg.Ineligible == ReasonWaiting) {
 		return

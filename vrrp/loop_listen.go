@@ -4,15 +4,15 @@ import "time"
 
 // Listening describes ports that were opened before the Speaker and already receive adverts.
 type Listening struct {
-	Since time.Time       // since when all of the ports have been receiving
+	Since time.Time       // all ports have been receiving since this time
 	Ports map[string]Port // over IPv4, by interface; the Speaker closes them
-	// Fresh is set if any link of the host, even one without a port here, may have come up
-	// just before Since.
+	// Fresh is set if any link of the host, even one without a port here, might have come up just before the time in
+	// the field Since.
 	Fresh bool
 }
 
-// Listen adopts ports that were opened early. A router that the first Set starts counts the time
-// since then as waiting time, if no advert with its VRID has arrived. Call Listen before that Set.
+// Listen adopts ports that were opened early. Call it before the first Set. A router that this Set starts counts the
+// time since Listening.Since as part of its wait for a master, unless an advert with its VRID has arrived.
 func (s *Speaker) Listen(from Listening) {
 	s.post(func(now time.Time, l *loop) {
 		if from.Fresh {
@@ -25,9 +25,9 @@ func (s *Speaker) Listen(from Listening) {
 	})
 }
 
-// silentSince returns since when no advert with the VRID of a new router was received; zero if that
-// is unknown. The port may have lost packets before the loop began to read them. So the router also
-// waits until a running master must have sent another advert.
+// silentSince returns the start of the period in which no advert with a new router's VRID was received. It returns
+// zero if that time is unknown. The port might have lost packets before the loop began to read them. So the router
+// also waits until a running master must have sent another advert.
 func (l *loop) silentSince(r *router) time.Time {
 	if l.listening.IsZero() || r.link.port == nil || r.link.heard.Has(r.cfg.VRID) {
 		return time.Time{}

@@ -33,8 +33,8 @@ func (l *loop) set(now time.Time, routers []RouterConfig, resume map[string]Resu
 	}
 }
 
-// finishRemovals removes the routers that have handed over, and starts those that waited for
-// their names or VRIDs.
+// finishRemovals removes the routers that have handed over, and starts new routers that were waiting for those names
+// or VRIDs to become free.
 func (l *loop) finishRemovals(now time.Time) {
 	for _, name := range slices.Sorted(maps.Keys(l.routers)) {
 		if r := l.routers[name]; r.removing && r.state() == Init {
@@ -223,8 +223,8 @@ func (k *link) updateFilter() bool {
 	return used
 }
 
-// virtual returns the sorted addresses of all routers, including those that still hand over.
-// They must not be the source of an advert.
+// virtual returns the sorted addresses of all routers, including routers that are still handing over. These addresses
+// must not be the source of an advert.
 func (l *loop) virtual() []netip.Addr {
 	var all []netip.Addr
 	for i := range l.desired {
@@ -236,8 +236,8 @@ func (l *loop) virtual() []netip.Addr {
 	return sortedSet(all)
 }
 
-// owned returns the sorted virtual addresses of which this node is the address owner. It has
-// them even when it is not master.
+// owned returns the sorted virtual addresses that this node owns. The node has these addresses even when it is not
+// master.
 func (l *loop) owned() []netip.Addr {
 	var all []netip.Addr
 	for i := range l.desired {
@@ -257,8 +257,8 @@ func (l *loop) dropVirtualSources() {
 	}
 }
 
-// peerLists returns the distinct lists of peers on each link, including those of routers that
-// still hand over. A link without routers has the empty list, which means multicast.
+// peerLists returns the distinct lists of peers on each link, including the lists of routers that are still handing
+// over. A link without routers has the empty list, which means multicast.
 func (l *loop) peerLists() map[linkKey][][]netip.Addr {
 	lists := map[linkKey][][]netip.Addr{}
 	add := func(cfg *RouterConfig) {
@@ -293,7 +293,7 @@ func (l *loop) updateWanted() {
 	}
 }
 
-// Standing changes Priority (1..255) and Ineligible of one router, as a Set with these
+// Standing changes the fields Priority (1..255) and Ineligible of one router, as a Set with these
 // values would. It ignores priority 0 and routers that were not in the last Set.
 func (s *Speaker) Standing(router string, priority uint8, ineligible Reason) {
 	s.post(func(now time.Time, l *loop) { l.standing(now, router, priority, ineligible) })
@@ -306,7 +306,7 @@ func (l *loop) standing(now time.Time, name string, priority uint8, ineligible R
 	}
 	cfg := &l.desired[i]
 	cfg.Priority, cfg.Ineligible = priority, ineligible
-	// A router to which the last Set was not applied yet gets these values together with it.
+	// If the last Set has not been applied to the router yet, the router gets these values when that happens.
 	if r := l.routers[name]; r != nil && !r.removing && r.invalid == "" && r.refused == "" && cfg.sameRouter(r.cfg) {
 		l.reconfigure(now, r, cfg)
 	}

@@ -76,8 +76,8 @@ func (m *Machine) State() (State, time.Time, Reason) { return m.state, m.since, 
 // advertisement interval in use.
 func (m *Machine) Master() (netip.Addr, time.Duration) { return m.master, m.masterInterval }
 
-// Ceded reports whether the router is handing over on request, or has handed over to a
-// router of no higher priority and was not master since. Such a router does not preempt.
+// Ceded reports whether the router is handing over on request. After the handover it stays true until the router is
+// master again, unless the successor has a higher priority. Such a router does not preempt.
 func (m *Machine) Ceded() bool { return m.ceded || m.asLeaving.rejoins }
 
 // Deadline returns when Advance is due next, and false if no timer is running.
@@ -265,7 +265,7 @@ func (m *Machine) configure(now time.Time, cfg *RouterConfig) {
 	}
 	switch m.state {
 	case Backup:
-		// The master's interval is void after a change of version, and version 2 accepts
+		// The master's interval no longer applies after a change of version, and version 2 accepts
 		// only the local interval.
 		fixed := !m.master.IsValid() || cfg.version() == 2
 		if old.Interval != cfg.Interval && fixed || old.version() != cfg.version() {

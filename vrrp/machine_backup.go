@@ -16,14 +16,14 @@ type backupMemory struct {
 	preemptAt    time.Time // end of the preempt delay; zero if it is not running
 }
 
-// enterBackup starts to listen to the master, which may be unknown yet.
+// enterBackup starts to listen to the master, which might not be known yet.
 func (m *Machine) enterBackup(now time.Time, reason Reason) {
 	m.deadline = now.Add(m.cfg.MasterDownInterval(m.masterInterval))
 	m.enter(now, Backup, reason, memory{})
 }
 
-// countSilence shortens the first wait of a backup by the time in which no advert was heard before
-// it started. The router waits at least until a running master must have sent another advert.
+// countSilence shortens a backup's first wait by the silent period before the backup started. The router waits at
+// least until a running master must have sent another advert.
 func (m *Machine) countSilence(now, since time.Time) {
 	if m.state != Backup || m.asBackup.ready || since.IsZero() {
 		return
@@ -38,7 +38,7 @@ func (m *Machine) nextAdvert(now time.Time) time.Time {
 	return now.Add(m.masterInterval + m.cfg.SkewTime(m.masterInterval))
 }
 
-// listenUntil extends the wait of a new backup until the link forwards for certain. The
+// listenUntil extends the wait of a new backup until the link is sure to forward. The
 // first advert ends the extension.
 func (m *Machine) listenUntil(until time.Time) {
 	if m.state == Backup && !m.asBackup.ready && m.deadline.Before(until) {
@@ -46,7 +46,7 @@ func (m *Machine) listenUntil(until time.Time) {
 	}
 }
 
-// linkForwards ends the extension by listenUntil: the link carries adverts.
+// linkForwards cancels the extra wait that listenUntil added, because an advert has shown that the link works.
 func (m *Machine) linkForwards(now time.Time) {
 	if !m.asBackup.linkSettling {
 		return
@@ -125,11 +125,10 @@ func (m *Machine) heardMaster(now time.Time, from netip.Addr, interval time.Dura
 	m.deadline = now.Add(m.cfg.MasterDownInterval(interval))
 }
 
-// masterDown is the end of the Active_Down_Timer.
+// masterDown handles the expiry of the Active_Down_Timer.
 func (m *Machine) masterDown(now time.Time) {
-	// If the timer is more than an interval late, the whole machine may have been
-	// suspended, and adverts of a running master may still be on their way. Listen for one
-	// more interval, once.
+	// If the timer is more than an interval late, the whole machine might have been suspended, and adverts from a
+	// running master might still be on their way. Listen for one more interval, but only once.
 	if late := now.Sub(m.deadline); late > m.masterInterval && !m.asBackup.overslept {
 		m.asBackup.overslept = true
 		m.deadline = m.nextAdvert(now)
@@ -147,7 +146,7 @@ func (m *Machine) masterDown(now time.Time) {
 }
 
 // takeOver turns a backup into the master. It remembers a previous master that fell silent without
-// resigning, because that may still be running.
+// resigning, because that master might still be running.
 func (m *Machine) takeOver(now time.Time, reason Reason) {
 	displaced := m.master
 	if m.asBackup.resigned {

@@ -10,7 +10,7 @@ type masterMemory struct {
 	displaced   netip.Addr // the silent master that it took over from; zero if there was none
 	rivalAt     time.Time  // last report of a second master
 	assertedAt  time.Time  // last time that it stayed master against a second one
-	contestedAt time.Time  // a better master was heard, and the group's leader has not decided yet
+	contestedAt time.Time  // when a better master was heard while the group's leader had not decided
 	challenged  contest    // with better masters, see holdsOut
 	returned    contest    // with the displaced master, see givesBack
 }
@@ -40,8 +40,8 @@ func (m *Machine) advertiseOnTime(now time.Time) {
 	}
 }
 
-// joinSlack is how early an advert may be sent together with those of other routers: a
-// small part of its interval, and no more than a usual delay of the network.
+// joinSlack is how early an advert may be sent so that it joins the adverts of other routers. The slack is a small
+// part of the interval, and no more than a usual network delay.
 func joinSlack(interval time.Duration) time.Duration { return min(interval/32, 10*time.Millisecond) }
 
 // Join sends a master's next advert now if it is nearly due. Routers that became master
@@ -107,7 +107,7 @@ func (m *Machine) receiveAsMaster(now time.Time, from netip.Addr, p *Packet) {
 	}
 }
 
-// reportRival reports a second master, unless the last report is more recent than spacing.
+// reportRival reports a second master. The parameter spacing is the minimum time between two reports.
 func (m *Machine) reportRival(now time.Time, rival netip.Addr, spacing time.Duration) {
 	if last := &m.asMaster.rivalAt; last.IsZero() || now.Sub(*last) >= spacing {
 		*last = now
@@ -115,17 +115,16 @@ func (m *Machine) reportRival(now time.Time, rival netip.Addr, spacing time.Dura
 	}
 }
 
-// yield gives way to a better master after a last advert. Hosts may have learned our MAC
-// address while both were master, and only a master that hears its rival knows that it has
-// to repeat its announcements.
+// yield sends a last advert and gives way to a better master. Hosts might have learned our MAC address while both
+// routers were master. The last advert tells the other master that it had a rival and must repeat its announcements.
 func (m *Machine) yield(now time.Time, to netip.Addr, interval time.Duration, reason Reason) {
 	m.advertise(now)
 	m.master, m.masterInterval = to, interval
 	m.enterBackup(now, reason)
 }
 
-// yieldIfStalled makes a master listen if it was silent for longer than a backup waits,
-// because that backup is master by now. The owner wins in any case.
+// yieldIfStalled turns a master into a backup if it was silent for longer than a backup waits,
+// because another router has taken over by now. The address owner stays master, because it wins in any case.
 func (m *Machine) yieldIfStalled(now time.Time) {
 	if m.state != Master || m.cfg.Priority == OwnerPriority || now.Sub(m.sentAt) <= m.cfg.Patience() {
 		return

@@ -18,7 +18,7 @@ const (
 // ErrNoSource is returned by Port.Source if the interface has only virtual addresses, or none.
 var ErrNoSource = errors.New("no non-virtual address to send from")
 
-// ErrSourcePending is returned instead of ErrNoSource if the kernel still checks an IPv6
+// ErrSourcePending is returned instead of ErrNoSource while the kernel is still checking an IPv6
 // address for duplicates.
 var ErrSourcePending = fmt.Errorf("%w yet: the kernel is still looking for duplicates of it", ErrNoSource)
 
@@ -54,20 +54,20 @@ func Open(net Network, cfg *RouterConfig) (Port, error) {
 // call Send, SendTo and Receive while another is in Wait and a third one calls Source and
 // Listen.
 type Port interface {
-	// Source returns the address of the interface that rule chooses. It returns an error that
+	// Source returns the interface address that the rule chooses. It returns an error that
 	// wraps ErrNoSource if there is none, or ErrSourcePending if there will be one soon. Any
 	// other error means that the port has become unusable.
 	Source(rule SourceRule) (netip.Addr, error)
 	// Send sends messages to the family's multicast group. It never blocks. It returns the
-	// number of messages sent; if that is less than all, the next one failed with the error.
+	// number of messages sent; if some were not sent, the error belongs to the first unsent message.
 	Send(source netip.Addr, messages [][]byte) (int, error)
 	// SendTo is like Send, for messages that have a destination (To) or another interface (Via).
 	SendTo(source netip.Addr, messages []Outgoing) (int, error)
 	// Wait returns when Receive has packets or an error to return. It returns net.ErrClosed
 	// after Close.
 	Wait() error
-	// Receive fills into with the packets that have arrived, and returns their number. It
-	// never blocks. Payload becomes a part of Buffer. It returns net.ErrClosed after Close.
+	// Receive stores the packets that have arrived in the slice into, and returns their number. It never blocks. Each
+	// datagram's Payload points into its Buffer. Receive returns net.ErrClosed after Close.
 	Receive(into []Datagram) (int, error)
 	// Listen limits the received packets to these VRIDs, as far as the port can do that.
 	// Messages that are too short to have a VRID count as VRID 0.
@@ -80,7 +80,7 @@ type Port interface {
 type EarlyPort interface {
 	Port
 	// ListenEarly makes Receive also return the packets of these VRIDs as they arrive at the
-	// interface, with Datagram.Early. Packets that pass the firewall are then returned twice.
+	// interface, with Datagram.Early set. Packets that pass the firewall are then returned twice.
 	ListenEarly(vrids VRIDs) error
 }
 
@@ -101,8 +101,8 @@ type Datagram struct {
 	Buffer      []byte // provided by the caller of Receive, see Datagrams
 }
 
-// Datagrams returns n Datagrams with buffers for the longest message of either family. One
-// more octet in each buffer shows when a message is longer than that.
+// Datagrams returns n Datagrams with buffers for the longest message of either family. Each buffer has one extra
+// octet, so that a message that is too long can be detected.
 func Datagrams(n int) []Datagram {
 	all := make([]Datagram, n)
 	for i := range all {
@@ -117,5 +117,5 @@ type VRIDs [8]uint32
 // Add adds a VRID to the set.
 func (v *VRIDs) Add(vrid uint8) { v[vrid/32] |= 1 << (vrid % 32) }
 
-// Has reports whether the set has the VRID.
+// Has reports whether the set contains the VRID.
 func (v *VRIDs) Has(vrid uint8) bool { return v[vrid/32]&(1<<(vrid%32)) != 0 }

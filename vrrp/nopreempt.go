@@ -18,9 +18,9 @@ import (
 // If the better master does not give way in time, because it preempts or displaced no
 // master, the lesser one yields.
 
-// holdOut is how long a master holds out against a better one, counted from the first advert that
-// it hears. The better one gives way at the second advert that it hears, because half an interval
-// must pass after the first. That leaves room for one lost advert.
+// holdOut is how long a master holds out against a better master, counted from the first advert that it hears. The
+// better master gives way at the second advert that it hears, because half an interval must pass after the first.
+// That leaves room for one lost advert.
 func holdOut(interval time.Duration) time.Duration { return 3 * interval }
 
 // contest is a period in which two masters hear each other. Its zero value means none.
@@ -44,9 +44,8 @@ func (m *Machine) holdsOut(now time.Time, from netip.Addr, p *Packet) bool {
 	return m.asMaster.challenged.heard(now, p.Interval) < holdOut(p.Interval)
 }
 
-// givesBack reports whether a master gives way to a lesser one that it had displaced. It
-// waits for half an interval, so that the other one has heard it too and holds out;
-// otherwise both could give way.
+// givesBack reports whether a master gives way to a lesser master that it had displaced. It first waits for half an
+// interval, so that the lesser master hears it too and holds out. Otherwise both masters could give way.
 func (m *Machine) givesBack(now time.Time, from netip.Addr, p *Packet) bool {
 	if m.cfg.Preempt || !m.leads() || m.cfg.Priority == OwnerPriority || from != m.asMaster.displaced || m.cfg.relieves(p.Priority) {
 		return false

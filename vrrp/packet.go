@@ -55,8 +55,8 @@ type Packet struct {
 	number uint64
 	// key is the number of the key of a signed packet; zero if it is not signed.
 	key uint8
-	// unproven is why an advert is not proven to come from a node with the right key. Only
-	// ParseFor sets it, if the router accepts such adverts.
+	// unproven is the reason why an advert failed the signature check. Only ParseFor sets it, for a router that
+	// accepts such adverts anyway.
 	unproven DropReason
 }
 
@@ -109,7 +109,7 @@ func (p *Packet) Append(b []byte, source, destination netip.Addr) ([]byte, error
 	return b, nil
 }
 
-// writeChecksum writes the checksum of a message, which includes the sum of its pseudo-header.
+// writeChecksum writes the checksum into the message m. The checksum includes pseudo, the sum of the pseudo-header.
 func writeChecksum(m []byte, pseudo uint32) {
 	m[checksumStart], m[checksumStart+1] = 0, 0
 	binary.BigEndian.PutUint16(m[checksumStart:], ^rawip.Fold(rawip.Sum(pseudo, m)))

@@ -9,9 +9,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/rawip"
 )
 
-// Parse decodes a datagram into p, reusing p.Addresses, with the receive checks of a
-// multicast router of version 3. It returns Accepted or the first check that failed. After a
-// failure the content of p is undefined.
+// Parse decodes a datagram into p, reusing p.Addresses. It makes the receive checks of a version 3 multicast router.
+// It returns Accepted or the first check that failed. After a failure the content of p is undefined.
 func (p *Packet) Parse(d *Datagram) DropReason { return p.ParseFor(&RouterConfig{}, d) }
 
 // ParseFor is like Parse, with the receive checks of a router with this configuration.
@@ -87,7 +86,7 @@ func (p *Packet) ParseFor(cfg *RouterConfig, d *Datagram) DropReason {
 	return Accepted
 }
 
-// layout returns where the addresses of a message end, and its length without a trailer, according to its header.
+// layout computes from a message's header where the addresses end, and how long the message is without a trailer.
 func layout(header []byte, family Family) (end, length int) {
 	end = headerLen + family.addressLen()*int(header[3])
 	if header[0]>>4 == 2 {
@@ -105,8 +104,9 @@ func appendAddresses(all []netip.Addr, b []byte, family Family) []netip.Addr {
 	return all
 }
 
-// checkChecksum reports whether the checksum of a message b is correct, and its form in version 3 over IPv4:
-// RFC 9568 leaves out the pseudo-header that RFC 5798 and its implementations include.
+// checkChecksum reports whether the checksum of a message b is correct. For version 3 over IPv4, it also returns the
+// form of the checksum. The forms differ because RFC 9568 leaves out the pseudo-header that RFC 5798 and its
+// implementations include.
 func checkChecksum(version uint8, family Family, d *Datagram, b []byte) (Checksum, bool) {
 	own := rawip.Sum(0, b)
 	messageOnly := rawip.Fold(own) == 0xffff

@@ -19,8 +19,8 @@ const (
 	ReasonRemoved         Reason = "removed from the configuration"
 	ReasonHandover        Reason = "handed over on request"
 	ReasonEligible        Reason = "eligible again"        // RouterConfig.Ineligible is no longer set
-	ReasonMaintenance     Reason = "maintenance"           // RouterConfig.Ineligible, by an operator
-	ReasonTracker         Reason = "tracker down"          // RouterConfig.Ineligible, by a failed tracker
+	ReasonMaintenance     Reason = "maintenance"           // RouterConfig.Ineligible, set by an operator
+	ReasonTracker         Reason = "tracker down"          // RouterConfig.Ineligible, set because a tracker failed
 	ReasonWaiting         Reason = "tracker not checked"   // RouterConfig.Ineligible, before the first check of a tracker
 	ReasonSuccessor       Reason = "successor heard"       // end of Leaving
 	ReasonHandoverTimeout Reason = "no successor heard"    // end of Leaving, after HandoverBound

@@ -15,7 +15,7 @@ type rejected struct {
 	from   netip.Addr
 	reason DropReason
 	at     time.Time
-	// version and addresses are those in the advert. They are empty if it is malformed or damaged.
+	// version and addresses come from the advert. They are empty if the advert is malformed or damaged.
 	version   uint8
 	addresses []netip.Addr
 	carp      bool // it is not VRRP, but CARP
@@ -34,8 +34,9 @@ func (u *rejected) reject(d *Datagram, reason DropReason, at time.Time) {
 	}
 }
 
-// isCARP reports whether a message is of CARP, which uses the protocol number and the group of VRRP. In place of the number
-// of addresses it has the length of the rest in units of 4 octets: a counter and an HMAC.
+// isCARP reports whether a message belongs to CARP, which uses the same protocol number and multicast group as VRRP.
+// Where VRRP has the number of addresses, CARP puts the length of the data after the header, in units of 4 octets.
+// That data is a counter and an HMAC.
 func isCARP(b []byte) bool {
 	const rest = 7
 	return b[0]>>4 == 2 && b[3] == rest && len(b) == headerLen+4*rest
@@ -62,7 +63,7 @@ func (u *rejected) problem(cfg *RouterConfig) string {
 	return fmt.Sprintf("the adverts of %s are dropped: %s%s", u.from, why, remedy)
 }
 
-// dropRemedies has what helps if a node of the same virtual router sends such adverts.
+// dropRemedies maps drop reasons to remedies. The remedies assume that the sender belongs to the same virtual router.
 var dropRemedies = map[DropReason]string{
 	DropTTL:            "the same peers on all nodes, or none",
 	DropDestination:    "the same peers on all nodes, or none",

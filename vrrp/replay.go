@@ -7,8 +7,8 @@ import (
 )
 
 // Remember makes the Speaker keep the sequence numbers of signed adverts where later Speakers of this node find them.
-// Without that, a later Speaker accepts recorded adverts. place returns the number with a name, which is zero at
-// first. It must not block. Call Remember before the first Set.
+// Without that, a later Speaker accepts recorded adverts. The function place returns the storage for the number with
+// the given name, and must not block. A new number is zero. Call Remember before the first Set.
 func (s *Speaker) Remember(place func(name string) *atomic.Uint64) {
 	s.post(func(_ time.Time, l *loop) { l.place, l.number = place, place("") })
 }
@@ -26,7 +26,8 @@ func (l *loop) nextNumber(now time.Time) uint64 {
 	return number
 }
 
-// sign returns an advert of a router with a trailer. Its number is kept under the name that the other nodes use.
+// sign returns a router's advert with a trailer added. It stores the advert's sequence number under the same name
+// that the other nodes use for this sender.
 func (l *loop) sign(now time.Time, r *router, advert []byte, destination netip.Addr) []byte {
 	if r.signedFrom != r.source {
 		r.signedFrom, r.signed = r.source, l.place(numberName(r, r.source))
@@ -36,20 +37,20 @@ func (l *loop) sign(now time.Time, r *router, advert []byte, destination netip.A
 	return r.cfg.HMAC.sign(advert, r.source, destination, number)
 }
 
-// numberName names the last number of a router on the node with an address.
+// numberName returns the name under which a router's last sequence number from this source address is stored.
 func numberName(r *router, source netip.Addr) string { return r.cfg.Name + " " + source.String() }
 
-// signer has the numbers of another router that signs its adverts.
+// signer holds the sequence numbers of another router that signs its adverts.
 type signer struct {
 	newest *atomic.Uint64 // the last one accepted; zero if there is none
-	early  bool           // that advert was received before the firewall, so it may arrive again
+	early  bool           // that advert was received before the firewall, so it might arrive again
 	wrong  *atomic.Uint64 // the highest one from a time when the clock was wrong; zero if it never was
 	asked  uint64         // see answers
 }
 
-// answers reports whether an unknown sender has heard an advert of this node since its first advert. If it has, its
-// numbers are now higher than that of this node; the numbers of a recording are not. Only a master can tell, because a
-// backup sends no adverts.
+// answers reports whether an unknown sender has heard this node since the sender's first advert arrived. A live
+// sender then uses higher numbers than this node had reached at that time, but a recording does not. Only a master
+// can tell, because a backup sends no adverts.
 func (l *loop) answers(r *router, s *signer, number uint64) bool {
 	if r.state() != Master || !r.cfg.HMAC.signs() {
 		return true
@@ -61,15 +62,15 @@ func (l *loop) answers(r *router, s *signer, number uint64) bool {
 }
 
 // ClockWindow returns how far the clocks of keepalived and another node may differ before keepalived drops signed
-// adverts. It is the default of keepalived for this interval.
+// adverts. The result is keepalived's default for this interval.
 func ClockWindow(interval time.Duration) time.Duration {
 	return min(max(3*interval.Truncate(time.Second), 5*time.Second), 5*time.Minute)
 }
 
 // checkNumber checks that a signed advert is not a recording: its number must be higher than the last one of the same
-// sender. If the last number is unknown, answers decides. This works whatever the clocks show, with one exception:
-// keepalived returns to lower numbers after its clock was ahead. Such numbers are accepted if they agree with the clock
-// of this node.
+// sender. If the last number is unknown, the method answers decides. This works whatever the clocks show, with one
+// exception: keepalived returns to lower numbers after its clock was ahead. Such numbers are accepted if they agree
+// with the clock of this node.
 func (l *loop) checkNumber(now time.Time, r *router, d *Datagram, number uint64) DropReason {
 	s := r.signers[d.Source]
 	if s == nil {
@@ -95,11 +96,11 @@ func (l *loop) checkNumber(now time.Time, r *router, d *Datagram, number uint64)
 	}
 	s.early = d.Early
 	s.newest.Store(number)
-	// The other node drops adverts of this one unless their numbers grow. If this node has forgotten its last number,
-	// it continues from that of the other node, because a director never sends a lower number than it has accepted. But
-	// if the number of the other node agrees with the clock, and that of this node is far ahead, the other node is
-	// keepalived, which accepts only numbers that agree with its clock. Then this node returns to the time of its
-	// clock.
+	// The other node drops our adverts unless their numbers grow. If this node has forgotten its last number, it
+	// continues from the other node's number, because a director never sends a lower number than it has accepted.
+	// There is one exception: if the other node's number agrees with the clock while our number is far ahead, the
+	// other node is keepalived. keepalived accepts only numbers that agree with its clock, so this node goes back to
+	// numbers that match the clock.
 	if own := l.number.Load(); own == 0 || later(number, own) || near && ahead(own, clock) > 2*window {
 		l.number.Store(number)
 	}

@@ -19,7 +19,7 @@ type router struct {
 	refused  string        // why the latest configuration was not applied
 	machine  *Machine      // nil until the router could run for the first time
 	link     *link
-	// source is where adverts come from; if there is none, sourceProblem is the reason.
+	// source is the address that adverts are sent from. If there is none, sourceProblem gives the reason.
 	source        netip.Addr
 	sourceProblem string
 	usable        bool   // has all that it needs to run, see fit
@@ -36,8 +36,8 @@ type router struct {
 	arrival arrival
 	blocked Blocked
 
-	// previous are the addresses before the latest change, until another router advertises one
-	// of the new ones.
+	// previous holds the addresses from before the latest change. It is cleared when another router advertises one of
+	// the new addresses.
 	previous       []netip.Addr
 	heard          heard
 	rejected       rejected
@@ -75,8 +75,8 @@ func (r *router) noteLateness(late time.Duration) {
 	r.late, r.maxLate = late, max(r.maxLate, late)
 }
 
-// differingAddresses returns the addresses of an advert unless they are those of the router. It allocates only if they have
-// changed since the last advert.
+// differingAddresses returns the advertised addresses, or nil if they match the router's addresses. It allocates only
+// if the advertised addresses have changed since the last advert.
 func (r *router) differingAddresses(advertised []netip.Addr) []netip.Addr {
 	switch {
 	case sameAddresses(r.cfg.Addresses, advertised):
@@ -87,8 +87,8 @@ func (r *router) differingAddresses(advertised []netip.Addr) []netip.Addr {
 	return slices.Clone(advertised)
 }
 
-// compare records how an advert differs from our configuration, and reports whether that is
-// new. A difference is no reason to drop the advert (RFC 9568, section 7.1).
+// compare records how an advert differs from our configuration, and reports whether the difference is new. A
+// difference is no reason to drop the advert (RFC 9568, section 7.1).
 func (r *router) compare(from netip.Addr, p *Packet) bool {
 	mismatch := ""
 	switch {
@@ -116,9 +116,9 @@ func (r *router) compare(from netip.Addr, p *Packet) bool {
 	return mismatch != ""
 }
 
-// isStranger reports whether an advert is of a different virtual router that happens to use the
-// same VRID: they have no address in common. While addresses are changed on one node after the
-// other, the previous ones count as well, and the master stays the master.
+// isStranger reports whether an advert comes from a different virtual router that happens to use the same VRID. Such
+// a router has no address in common with ours. Because addresses are changed on one node after the other, our
+// previous addresses count as well, and the current master is never a stranger.
 func (r *router) isStranger(from netip.Addr, addresses []netip.Addr) bool {
 	switch {
 	case HaveCommon(r.cfg.Addresses, addresses):
@@ -130,8 +130,8 @@ func (r *router) isStranger(from netip.Addr, addresses []netip.Addr) bool {
 	return true
 }
 
-// HaveCommon reports whether two lists have an address in common. Addresses that unrelated
-// routers may share count only if one list has no others.
+// HaveCommon reports whether two lists have an address in common. An address that unrelated routers can share (see
+// isShared) counts only if one of the lists contains nothing but such addresses.
 func HaveCommon(a, b []netip.Addr) bool {
 	common := false
 	for _, x := range a {
@@ -145,8 +145,8 @@ func HaveCommon(a, b []netip.Addr) bool {
 	return common && (!slices.ContainsFunc(a, isUnique) || !slices.ContainsFunc(b, isUnique))
 }
 
-// isShared reports whether virtual routers that have nothing to do with each other may have the
-// same address: fe80::1, or 192.0.0.8 if they have none (RFC 7600).
+// isShared reports whether unrelated virtual routers can all use this address. That is true of link-local addresses
+// such as fe80::1, and of 192.0.0.8, the placeholder for routers without an address (RFC 7600).
 func isShared(a netip.Addr) bool {
 	return a.IsLinkLocalUnicast() || a == netip.AddrFrom4([4]byte{192, 0, 0, 8})
 }
@@ -198,7 +198,7 @@ func (r *router) problem(now time.Time) string {
 	if now.Sub(r.heard.at) > 4*r.heard.Interval {
 		mismatch = ""
 	}
-	// The sender may use a longer interval than this router: one second is usual.
+	// The sender might use a longer interval than this router: one second is usual.
 	if r.rejected.from.IsValid() && now.Sub(r.rejected.at) < 4*max(r.cfg.Interval, time.Second) {
 		mismatch = r.rejected.problem(r.cfg)
 	}

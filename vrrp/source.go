@@ -5,22 +5,21 @@ import (
 	"slices"
 )
 
-// SourceRule selects the address of an interface that the adverts of a router come from.
+// SourceRule selects the interface address from which a router sends its adverts.
 type SourceRule struct {
-	// Virtual has the virtual addresses, which cannot be the source of adverts. Owned has those
-	// that this node always has. They are used if the interface has no other address.
+	// Virtual lists the virtual addresses, which cannot be the source of adverts. Owned lists the virtual addresses
+	// that this node always has. As an exception, an owned address is used if the interface has no other address.
 	Virtual, Owned []netip.Addr
-	// Peers receive the adverts. Empty means multicast.
+	// Peers lists the addresses that receive the adverts. Empty means multicast.
 	Peers []netip.Addr
 	// Before is the previous choice, which is kept unless another address is better.
 	Before netip.Addr
 }
 
-// Choose selects one of the addresses of the interface, which must be of one family and in
-// the kernel's order. It prefers an address that is in Peers, then one in the same network as
-// a peer, then the first one. Over IPv6, adverts to the multicast group or to link-local
-// peers come from link-local addresses, and all others do not. If no address fits, Choose
-// returns ErrNoSource.
+// Choose selects one of the addresses of the interface, which must be of one family and in the kernel's order. It
+// prefers an address that is in Peers, then one in the same network as a peer, then the first one. Over IPv6, adverts
+// to the multicast group or to link-local peers come from a link-local address. All other adverts come from an
+// address that is not link-local. If no address fits, Choose returns ErrNoSource.
 func (r *SourceRule) Choose(own []netip.Prefix) (netip.Addr, error) {
 	source, err := r.choose(own)
 	if err != nil && len(r.Owned) > 0 {

@@ -40,7 +40,7 @@ type Speaker struct {
 }
 
 // NewSpeaker returns a Speaker without routers. Run calls sink for each transition, in
-// order and after it has sent the adverts that belong to it. The sink must not block.
+// order and after sending the adverts that belong to the transition. The sink must not block.
 func NewSpeaker(net Network, sink func(Transition), log *slog.Logger) *Speaker {
 	return &Speaker{
 		net: net, sink: sink, log: newAsyncHandler(log.Handler()),
@@ -70,7 +70,7 @@ func (s *Speaker) Run(ctx context.Context) error {
 
 // Set replaces the set of routers:
 //
-//   - A new router starts. If resume has its name, it continues the role of an earlier
+//   - A new router starts. If the map resume contains its name, it continues the role of an earlier
 //     process.
 //   - A router with the same name, interface, VRID and family keeps its role and gets the
 //     new parameters.
@@ -89,7 +89,7 @@ func (s *Speaker) Set(routers []RouterConfig, resume map[string]Resume) {
 	s.post(func(now time.Time, l *loop) { l.set(now, routers, resume) })
 }
 
-// Link reports whether an interface has a carrier. Interfaces count as up until the first
+// Link informs the Speaker whether an interface has a carrier. Interfaces count as up until the first
 // call. Call it also after a change of the interface's addresses, which the Speaker
 // otherwise notices within a second.
 func (s *Speaker) Link(ifname string, up bool) {
@@ -149,7 +149,7 @@ func (s *Speaker) Lateness(ctx context.Context) (Lateness, error) {
 	return query(ctx, s, "the lateness of adverts", func(_ time.Time, l *loop) Lateness { return l.lateness })
 }
 
-// query runs read in the loop and returns its result.
+// query runs the function read in the loop and returns its result.
 func query[T any](ctx context.Context, s *Speaker, what string, read func(now time.Time, l *loop) T) (answer T, err error) {
 	reply := make(chan T, 1)
 	s.post(func(now time.Time, l *loop) { reply <- read(now, l) })

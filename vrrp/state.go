@@ -11,12 +11,12 @@ type State uint8
 const (
 	// Init is the state of a router that does not take part in the election.
 	Init State = iota
-	// Backup listens to the master and takes over if that falls silent.
+	// Backup is the state of a router that listens to the master, and takes over if the master falls silent.
 	Backup
-	// Master advertises and holds the addresses. RFC 9568 calls it Active.
+	// Master is the state of a router that advertises and holds the addresses. RFC 9568 calls it Active.
 	Master
-	// Leaving has resigned with priority 0, and holds the addresses until a successor is heard.
-	// The RFCs do not have this state.
+	// Leaving is the state of a router that has resigned with priority 0, and holds the addresses until a successor
+	// is heard. The RFCs do not have this state.
 	Leaving
 )
 

@@ -21,9 +21,9 @@ type Transition struct {
 	// again, unless the successor has a higher priority. Such a router does not preempt.
 	Ceded bool `json:"ceded,omitempty"`
 	// Displaced is the silent master that this master took over from; zero if there was none.
-	// If it is heard again and neither of the two preempts, this router gives way to it.
+	// If the displaced master is heard again and neither router preempts, this router gives way to it.
 	Displaced netip.Addr `json:"displaced,omitzero"`
-	// Silent is how long this master had sent nothing. It is set with ReasonStalled.
+	// Silent is how long this master had sent nothing. It is set only with ReasonStalled.
 	Silent time.Duration `json:"silent,omitempty"`
 }
 
@@ -36,7 +36,7 @@ type Resume struct {
 	MasterInterval time.Duration `json:"master_interval"` // zero if unknown
 	Ceded          bool          `json:"ceded,omitempty"` // see Transition
 	Displaced      netip.Addr    `json:"displaced,omitzero"`
-	// Silent is how long this node may have sent nothing; zero if unknown.
+	// Silent is how long this node might have been silent; zero if unknown.
 	Silent time.Duration `json:"silent"`
 	// Replaced is true if the earlier process ended for an upgrade, and not by a crash.
 	Replaced bool `json:"replaced,omitempty"`
@@ -50,7 +50,7 @@ type Heard struct {
 	Age      time.Duration `json:"age"`
 	// Checksum is the form of the checksum, for version 3 over IPv4.
 	Checksum Checksum `json:"checksum,omitempty"`
-	// Ahead is how much later the time of a signed advert is than that of this node. keepalived sends its exact time.
+	// Ahead is how far the time in a signed advert is ahead of this node's clock. keepalived sends its exact time.
 	Ahead time.Duration `json:"ahead,omitempty"`
 	// Key is the number of the key that signed the advert; 0 if it is not signed.
 	Key uint8 `json:"key,omitempty"`
@@ -67,7 +67,8 @@ type RouterStatus struct {
 	Ceded        bool       `json:"ceded"`  // see Transition
 	Displaced    netip.Addr `json:"displaced,omitzero"`
 	Heard        *Heard     `json:"heard"` // nil until another router is heard
-	// HeardAddresses are those in the adverts of Heard. It is nil if they are the addresses of this router.
+	// HeardAddresses lists the addresses in the advert that the field Heard describes. It is nil if they match this
+	// router's addresses.
 	HeardAddresses []netip.Addr `json:"heard_addresses,omitempty"`
 	Sent           uint64       `json:"sent"`
 	// Received counts the valid adverts of other routers.

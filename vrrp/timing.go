@@ -42,24 +42,24 @@ func (c *RouterConfig) Patience() time.Duration {
 	return eager.MasterDownInterval(c.Interval)
 }
 
-// MasterDownInterval returns Active_Down_Interval of version 3 (RFC 9568, section 6.1): how
-// long a backup of this priority waits for an advert before it takes over. The method of
-// RouterConfig supports version 2 as well.
+// MasterDownInterval returns Active_Down_Interval of version 3 (RFC 9568, section 6.1): how long a backup of this
+// priority waits for an advert before it takes over. The method [RouterConfig.MasterDownInterval] supports version 2
+// as well.
 func MasterDownInterval(priority uint8, masterInterval time.Duration) time.Duration {
 	return 3*masterInterval + SkewTime(priority, masterInterval)
 }
 
-// carrierSettle is how long backups wait at least after a link came up, whatever the interval
-// is: a switch port with a carrier may not forward yet.
+// carrierSettle is the minimum time that backups wait after a link comes up, whatever their interval. A switch port
+// might not forward yet although it has a carrier.
 const carrierSettle = time.Second
 
-// HandoverBound returns how long a resigned master waits for a successor at most.
+// HandoverBound returns the longest time that a resigned master waits for a successor.
 func HandoverBound(interval time.Duration) time.Duration {
 	return 3*interval + time.Second
 }
 
-// handoverLinger returns how long a resigned master keeps the addresses after the first
-// advert of its successor, which announces them in the meantime.
+// handoverLinger returns how long a resigned master keeps the addresses after the first advert of its successor. The
+// successor announces the addresses during that time.
 func handoverLinger(interval time.Duration) time.Duration {
 	return min(interval, 100*time.Millisecond)
 }

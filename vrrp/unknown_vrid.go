@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// strangersEvery is how often a port accepts adverts of unknown VRIDs again. It filters out
-// each of them after the first packet, so that a flood does not wake this process.
+// strangersEvery is how often a port accepts adverts of unknown VRIDs again. The port filters out each such VRID
+// after its first packet, so that a flood does not wake this process.
 const strangersEvery = time.Minute
 
 // stranger is the last packet with a VRID that has no router here.
@@ -56,10 +56,10 @@ type LinkStatus struct {
 	Interface string `json:"interface"`
 	Family    Family `json:"family"`
 	// Dropped counts the packets of all VRIDs that failed a receive check, by
-	// DropReason.String. Reasons without packets are missing. Of a VRID without a router here,
+	// DropReason.String. Reasons without packets are missing. For a VRID that has no router here,
 	// only about one packet a minute is counted.
 	Dropped map[string]uint64 `json:"dropped"`
-	// Strangers are the VRIDs without a router here that were received lately, ascending.
+	// Strangers lists the recently received VRIDs that have no router here, in ascending order.
 	Strangers []Stranger `json:"strangers"`
 }
 

@@ -15,8 +15,8 @@ const (
 	ChecksumRFC5798 Checksum = "rfc5798"
 	// ChecksumRFC9568 covers only the message (RFC 9568, section 5.2.8).
 	ChecksumRFC9568 Checksum = "rfc9568"
-	// ChecksumGroup is sent to unicast peers by keepalived up to 1.3.6: ChecksumRFC5798 with
-	// the multicast group as destination. It is accepted, but never sent.
+	// ChecksumGroup is like ChecksumRFC5798, but uses the multicast group as the destination. keepalived up to 1.3.6
+	// sends it to unicast peers. This package accepts it, but never sends it.
 	ChecksumGroup Checksum = "rfc5798-group"
 )
 

@@ -63,8 +63,8 @@ func openEarly(family vrrp.Family, index int, program []bpf.Instruction) (*early
 	return s, nil
 }
 
-// close closes the socket. If another process has a duplicate, the kernel would go on to pass packets
-// to it, so the socket first changes to a protocol that no interface receives.
+// close closes the socket. If another process holds a duplicate, the kernel would keep passing packets to the socket.
+// So close first binds the socket to a protocol that no interface receives.
 func (s *earlySocket) close() {
 	_ = s.raw.Control(func(fd uintptr) { _ = bind(int(fd), unix.ETH_P_LOOPBACK, 0) })
 	_ = s.file.Close()
@@ -74,10 +74,10 @@ func bind(fd int, protocol uint16, index int) error {
 	return os.NewSyscallError("bind", unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: networkOrder(protocol), Ifindex: index}))
 }
 
-// earlyFilter is like filter, for a packet socket on the interface with this index. It accepts only
-// whole packets to this host, as IP does.
+// earlyFilter is like the function filter, but for a packet socket on the interface with this index. It accepts only
+// unfragmented packets that are addressed to this host, like the IP layer.
 func earlyFilter(vrids vrrp.VRIDs, family vrrp.Family, index int) []bpf.Instruction {
-	// The most frequent packets are rejected first. All offsets are those of the IP header.
+	// The most frequent packets are rejected first. All offsets are relative to the IP header.
 	reject := bpf.RetConstant{Val: 0}
 	protocolAt, start := uint32(9), bpf.Instruction(bpf.LoadMemShift{Off: 0})
 	if family == vrrp.IPv6 {

@@ -17,8 +17,8 @@ func filter(vrids vrrp.VRIDs, family vrrp.Family) []bpf.Instruction {
 	return accepting(vrids, start)
 }
 
-// accepting returns a program that accepts these VRIDs. The instruction start loads the offset of the
-// VRRP message into X.
+// accepting returns a program that accepts these VRIDs. The parameter start is the instruction that loads the offset
+// of the VRRP message into X.
 func accepting(vrids vrrp.VRIDs, start bpf.Instruction) []bpf.Instruction {
 	const accept, words = 1 << 16, len(vrrp.VRIDs{})
 	program := []bpf.Instruction{

@@ -15,7 +15,7 @@ import (
 // frames sends adverts through the interface of a virtual MAC address. That interface has no IP
 // address to send from, so the IP header is built here; the kernel builds the Ethernet header.
 //
-// The packet socket is opened only for the first advert.
+// The packet socket is not opened until the first advert is sent.
 type frames struct {
 	family  vrrp.Family
 	deposit func(fd int)
@@ -47,7 +47,7 @@ func (f *frames) close() {
 	f.fd, f.closed = -1, true
 }
 
-// send sends each message through its interface Via. It returns the number of messages sent,
+// send sends each message through the interface that its field Via names. It returns the number of messages sent,
 // counted from the first.
 func (f *frames) send(source netip.Addr, messages []vrrp.Outgoing) int {
 	f.mu.Lock()

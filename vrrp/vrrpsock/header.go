@@ -16,7 +16,8 @@ func parseHeader(b []byte, d *vrrp.Datagram) bool {
 	return true
 }
 
-// parseEarly parses a packet that was captured before the kernel checked its IP header. So it checks the header itself.
+// parseEarly is like parseHeader, but also verifies the IPv4 header checksum, because the packet was captured before
+// the kernel checked it.
 func parseEarly(b []byte, d *vrrp.Datagram) bool {
 	return parseHeader(b, d) && (d.Source.Is6() || rawip.Checksum(b[:int(b[0]&0xf)*4]) == 0)
 }

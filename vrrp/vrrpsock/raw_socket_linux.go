@@ -17,20 +17,20 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// rawSocket is a socket that wakes the Go runtime only when there are packets to receive. The
-// runtime's poller would also wait until the socket can send again, so the kernel would wake it
-// after every advert, which costs as much as sending one. Instead, the socket has an epoll
-// instance of its own, only for received packets, and the runtime polls that.
+// rawSocket is a socket that wakes the Go runtime only when there are packets to receive. The runtime's poller would
+// also wait until the socket can send again, so the kernel would wake the poller after every sent advert. Such a
+// wake-up costs as much as sending the advert. Instead, the socket has an epoll instance of its own, only for
+// received packets, and the runtime polls that instance.
 //
 // That instance reports a socket only once for each Wait. Otherwise each packet of a flood would
 // wake the runtime, even while no goroutine waits.
 type rawSocket struct {
 	file       *os.File
 	ready      *os.File                 // the epoll instance
-	poll       syscall.RawConn          // of ready
-	isReadable func(epoll uintptr) bool // readable, bound only once to avoid garbage
+	poll       syscall.RawConn          // of the file ready
+	isReadable func(epoll uintptr) bool // the method readable, bound only once to avoid garbage
 	events     [2]unix.EpollEvent       // room for this socket and an earlySocket
-	reported   int                      // how many of them the last Wait has filled
+	reported   int                      // how many events the last Wait has filled
 }
 
 // Wait implements vrrp.Port.
@@ -56,7 +56,7 @@ func watchOnce(epoll, operation, fd int) error {
 	return os.NewSyscallError("epoll_ctl", unix.EpollCtl(epoll, operation, fd, &unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLONESHOT, Fd: int32(fd)}))
 }
 
-// newRawSocket moves the socket raw out of conn, and closes conn.
+// newRawSocket takes over the socket of conn by duplicating its descriptor, and closes conn.
 func newRawSocket(conn *net.IPConn, raw syscall.RawConn) (q *rawSocket, err error) {
 	fd := -1
 	if e := raw.Control(func(old uintptr) { fd, err = unix.FcntlInt(old, unix.F_DUPFD_CLOEXEC, 0) }); e != nil {
@@ -114,7 +114,7 @@ func (u unpolled) SyscallConn() (syscall.RawConn, error) {
 	return writer{raw}, err
 }
 
-// writer returns the errors of package net for a closed socket.
+// writer is a RawConn whose Write returns net.ErrClosed for a closed socket, as package net does.
 type writer struct{ syscall.RawConn }
 
 func (w writer) Write(f func(uintptr) bool) error {

@@ -23,7 +23,7 @@ type mmsghdr struct {
 }
 
 // receiver holds the data that Receive reuses. The batch reader of x/net would allocate two objects
-// for each packet, only to return an address that the IP header has too.
+// for each packet, only to return an address that the IP header already contains.
 type receiver struct {
 	early    bool // of an earlySocket
 	family   vrrp.Family
@@ -70,7 +70,8 @@ func (r *receiver) receive(socket syscall.RawConn, into []vrrp.Datagram) (int, e
 		}
 		good := 0
 		for i := range r.n {
-			// The next packet takes the place of one that is not VRRP; they swap their buffers.
+			// Move VRRP packets ahead of any other packets. Swap them, so that each datagram keeps a buffer of its
+			// own.
 			if r.parse(i, &into[i]) {
 				into[good], into[i] = into[i], into[good]
 				good++
@@ -94,8 +95,8 @@ func (r *receiver) parse(i int, d *vrrp.Datagram) bool {
 	}
 	if r.family == vrrp.IPv4 {
 		if h.hdr.Flags&unix.MSG_TRUNC != 0 && len(received) >= rawip.Header4 {
-			// The packet is longer than the buffer, which is longer than any legal message. Cut
-			// it to that length, so that package vrrp counts it as too long.
+			// The packet is longer than the buffer, which is longer than any legal message. Cut the packet to the
+			// buffer's length, so that package vrrp counts it as too long.
 			binary.BigEndian.PutUint16(received[2:], uint16(len(received)))
 		}
 		return parseHeader(received, d)
@@ -149,8 +150,8 @@ type metadata6 struct {
 	control [controlLen]byte
 }
 
-// controlLen is more than the length of an IPV6_PKTINFO and an IPV6_HOPLIMIT: for each a header
-// of at most 16 octets, and 20 and 4 octets of data, padded.
+// controlLen is more than enough for an IPV6_PKTINFO and an IPV6_HOPLIMIT message. Each has a header of at most 16
+// octets. Their data takes 20 and 4 octets, plus padding.
 const controlLen = 96
 
 // attach makes the kernel write to m.

@@ -32,8 +32,8 @@ func (p *port) Send(source netip.Addr, messages [][]byte) (int, error) {
 	return p.write(source)
 }
 
-// SendTo implements vrrp.Port. If a message cannot be sent through its interface Via, SendTo sends
-// it through the interface of the port.
+// SendTo implements vrrp.Port. If a message cannot be sent through the interface that its field Via names, SendTo
+// uses the port's interface instead.
 func (p *port) SendTo(source netip.Addr, messages []vrrp.Outgoing) (int, error) {
 	for sent := 0; sent < len(messages); {
 		rest := messages[sent:]
@@ -53,8 +53,7 @@ func (p *port) SendTo(source netip.Addr, messages []vrrp.Outgoing) (int, error) 
 	return len(messages), nil
 }
 
-// sameWay counts the messages at the start of the list that have an interface Via, if the first
-// one has, or those without.
+// sameWay counts the leading messages that are sent the same way as the first: all with Via set, or all without.
 func sameWay(messages []vrrp.Outgoing) int {
 	n := 1
 	for n < len(messages) && (messages[n].Via == "") == (messages[0].Via == "") {

@@ -14,7 +14,7 @@ import (
 type Network struct {
 	// Deposit, if not nil, is called with the descriptor of each packet socket, so that another
 	// process can keep a duplicate. Each duplicate lets this process end 10 to 20 ms earlier,
-	// because the kernel does not have to close the socket then.
+	// because the kernel then does not have to close the socket at exit.
 	Deposit func(fd int)
 }
 

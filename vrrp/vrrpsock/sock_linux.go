@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	// ttl is required by receivers (RFC 9568, sections 5.1.1.3 and 5.1.2.3).
+	// ttl is the value that receivers require (RFC 9568, sections 5.1.1.3 and 5.1.2.3).
 	ttl = 255
 	// tos is Internetwork Control (RFC 2474: CS6).
 	tos = 0xc0
-	// bufferSize is enough for three adverts of each of 255 VRIDs.
+	// bufferSize is enough for three adverts for each of the 255 VRIDs.
 	bufferSize = 1 << 20
 )
 
@@ -84,10 +84,9 @@ func newPort(conn net.PacketConn, ifname string, family vrrp.Family, deposit fun
 	return p, nil
 }
 
-// isolate restricts a raw socket to one interface. Without the first option, it would receive
-// packets of other interfaces. Without the second, it would receive packets of groups that only
-// other sockets of this host have joined. Linux before 4.20 lacks the second one for IPv6, and the
-// port works without it.
+// isolate restricts a raw socket to one interface. Without SO_BINDTODEVICE, the socket would receive packets from
+// other interfaces. With IP_MULTICAST_ALL left on, it would receive packets for groups that only other sockets on
+// this host have joined. Linux before 4.20 lacks that option for IPv6, but the port works without it.
 func isolate(fd int, ifname string, family vrrp.Family) error {
 	if err := unix.BindToDevice(fd, ifname); err != nil {
 		return err
@@ -99,7 +98,7 @@ func isolate(fd int, ifname string, family vrrp.Family) error {
 	if err := unix.SetsockoptInt(fd, level, option, 0); err != nil && !errors.Is(err, unix.ENOPROTOOPT) {
 		return fmt.Errorf("setting %s: %w", name, err)
 	}
-	// A raw socket receives from its creation on. Discard the packets from before the binding.
+	// A raw socket receives packets as soon as it is created. Discard those that arrived before it was bound.
 	var b [1]byte
 	for {
 		if _, _, err := unix.Recvfrom(fd, b[:], unix.MSG_DONTWAIT); err != nil {

@@ -25,8 +25,8 @@ type address6 struct {
 	created uint32 // in 1/100 s since the host was started
 }
 
-// usable6 reads one address of an interface, and fails if the interface does not have it. Listing all
-// of them would produce much garbage every second with a thousand virtual addresses.
+// usable6 reads one address of an interface, and fails if the interface does not have it. With a thousand virtual
+// addresses, listing all addresses every second would produce a lot of garbage.
 func usable6(index int, a netip.Addr) (address6, error) {
 	conn, err := netlink.Dial(unix.NETLINK_ROUTE, nil)
 	if err != nil {
@@ -57,9 +57,9 @@ func parseAddressReply(replies []netlink.Message, index int) (a address6, err er
 	return a, err
 }
 
-// rejoin keeps the port in the multicast group. The kernel disables IPv6 on an interface while its
-// MTU is below 1280, and forgets the groups that sockets have joined there. When it enables IPv6
-// again it creates the source address anew, so a changed creation time shows that this happened.
+// rejoin keeps the port in the multicast group. The kernel disables IPv6 on an interface while its MTU is below 1280,
+// and forgets the groups that sockets have joined there. When the kernel enables IPv6 again, it recreates the source
+// address. So a changed creation time shows that the port must join the group again.
 func (p *port) rejoin(source netip.Addr) {
 	now, err := usable6(p.index, source)
 	if err != nil {

@@ -60,8 +60,8 @@ func (p *port) source(rule vrrp.SourceRule) (netip.Addr, error) {
 	return source, nil
 }
 
-// has reports whether the interface has the address, without listing all. It may return false
-// although the address exists.
+// has reports whether the interface has the address, without listing all addresses. It can return false although the
+// address exists.
 func (p *port) has(a netip.Addr) bool {
 	if p.family == vrrp.IPv6 {
 		found, err := usable6(p.index, a)
@@ -70,15 +70,15 @@ func (p *port) has(a netip.Addr) bool {
 	return p.has4(a)
 }
 
-// addresses returns the addresses of the interface that adverts can come from, in the kernel's
-// order, and those that are still being checked for duplicates. It omits global IPv6 addresses that
-// are temporary or deprecated; virtual addresses are deprecated.
+// addresses returns the interface's usable source addresses, in the kernel's order. The result pending lists the
+// addresses that are still being checked for duplicates. Both lists omit global IPv6 addresses that are temporary or
+// deprecated; virtual addresses are deprecated.
 func (p *port) addresses() (addresses, pending []netip.Prefix, err error) {
 	link, family := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: p.index}}, netlink.FAMILY_V4
 	if p.family == vrrp.IPv6 {
 		family = netlink.FAMILY_V6
 	}
-	// Package net would not repeat a list that a change interrupted.
+	// Package net would not retry a dump that a concurrent change has interrupted.
 	all, err := dump.Whole(context.Background(), func() ([]netlink.Addr, error) { return netlink.AddrList(link, family) })
 	for _, one := range all {
 		a, ok := netip.AddrFromSlice(one.IP)
@@ -127,7 +127,7 @@ func (e noCarrier) Error() string { return string(e) }
 
 func (noCarrier) Is(target error) bool { return target == vrrp.ErrNoCarrier }
 
-// has4 implements has for IPv4. The kernel returns the requested address if the interface has it
+// has4 is the IPv4 part of the method has. The kernel returns the requested address if the interface has it
 // without a label, and the first address otherwise.
 func (p *port) has4(a netip.Addr) bool {
 	r, err := unix.NewIfreq(p.ifname)

@@ -12,7 +12,7 @@ import (
 
 // timer is a timerfd. The Go runtime polls it like a socket, without the delay of its own timers.
 type timer struct {
-	fd   int // of file; its methods would allocate in each Set
+	fd   int // the descriptor of file, whose methods would allocate in each Set
 	file *os.File
 	c    chan time.Time
 	sleep
@@ -48,12 +48,12 @@ func (t *timer) C() <-chan time.Time { return t.c }
 
 func (t *timer) Stop() { _ = t.file.Close() }
 
-// sleep measures for how long this machine was suspended. After a suspension the wall clock,
-// which can be read without a system call, is ahead of the monotonic clock. It can also be set, so
-// Slept measures again whenever it jumps.
+// sleep measures how long this machine was suspended. After a suspension the wall clock, which can be read without a
+// system call, is ahead of the monotonic clock. But the wall clock also jumps when it is set, so Slept takes each
+// jump only as a reason to measure again.
 type sleep struct {
 	began time.Time
-	ahead time.Duration // how far the wall clock is ahead of the monotonic clock since began
+	ahead time.Duration // how much the wall clock has gained on the monotonic clock since the start
 	slept time.Duration
 }
 

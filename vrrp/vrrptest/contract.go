@@ -11,8 +11,8 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Endpoint is a host for Contract. It has one interface with exactly two addresses: Virtual and
-// then Real. Both are IPv4, or both are link-local IPv6; Contract tests that family.
+// Endpoint is a host for Contract. It has one interface with exactly two addresses: first the address in Virtual,
+// then the address in Real. Both are IPv4, or both are link-local IPv6; Contract tests that family.
 type Endpoint struct {
 	vrrp.Network
 	Interface string

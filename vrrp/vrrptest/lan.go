@@ -57,11 +57,11 @@ func (l *LAN) locked(change func()) {
 // SetDelay delays all later datagrams.
 func (l *LAN) SetDelay(d time.Duration) { l.locked(func() { l.delay = d }) }
 
-// SetLoss drops later datagrams for which lose returns true. It is called for each datagram and
-// receiver. If it is nil, none are dropped.
+// SetLoss drops later datagrams for which the function lose returns true. The function is called for each datagram
+// and receiver. If it is nil, no datagrams are dropped.
 func (l *LAN) SetLoss(lose func(from, to string) bool) { l.locked(func() { l.lose = lose }) }
 
-// SetFamilyLoss is like SetLoss, with the family as an argument. Both can be in use.
+// SetFamilyLoss is like SetLoss, with the family as an argument. Both loss functions can be set at the same time.
 func (l *LAN) SetFamilyLoss(lose func(from, to string, family vrrp.Family) bool) {
 	l.locked(func() { l.deaf = lose })
 }
