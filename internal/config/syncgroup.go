@@ -10,13 +10,13 @@ import (
 type SyncGroup struct {
 	Name    string
 	Members []string // names of [[vrrp]] blocks, at least two, in the order of the file
-	// Track has trackers of all members, besides their own.
+	// Track lists the trackers that apply to every member, in addition to the member's own trackers.
 	Track []Tracker
 	// Notify lists the hooks to run when the group changes its state. It may be nil.
 	Notify *Notify
 }
 
-// GroupOf returns the group of a virtual router or of its block, or nil.
+// GroupOf returns the sync group of a virtual router, or nil. It also accepts the name of a [[vrrp]] block.
 func (c *Config) GroupOf(vrrp string) *SyncGroup {
 	for i := range c.SyncGroups {
 		if slices.Contains(c.SyncGroups[i].Members, Block(vrrp)) {
@@ -49,7 +49,7 @@ func (c *Config) Trackers(v VRRP) []Tracker {
 }
 
 // KeepsIfAllDown reports whether a virtual router keeps its addresses while trackers are down on every node. In a
-// group this is so if one member is configured for it, because they move as one.
+// group, one member with this setting is enough, because the members move as one.
 func (c *Config) KeepsIfAllDown(v VRRP) bool {
 	group := c.GroupOf(v.Name)
 	if group == nil {

@@ -13,7 +13,7 @@ import (
 // syntaxError is an error in the syntax, with the range of its text.
 type syntaxError struct {
 	at, end int    // end is zero if messages show no text
-	key     string // whose value it is, or empty
+	key     string // the key whose value contains the error, or empty
 	what    problem
 }
 
@@ -35,10 +35,10 @@ var (
 	numbered = lazy.Regexp(`^\s*\d+[.:|)]?\s+(?:\[|[\w.-]+\s*=)`)
 	// otherComment matches comments of other languages.
 	otherComment = lazy.Regexp(`^\s*(//|;|!|--|/\*)`)
-	// yamlText and jsonText match the beginning of such a file.
+	// yamlText and jsonText match the beginning of a YAML file and of a JSON file.
 	yamlText = lazy.Regexp(`^(?:\s*#[^\n]*\n|\s*\n|---\s*\n)*\w+:[ \t]*\n\s*(?:- |\w+: )`)
 	jsonText = lazy.Regexp(`^\s*\{\s*"`)
-	// otherProgram matches lines of the configurations of keepalived, HAProxy and nginx.
+	// otherProgram matches lines from keepalived, HAProxy and nginx configurations.
 	otherProgram = lazy.Regexp(`(?m)^\s*(?:(vrrp_instance|virtual_server|vrrp_script|global_defs)\b.*(?:\{|$)|(frontend|backend|listen|defaults) ?[\w.-]*\s*$|(upstream|server|http|stream)\s*[\w.-]*\s*\{)`)
 )
 
@@ -47,8 +47,8 @@ const (
 	hiddenHere, hiddenLegal = " here, which is invisible", "delete it, or type an ordinary space"
 )
 
-// explain returns why the parser stopped at an offset, and what to write instead. Mostly the line
-// shows that.
+// explain returns why the parser stopped at an offset, and what to write instead. In most cases the line at that offset
+// reveals the mistake. The argument said is the parser's error message.
 func explain(text string, at int, said string) *syntaxError {
 	for i, program := range []string{"keepalived", "HAProxy", "nginx"} {
 		if m := otherProgram().FindStringSubmatchIndex(text); m != nil && m[2*i+2] >= 0 {
@@ -118,7 +118,7 @@ func explain(text string, at int, said string) *syntaxError {
 	return slip
 }
 
-// plainly removes the text of the file, which may contain a secret, from an error of the parser.
+// plainly removes quoted file content from a parser error, because that content may contain a secret.
 func plainly(said string) string {
 	said, _, _ = strings.Cut(said, " but got")
 	said, _, _ = strings.Cut(said, " U+")
@@ -157,7 +157,8 @@ func (m *syntaxError) header(from int, line string) {
 	}
 }
 
-// openList finds a list or table that is not closed before a line that cannot be a part of it.
+// openList finds an unclosed list or table above the line at offset start. It returns nil if that line could be part of
+// the list or table.
 func openList(text string, start int) *syntaxError {
 	next, _, _ := strings.Cut(text[start:], "\n")
 	if !assignment().MatchString(next) && !strings.HasPrefix(strings.TrimSpace(next), "[") && strings.TrimSpace(next) != "" {

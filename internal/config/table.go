@@ -12,10 +12,10 @@ type table struct {
 	place
 	found   *reading
 	section *section
-	known   []string // the keys that it may have; shared with section, if that is set
-	needed  []string // the keys that it must have; also shared
-	meant   []string // the correct names of the unknown keys, with "" for each that has no suggestion
-	// base has the values of keys that are missing in this table. It may be nil.
+	known   []string // the allowed keys; shared with the field section, if that is set
+	needed  []string // the required keys; shared in the same way
+	meant   []string // the suggested names for the unknown keys, or "" for a key without a suggestion
+	// base supplies the values of keys that this table lacks. It may be nil.
 	base *table
 }
 
@@ -25,8 +25,8 @@ type value struct {
 	found *reading
 }
 
-// field is a value that was read as a T. It is set if the key is present, and good if no error was
-// found in it.
+// field is a value that was read as a T. The flag set is true if the key is present, and the flag good is true if no
+// error was found in its value.
 type field[T any] struct {
 	place
 	value T
@@ -126,7 +126,7 @@ func (t *table) misnamed(key string) bool {
 	})
 }
 
-// belongsToParent reports whether a key is in a table below this one by mistake.
+// belongsToParent reports whether a key of this table was put into one of its subtables by mistake.
 func (t *table) belongsToParent(key string) bool {
 	return slices.ContainsFunc(t.node.children, func(n *node) bool {
 		c := n.child(key)
@@ -160,7 +160,7 @@ func (t *table) table(key string) *table {
 	return nil
 }
 
-// inner returns a table that fill has read already, or nil if it is missing or no table.
+// inner returns a subtable that the method fill has already read, or nil if key is missing or is not a table.
 func (t *table) inner(key string) *table {
 	if n := t.child(key); n != nil && n.form == formTable {
 		return t.valueOf(n).table()
@@ -168,7 +168,7 @@ func (t *table) inner(key string) *table {
 	return nil
 }
 
-// table returns v as a table. If it is none, table reports that and returns nil.
+// table returns v as a table. If v is not a table, it reports an error and returns nil.
 func (v value) table() *table {
 	if v.node.form != formTable {
 		v.mismatch("a table", "["+v.header()+"] followed by its keys", "")

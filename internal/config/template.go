@@ -24,7 +24,7 @@ type host struct {
 
 	results map[string]string // results by template
 
-	// The result of Options.Addresses, including virtual addresses.
+	// The results of Options.Addresses: all addresses, including virtual ones, and the error.
 	addresses []HostAddress
 	unlisted  error
 }
@@ -40,11 +40,11 @@ func newHost(opt Options) *host {
 	return h
 }
 
-// errHost marks errors of this host, as opposed to errors in the template.
+// errHost marks errors that are caused by this host, not by the template.
 var errHost = errors.New("not on this host")
 
-// one returns the known result of a template that must yield exactly one word, or evaluates it and records the result.
-// ofHost is true if the problem is on this host and not in the template.
+// one returns and records the result of a template that must yield exactly one word. It evaluates the template only if
+// Options.Known lacks the result. ofHost is true if the problem is on this host and not in the template.
 func (h *host) one(text string, evaluate func(text string) (string, problem, bool)) (result string, what problem, ofHost bool) {
 	result, known := h.opt.Known.Templates[text]
 	if !known {
@@ -127,8 +127,8 @@ func describe(addresses []HostAddress) string {
 	return list(words)
 }
 
-// templateReason returns an error without the position of text/template, which counts from the start
-// of the value.
+// templateReason returns the text of an error without the position that text/template adds. That position counts from
+// the start of the value, not of the file.
 func templateReason(err error) string {
 	text := err.Error()
 	if _, after, ok := strings.Cut(text, ">: "); ok {
@@ -148,10 +148,10 @@ func templateReason(err error) string {
 // template.ParseIfAddrs is not enough: it passes the addresses only as the dot. Functions such as
 // GetInterfaceIP would read the host again, including virtual addresses, and functions for the default
 // route would run the ip program. So expand replaces them with functions that use the given addresses and
-// the kernel's route table. These are also stricter: an interface must match the whole expression, and if
-// there are several results, they return all, not only the first.
+// the kernel's route table. The replacements are also stricter: an expression must match the whole interface name, and
+// they return all results, not only the first.
 //
-// frame is the text outside of actions.
+// The result frame is the literal text of the template, outside its actions.
 func (h *host) expand(text string, addresses []HostAddress) (output, frame string, err error) {
 	all := make(sockaddr.IfAddrs, 0, len(addresses))
 	for _, a := range addresses {
@@ -196,8 +196,8 @@ func resolve[T any](l *loader, f field[string], parse func(string) (T, problem))
 	return parsed, l.found.accept(f.place, what)
 }
 
-// local has the template functions that replace those of go-sockaddr. They use the field all, which
-// has the host's addresses without the virtual ones.
+// local provides the template functions that replace those of go-sockaddr. They use the field all, which holds the
+// host's addresses without the virtual ones.
 type local struct {
 	host *host
 	all  sockaddr.IfAddrs
@@ -258,7 +258,7 @@ func (l local) reachable(scope addressFilter) (sockaddr.IfAddrs, error) {
 	return filter(list, forwardable, up, scope)
 }
 
-// addressFilter has the arguments of the function include or exclude in templates.
+// addressFilter is a call of the template function "include" or "exclude", with its arguments.
 type addressFilter struct {
 	apply           func(selector, value string, list sockaddr.IfAddrs) (sockaddr.IfAddrs, error)
 	selector, value string
@@ -274,7 +274,7 @@ func filter(list sockaddr.IfAddrs, filters ...addressFilter) (sockaddr.IfAddrs, 
 	return list, nil
 }
 
-// The filters of the functions of go-sockaddr.
+// The filters that the go-sockaddr functions use.
 var (
 	private     = addressFilter{sockaddr.IncludeIfs, "rfc", "6890"}
 	public      = addressFilter{sockaddr.ExcludeIfs, "rfc", "6890"}

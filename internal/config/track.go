@@ -16,7 +16,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/track"
 )
 
-// trackBlock is one element of track: the result, and the places of its parts.
+// trackBlock is one element of a "track" list: the result, and the places of its parts.
 type trackBlock struct {
 	Tracker
 	head    place
@@ -31,7 +31,7 @@ func trackSubjects() []string {
 	return []string{"interface", "script", "file", "process", "gateway", "service", "check"}
 }
 
-// trackDecoders read the keys of a tracker, by its subject.
+// trackDecoders maps each subject to the function that reads the keys of such a tracker.
 var trackDecoders = map[string]func(*loader, *table, *trackBlock){
 	"interface": (*loader).decodeTrackInterface, "script": (*loader).decodeTrackScript, "file": (*loader).decodeTrackFile,
 	"process": (*loader).decodeTrackProcess, "gateway": (*loader).decodeTrackGateway, "service": (*loader).decodeTrackService,
@@ -289,8 +289,9 @@ func (doc *document) checkTrackedService(b trackBlock) {
 	}
 }
 
-// checkProgram checks that a user can run a program, and that no other user can change it; unsafe is how severe that is. On a
-// host that need not be a director it is only a warning, and a configuration that has been accepted stays so.
+// checkProgram checks that a user can run a program, and that no other user can change the program. The argument unsafe
+// is the severity to report if another user can. On a host that need not be a director, a problem is only a warning. In
+// a configuration that was accepted before, it is only a fault, so that the configuration stays valid.
 func (doc *document) checkProgram(at place, command []string, user string, unsafe severity) {
 	var err error
 	if doc.opt.Program != nil {

@@ -14,11 +14,12 @@ import (
 
 // This file recognises common mistakes in trackers, and suggests corrections.
 
-// besideCheck are the keys of a tracker that stand next to check.
+// besideCheck returns the tracker keys that belong next to the key "check", not inside it.
 func besideCheck() []string { return []string{"name", "weight", "every", "timeout", "rise", "fall"} }
 
-// insideCheck corrects a tracker that has the keys of a check directly: it returns the same keys with a table check
-// around them. It returns an empty string if a key may contain a secret, or belongs neither to a check nor to a tracker.
+// insideCheck corrects a tracker whose health check keys are not inside a "check" table. It returns the same keys, with
+// that table added. It returns an empty string if a key may contain a secret, or belongs neither to a check nor to a
+// tracker.
 func (t *table) insideCheck() string {
 	var inside, beside []string
 	for _, n := range t.node.children {
@@ -52,7 +53,7 @@ func (t *table) untrackable() problem {
 	return problem{message: "the subject of the tracker is missing", legal: "one of " + list(trackSubjects()) + `, as in { process = "haproxy" } or { check = { port = 80 } }`}
 }
 
-// instead returns a problem that suggests these keys in place of all keys of the table.
+// instead returns a problem that suggests replacing the whole content of the table with the given keys.
 func (t *table) instead(message, keys string) problem {
 	if t.node.start == t.node.end { // a table with a header: its keys are on separate lines, so there is no single text to replace
 		return problem{message: message, legal: keys}
@@ -77,7 +78,7 @@ func (t *table) checkOutside(n *node) problem {
 	return what
 }
 
-// webPorts are the default ports by the scheme of a URL.
+// webPorts maps URL schemes to their default ports.
 var webPorts = map[string]string{"http": "80", "https": "443"}
 
 // webURL parses an http or https URL. It returns nil for any other text.
@@ -88,8 +89,8 @@ func webURL(text string) *url.URL {
 	return nil
 }
 
-// ofURL returns the keys of a check for the URL of a server, or an empty string. A path that may contain a secret is
-// shown as an example.
+// ofURL converts a server URL to the keys of a health check, or returns an empty string. A path that may contain a
+// secret is replaced with a placeholder.
 func ofURL(text string) string {
 	u := webURL(text)
 	if u == nil {
@@ -109,7 +110,7 @@ func ofURL(text string) string {
 	return keys
 }
 
-// unitProgram returns the program that a unit of systemd is usually named after.
+// unitProgram returns the program that a systemd unit is usually named after.
 func unitProgram(unit string) string {
 	for _, kind := range []string{".service", ".socket", ".target"} {
 		unit = strings.TrimSuffix(unit, kind)

@@ -41,7 +41,7 @@ type Tracker struct {
 	Weight int
 	// UpDelay and DownDelay debounce an interface, 0..255s.
 	UpDelay, DownDelay time.Duration
-	// Check is nil for interfaces and services. Its type is one of package healthcheck or of package track.
+	// Check is nil for interfaces and services. Its Type is defined in package healthcheck or in package track.
 	Check *Check
 	// Address is the destination of the check, if it has one.
 	Address netip.Addr
@@ -63,7 +63,7 @@ func (t Tracker) Name() string {
 	return t.Kind + " " + t.Subject
 }
 
-// ordinary matches paths of plain words. Any other may contain a token.
+// ordinary matches paths of plain words. Any other path might contain a secret token.
 var ordinary = lazy.Regexp(`^(/(v[0-9]+|[a-z._-]{0,16}))+$`)
 
 // subject describes a check and its destination without secrets.
@@ -92,8 +92,8 @@ func (c Check) subject(address netip.Addr) string {
 	return where
 }
 
-// Target returns the name of the tracker's check, or an empty string if it has none. Trackers with
-// the same check share it.
+// Target returns the name of the tracker's check, or an empty string if it has none. Trackers with the same check share
+// this name.
 func (t Tracker) Target() string {
 	if t.Check == nil {
 		return ""
@@ -112,7 +112,7 @@ func (t Tracker) ID() string {
 	return t.Target()
 }
 
-// TrackerOf returns the name of the tracker with a target, or an empty string for other targets.
+// TrackerOf returns the name of the tracker that a target belongs to, or an empty string if it belongs to no tracker.
 func TrackerOf(target string) string {
 	name, tracked := strings.CutPrefix(target, "track ")
 	if !tracked {
@@ -126,14 +126,14 @@ func (t Tracker) Factor() track.Factor {
 	return track.Factor{Name: t.Name(), Weight: t.Weight, Reads: t.Kind == TrackNumber, Server: t.OfServer()}
 }
 
-// OfServer reports whether clients are not served while the tracker is down, because it is about a server on this host. A check of another host shows only
-// that the network works, and a script may test anything.
+// OfServer reports whether the tracker watches a server on this host. While such a tracker is down, clients are not
+// served. A check of another host shows only that the network works, and a script may test anything.
 func (t Tracker) OfServer() bool {
 	return t.Kind == TrackProcess || t.Kind == TrackCheck && t.Address.IsLoopback()
 }
 
-// KnowsServers reports whether anything shows that clients of a [[vrrp]] block are served: a check, or a service. A process
-// may run without listening on the address.
+// KnowsServers reports whether a [[vrrp]] block has a check or a service that shows whether its clients are served. A
+// process tracker does not count, because a process might run without listening on the address.
 func (c *Config) KnowsServers(v VRRP) bool {
 	answers := func(t Tracker) bool { return t.OfServer() && t.Kind != TrackProcess }
 	return slices.ContainsFunc(c.Trackers(v), answers) || slices.ContainsFunc(c.Services, func(s Service) bool { return s.VRRP == v.Name })

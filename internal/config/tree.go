@@ -28,7 +28,7 @@ func (f form) String() string {
 	return [...]string{"nothing", "a string", "a number", "a fraction", "true or false", "a date or time", "a list", "a table"}[f]
 }
 
-// made is how a table or list was created, which decides what may be added to it.
+// made records how a table or list was created. That decides what may be added to it.
 type made uint8
 
 const (
@@ -43,7 +43,7 @@ type node struct {
 	text       string // the content of a string, or the text of another single value
 	parent     *node
 	children   []*node          // of a table or a list
-	names      map[string]*node // the children of a table after the first fewKeys, by their keys
+	names      map[string]*node // indexes a table's children by key, except the first fewKeys of them
 	keyAt      uint32           // offset of the key, or of the header of a table
 	start, end uint32           // offsets of the value; equal if the table has a header
 	index      uint32           // the position among the children of its parent
@@ -58,7 +58,7 @@ const maxDepth = 32
 // fewKeys is how many keys of a table are searched one by one. For so few, that is faster than a map.
 const fewKeys = 16
 
-// child returns the value with a key in a table, or nil.
+// child returns the value of the given key in a table, or nil.
 func (n *node) child(name string) *node {
 	if c, found := lists.Find(n.children[:min(len(n.children), fewKeys)], func(c *node) bool { return c.key == name }); found {
 		return c
@@ -92,7 +92,7 @@ func keyText(key string) string {
 	return key
 }
 
-// bare has the characters of a key without quotes.
+// bare lists the characters that an unquoted key may contain.
 const bare = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-"
 
 // whole returns the value of a whole number, and whether n is one.
@@ -195,7 +195,7 @@ func newTable(key string, at uint32, made made) *node {
 	return &node{key: key, keyAt: at, start: at, end: at, form: formTable, made: made}
 }
 
-// descend follows all keys except the last one, which it leaves in keys.
+// descend follows all parts of a dotted key except the last one. It leaves the iterator keys at that last part.
 func (g *treeBuilder) descend(table *node, keys *unstable.Iterator, at uint32) (*node, *syntaxError) {
 	for depth := 0; !keys.IsLast(); depth++ {
 		if depth == maxDepth {
@@ -242,7 +242,7 @@ func (g *treeBuilder) pair(table *node, e *unstable.Node, depth int) (uint32, *s
 
 var plainForms = map[unstable.Kind]form{unstable.Bool: formTruth, unstable.Integer: formWhole, unstable.Float: formFraction}
 
-// value creates the node of a value that starts at start.
+// value creates the node for the value at the offset start.
 func (g *treeBuilder) value(v *unstable.Node, start uint32, depth int) (*node, *syntaxError) {
 	if depth == maxDepth {
 		return nil, g.deep(start)

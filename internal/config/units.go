@@ -29,7 +29,7 @@ func parseUnit(name string) (string, problem) {
 	return name, problem{}
 }
 
-// warnTrackedUnits finds trackers of a process that runs only on the master.
+// warnTrackedUnits warns of trackers that watch a process whose unit runs only on the master.
 func (doc *document) warnTrackedUnits(b *vrrpBlock) {
 	for _, t := range b.Track {
 		if t.Kind == TrackProcess && slices.Contains(b.Units, t.Subject+".service") {

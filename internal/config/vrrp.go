@@ -25,7 +25,7 @@ type vrrpBlock struct {
 	rules     []listed[Rule]
 	byNode    map[string]field[int64]
 	track     []trackBlock
-	// These are true if addresses or peers lacks some because of errors.
+	// These are true if errors left the list addresses or the list peers incomplete.
 	addressesUnread, peersUnread bool
 }
 
@@ -96,7 +96,8 @@ func (l *loader) decodeVRRP(t *table) *vrrpBlock {
 	return b
 }
 
-// decodePriority reads one number, or a table of numbers by node name. It returns false if an error hides the nodes.
+// decodePriority reads one number, or a table of numbers by node name. It returns false if the node names are unknown
+// because of an error.
 func (l *loader) decodePriority(t *table, b *vrrpBlock) bool {
 	switch v, ok := t.get("priority"); {
 	case !ok || v.node.form == formWhole:
@@ -188,8 +189,8 @@ func (l *loader) resolveVIPs() {
 	}
 }
 
-// parseAddress returns parseExtraAddress with a better suggestion for a missing prefix length: the
-// one of the network.
+// parseAddress returns a parser that works like parseExtraAddress. If the prefix length is missing, this parser
+// suggests the length of the address's network.
 func (b *vrrpBlock) parseAddress(l *loader) func(string) (ExtraAddress, problem) {
 	return func(text string) (ExtraAddress, problem) {
 		e, what := parseExtraAddress(text)
@@ -202,8 +203,8 @@ func (b *vrrpBlock) parseAddress(l *loader) func(string) (ExtraAddress, problem)
 	}
 }
 
-// networkLength returns the prefix length of the network of an address: from a mask in the block, or from this host.
-// It returns 0 if neither shows it.
+// networkLength returns the prefix length of the network that contains an address. It takes the length from a netmask
+// in the block, or else from this host's addresses. It returns 0 if neither provides one.
 func (b *vrrpBlock) networkLength(l *loader, address netip.Addr) int {
 	for _, n := range b.node.children {
 		if mask := net.ParseIP(n.text).To4(); foreignByTable["vrrp"][n.key] == netmask && mask != nil && address.Is4() {
@@ -219,7 +220,8 @@ func (b *vrrpBlock) networkLength(l *loader, address netip.Addr) int {
 	return 0
 }
 
-// dotted reports names with dots but without quotes, which TOML reads as tables.
+// dotted reports an error if v contains unquoted names with dots, which TOML reads as tables. It returns true in that
+// case.
 func (v value) dotted() bool {
 	var pairs []string
 	found := false

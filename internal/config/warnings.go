@@ -12,7 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/lazy"
 )
 
-// bracketed returns the parts of a string that commas separate as a TOML list. It returns an
+// bracketed converts a comma-separated string to a TOML list. It returns an
 // empty string if that cannot be what the user meant.
 func bracketed(text string) string {
 	var words []string
@@ -121,8 +121,8 @@ func ownCheck(line string) string {
 	return ""
 }
 
-// searchedProcess returns the name of the process that a command looks for, or an empty string. Without
-// these options, pgrep and pkill also find processes whose names only contain this one.
+// searchedProcess returns the name of the process that a command looks for, or an empty string. It accepts pgrep and
+// pkill only with -x, because otherwise they also match a part of a process name.
 func searchedProcess(words []string) string {
 	if len(words) < 2 || !isName(words[len(words)-1]) {
 		return ""
@@ -167,7 +167,7 @@ func (doc *document) warnSource(b *vrrpBlock) {
 	}
 }
 
-// on returns the addresses of this host on an interface that have the same family as like.
+// on returns this host's addresses on an interface, limited to the address family of the argument like.
 func (h *host) on(ifname string, like netip.Addr) []netip.Addr {
 	own := only(h.addresses, func(a HostAddress) bool { return a.Interface.Name == ifname && a.Prefix.Addr().Is4() == like.Is4() })
 	return each(own, func(a HostAddress) netip.Addr { return a.Prefix.Addr() })
@@ -205,7 +205,7 @@ func (doc *document) warnReals(b *serviceBlock) {
 	}
 }
 
-// warnPersistence warns of masks for a family without listeners.
+// warnPersistence warns of a persistence mask for an address family that no listener uses.
 func (doc *document) warnPersistence(b *serviceBlock) {
 	four := slices.ContainsFunc(b.Listen, func(at netip.AddrPort) bool { return at.Addr().Is4() })
 	six := slices.ContainsFunc(b.Listen, func(at netip.AddrPort) bool { return at.Addr().Is6() })

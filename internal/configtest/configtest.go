@@ -1,4 +1,4 @@
-// Package configtest has configurations for the tests of several packages, and the addresses and
+// Package configtest provides configurations for the tests of several packages, and the addresses and
 // names in them.
 package configtest
 
@@ -17,7 +17,7 @@ var (
 	WebKey = ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: netip.MustParseAddr("192.0.2.100"), Port: 80}
 )
 
-// Web1 and Web2 are the IDs of the health checks of Pair.
+// Web1 and Web2 are the health check IDs in Pair.
 const (
 	Web1 = "tcp 192.0.2.11:80"
 	Web2 = "tcp 192.0.2.12:80"
