@@ -12,10 +12,10 @@ import (
 
 // Caller is the sender of a request on the Unix socket, as identified by the kernel.
 type Caller struct {
-	// User is the name of the user that the client ran as, or "uid 1000" if the number has no name. It is
-	// empty if unknown.
+	// User is the name of the user that the client ran as, or a text such as "uid 1000" if the user ID has no name. It
+	// is empty if unknown.
 	User string `json:"user"`
-	// Login is the user who logged in, if that is a different one, such as the caller of sudo. It is empty
+	// Login is the user who logged in, if that differs from User, for example after sudo. It is empty
 	// otherwise, or if unknown.
 	Login string `json:"login,omitempty"`
 }

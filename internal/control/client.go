@@ -50,10 +50,10 @@ func (e cutError) Unwrap() error { return e.error }
 // Client sends requests to the daemon on a Unix socket.
 type Client struct {
 	path  string
-	waits bool                 // for the next director
+	waits bool                 // whether to wait for the next director if the current one has died
 	runs  func() (bool, error) // reports whether haldir is running, even without a director
-	by    string               // the operator who asks; sent only to other directors, because this one asks the kernel
-	limit int64                // of a response, in bytes
+	by    string               // the operator who asks; sent only to other directors; the local one asks the kernel
+	limit int64                // the longest response, in bytes
 	dial  func(context.Context) (net.Conn, error)
 }
 
@@ -86,8 +86,8 @@ const (
 	maxCuts = 50
 )
 
-// awaitDirector waits until a process listens on the socket, which takes milliseconds after the death of a director, or
-// seconds on a busy machine. If ctx or the supervisor ends first, it returns the error of the last connection.
+// awaitDirector waits until a process listens on the socket. After a director dies, that takes milliseconds, or seconds
+// on a busy machine. If ctx or the supervisor ends first, it returns the error of the last attempt to connect.
 func (c *Client) awaitDirector(ctx context.Context) error {
 	for until := time.Now().Add(restartBound); ; {
 		conn, err := net.Dial("unix", c.path)
@@ -109,17 +109,17 @@ func (c *Client) Reload(ctx context.Context) (ReloadResult, error) {
 	return post[ReloadResult](ctx, c, "reload", nil)
 }
 
-// Failback undoes failovers. It may take HandoverBound.
+// Failback undoes failovers. It can take up to HandoverBound.
 func (c *Client) Failback(ctx context.Context) (FailoverResult, error) {
 	return call[FailoverResult](ctx, c, HandoverBound, http.MethodPost, "failback", nil)
 }
 
-// Failover hands virtual routers over to other nodes. It may take HandoverBound.
+// Failover hands virtual routers over to other nodes. It can take up to HandoverBound.
 func (c *Client) Failover(ctx context.Context, request FailoverRequest) (FailoverResult, error) {
 	return call[FailoverResult](ctx, c, HandoverBound, http.MethodPost, "failover", request)
 }
 
-// Maintenance switches maintenance on or off. It may take HandoverBound.
+// Maintenance switches maintenance on or off. It can take up to HandoverBound.
 func (c *Client) Maintenance(ctx context.Context, request MaintenanceRequest) (MaintenanceResult, error) {
 	return call[MaintenanceResult](ctx, c, HandoverBound, http.MethodPost, "maintenance", request)
 }
@@ -166,8 +166,9 @@ func (c *Client) do(ctx context.Context, method, path string, body, into any) er
 	return nil
 }
 
-// exchange sends a request until a director responds. It repeats a request that a director may have handled only if that
-// does no harm, and not if the next director dies too: the request may be the reason.
+// exchange sends a request until a director responds. If a director might already have handled the request, exchange
+// repeats it only if that does no harm. It gives up if the next director dies too, because the request might be the
+// cause.
 func (c *Client) exchange(ctx context.Context, method, path string, content []byte) (*http.Response, []byte, error) {
 	next := false
 	for cuts := 0; ; cuts++ {
@@ -213,7 +214,7 @@ func (c *Client) send(ctx context.Context, method, path string, content []byte) 
 	return response, data, err
 }
 
-// explain replaces errors of a connection whose reason is known.
+// explain replaces a connection error with a clearer one if the cause is known.
 func (c *Client) explain(err error) error {
 	if errors.Is(err, fs.ErrPermission) {
 		return fmt.Errorf("%w (remedy: run this as root%s)", fs.ErrPermission, orAsMember(c.path))
@@ -230,7 +231,8 @@ func (c *Client) explain(err error) error {
 	return ErrNotRunning
 }
 
-// orAsMember names the group that may use a socket, or the key that sets one.
+// orAsMember returns a hint that names the group that may use a socket, or else the configuration key that sets such a
+// group.
 func orAsMember(socket string) string {
 	if info, err := os.Stat(socket); err == nil {
 		if stat, ok := info.Sys().(*syscall.Stat_t); ok && stat.Gid != 0 {
@@ -242,7 +244,7 @@ func orAsMember(socket string) string {
 	return "; to let others read the status, set group in [api]"
 }
 
-// unknownField begins the error of encoding/json about a field that the daemon does not know.
+// unknownField is the start of the encoding/json error for a field that the daemon does not know.
 const unknownField = "json: unknown field"
 
 // refusal returns the error that an unsuccessful response stands for.

@@ -20,7 +20,7 @@ const (
 	readBound = 20 * time.Second
 )
 
-// Bound limits the clients of a server, so that none of them can block the others.
+// Bound limits a server's connections, requests and response times, so that no client can block the others.
 func Bound(server *http.Server) {
 	c := &clients{handler: server.Handler, connContext: server.ConnContext}
 	server.Handler, server.ConnContext, server.ConnState = c, c.context, c.stateChanged
@@ -45,8 +45,8 @@ func (c *clients) context(ctx context.Context, conn net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, conn)
 }
 
-// stateChanged records that a connection is new or closed, or that its request has ended. If a new one is too many, it
-// closes an idle one.
+// stateChanged records that a connection is new or closed, or that its request has ended. If a new connection exceeds
+// maxClients, it closes an idle connection.
 func (c *clients) stateChanged(conn net.Conn, state http.ConnState) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

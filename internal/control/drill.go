@@ -8,7 +8,7 @@ import (
 // DrillStatus is the state of the drills of this node.
 type DrillStatus struct {
 	Last DrillOutcome `json:"last"` // the last drill
-	// Passed is when a drill last passed. It is absent if none of the remembered ones did.
+	// Passed is when a drill last passed. It is absent if none of the recorded drills passed.
 	Passed time.Time `json:"last_passed,omitzero"`
 	// Failed is a failed drill that no operator has accepted yet.
 	Failed *DrillOutcome `json:"failed,omitempty"`
@@ -30,13 +30,13 @@ type DrillOutcome struct {
 	ID     string    `json:"id"`     // identifies its report
 	At     time.Time `json:"at"`     // when it began
 	Fault  string    `json:"fault"`  // the name of the fault
-	Result string    `json:"result"` // passed, failed, not measured, or under way
+	Result string    `json:"result"` // "passed", "failed", "not measured" or "under way"
 }
 
 // DrillNote is a journal entry about a drill.
 type DrillNote struct {
 	Fault  string `json:"fault"`            // the name of the fault
-	What   string `json:"what"`             // began, taken back, the result, or accepted
+	What   string `json:"what"`             // "began", "taken back", "accepted", or the result of the drill
 	Detail string `json:"detail,omitempty"` // more about it
 }
 

@@ -18,19 +18,18 @@ type EventsRequest struct {
 	After uint64        // only events with a higher ID
 	Since time.Time     // only events since this time
 	Wait  time.Duration // how long to wait if there is no event, at most maxWait
-	// Others includes the events of other directors that affect clients. Their answers take some seconds at
-	// most.
+	// Others also requests the events of other directors, limited to events that affect clients. This takes at most a
+	// few seconds.
 	Others bool
 }
 
-// EventsResult has the selected events, the oldest first.
+// EventsResult lists the selected events, the oldest first.
 type EventsResult struct {
-	Events []journal.Event `json:"events"`           // those of this node
-	Others []OtherEvents   `json:"others,omitempty"` // those of other directors, if requested
+	Events []journal.Event `json:"events"`           // the events of this node
+	Others []OtherEvents   `json:"others,omitempty"` // the events of other directors, if requested
 }
 
-// OtherEvents are the events of another director, the oldest first. Their times are those of this node's
-// clock.
+// OtherEvents are the events of another director, the oldest first. Their times are converted to this node's clock.
 type OtherEvents struct {
 	Node   string          `json:"node"`   // the name of the director
 	Events []journal.Event `json:"events"` // its events, the oldest first

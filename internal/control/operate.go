@@ -14,8 +14,8 @@ var ErrInvalid = errors.New("invalid request")
 
 // FailoverRequest asks for a handover.
 type FailoverRequest struct {
-	// Routers are the names of the virtual routers. If there are none, this node hands over all of which it is
-	// master.
+	// Routers are the names of the virtual routers. If the list is empty, this node hands over every virtual router for
+	// which it is master.
 	Routers []string `json:"routers,omitempty"`
 }
 
@@ -33,7 +33,7 @@ type FailoverResult struct {
 // Handover is the result for one virtual router.
 type Handover struct {
 	Router string `json:"router"` // the name of the virtual router
-	// To is the source address of the successor's adverts, and Priority its priority.
+	// To is the source address of the successor's adverts, and Priority is the successor's priority.
 	To       string `json:"to,omitempty"`
 	Priority uint8  `json:"priority,omitempty"`
 	// Age is how old the successor's last advert was when the handover ended.
@@ -50,36 +50,37 @@ type Maintenance struct {
 	Since  time.Time `json:"since"`            // when it was switched on
 	By     Caller    `json:"by"`               // who switched it on
 	Reason string    `json:"reason,omitempty"` // the reason that this user gave
-	// Until is when it ends by itself. Zero means that it does not.
+	// Until is when the maintenance ends automatically. Zero means never.
 	Until time.Time `json:"until,omitzero"`
 }
 
 // MaintenanceRequest switches maintenance on or off.
 type MaintenanceRequest struct {
-	On     bool   `json:"on"`               // true to switch it on, false to end it
+	On     bool   `json:"on"`               // true to switch maintenance on, false to switch it off
 	Reason string `json:"reason,omitempty"` // at most MaxReason octets
-	// Force switches it on even if no other node takes over.
+	// Force switches maintenance on even if no other node takes over.
 	Force bool `json:"force,omitempty"`
-	// For is how long it lasts. Zero means until it is switched off.
+	// For is how long the maintenance lasts. Zero means until it is switched off.
 	For Milliseconds `json:"for_ms,omitempty"`
 	// Node is another node with the same pair key, or empty for this one.
 	Node string `json:"node,omitempty"`
 }
 
-// MaxReason is the longest reason of a maintenance, in octets.
+// MaxReason is the maximum length of the reason for a maintenance, in octets.
 const MaxReason = 1000
 
 // MaintenanceResult is the result of switching maintenance.
 type MaintenanceResult struct {
-	// Done is set once the node was seen in the requested state: no virtual router takes part in elections, or
-	// all may again.
+	// Done is set once the node was seen in the requested state: in maintenance, none of its virtual routers takes part
+	// in elections; after maintenance, all of them may take part again.
 	Done bool `json:"done"`
 	// Maintenance is the current maintenance, if any.
 	Maintenance *Maintenance `json:"maintenance,omitempty"`
-	Handovers   []Handover   `json:"handovers,omitempty"` // one for each virtual router that this node had
+	Handovers   []Handover   `json:"handovers,omitempty"` // one for each virtual router for which this node was master
 	// Refused is the reason if nothing was changed.
 	Refused string `json:"refused,omitempty"`
-	// Later is the reason if the other node could not follow yet. It follows when it can be reached.
+	// Later is the reason why the other node could not carry out the request yet, if any. That node carries it out as
+	// soon as it can be reached.
 	Later string `json:"later,omitempty"`
 	// WasOff is set if there was no maintenance to end.
 	WasOff bool `json:"was_off,omitempty"`
@@ -95,16 +96,16 @@ func MaintenanceCommand(on bool, node string) string {
 
 // ReconfigureRequest is a reload with options.
 type ReconfigureRequest struct {
-	// Previous selects the previous configuration instead of that of the files.
+	// Previous selects the previous configuration instead of the one in the files.
 	Previous bool `json:"previous,omitempty"`
 	// DryRun returns what would change without changing anything.
 	DryRun bool `json:"dry_run,omitempty"`
 	// Confirm is the time after which the change is undone unless it is confirmed. Zero means never.
 	Confirm Milliseconds `json:"confirm_ms,omitempty"`
-	// Pair applies the files of this node on all directors with the same key.
+	// Pair applies this node's configuration files on all directors with the same pair key.
 	Pair bool `json:"pair,omitempty"`
-	// Change replaces the files of this node. Only another director with the same key can apply it. Others can send it
-	// for a dry run.
+	// Change contains files that replace this node's configuration files. Only another director with the same pair key
+	// can apply a change. Other clients can send one only for a dry run.
 	Change *Change `json:"change,omitempty"`
 }
 
@@ -120,20 +121,21 @@ type ConfirmResult struct {
 	Until time.Time `json:"until"`
 	// Others are the other directors that were asked to keep the same change.
 	Others []Partnership `json:"others,omitempty"`
-	// Follows is set if this node did not run the confirmed change. It is the node whose configuration this one now applies.
+	// Follows names the node whose configuration this node now applies. It is set only if this node was not running the
+	// confirmed change.
 	Follows string `json:"follows,omitempty"`
-	// Unstored are the nodes that run the change, but could not store it. They try again.
+	// Unstored lists the nodes that run the change but could not store it. They try again.
 	Unstored []Unstored `json:"unstored,omitempty"`
 }
 
 // Unstored is a node that could not store a confirmed change.
 type Unstored struct {
 	Node string `json:"node"` // the name of the node
-	// Problem says what a restart of the node returns to, and why.
+	// Problem explains which configuration the node would return to after a restart, and why.
 	Problem string `json:"problem"`
 }
 
-// Reconfigure is Reload with options. With Pair it may take HandoverBound.
+// Reconfigure is Reload with options. If request.Pair is set, it can take up to HandoverBound.
 func (c *Client) Reconfigure(ctx context.Context, request ReconfigureRequest) (ReloadResult, error) {
 	return call[ReloadResult](ctx, c, HandoverBound, http.MethodPost, "reconfigure", request)
 }
@@ -159,7 +161,7 @@ type ZeroResult struct {
 type ZeroedService struct {
 	Service string `json:"service"` // the name of the service
 	Listen  string `json:"listen"`  // the listener
-	// Before has the previous counters. It is absent if the kernel does not have the service.
+	// Before holds the counters from before the reset. It is absent if the kernel does not have the service.
 	Before *Stats `json:"before,omitempty"`
 	// Problem is the reason why the reset failed, if it did.
 	Problem string `json:"problem,omitempty"`

@@ -10,17 +10,17 @@ import (
 // Override is an operator's order for one real server. It lasts across restarts and reloads, until it is
 // revoked.
 type Override struct {
-	// What is drain, disable or weight.
+	// What is the kind of override: "drain", "disable" or "weight".
 	What string `json:"what"`
-	// Weight replaces the configured weight. It is set only if What is weight.
+	// Weight replaces the configured weight. It is set only if What is "weight".
 	Weight uint32    `json:"weight,omitempty"`
 	By     string    `json:"by"`               // who ordered it
 	At     time.Time `json:"at"`               // when it was ordered
 	Reason string    `json:"reason,omitempty"` // the reason that this user gave
 	// Until is when a drain ends even if connections are left. Zero means never.
 	Until time.Time `json:"until,omitzero"`
-	// Ended is when a drain ended and the server was removed from the pool. Left is how many connections it
-	// still had.
+	// Ended is when a drain ended and the server was removed from the pool. Left is how many connections the server
+	// still had then.
 	Ended time.Time `json:"ended,omitzero"`
 	Left  uint32    `json:"left,omitempty"`
 }
@@ -44,29 +44,30 @@ const (
 	OverrideDisable = "disable" // removed at once
 	OverrideWeight  = "weight"  // different weight
 
-	// OverrideMaintenance puts a node into maintenance. It occurs only in a StandingOrder, which then has no service.
-	// Ended is when the node has followed the order.
+	// OverrideMaintenance puts a node into maintenance. It occurs only in a StandingOrder. That order's Service is
+	// empty, and its Ended is the time when the node carried it out.
 	OverrideMaintenance = "maintenance"
 )
 
 // StandingOrder is an override with its subject, as directors save it and send it to each other.
 type StandingOrder struct {
 	Service string `json:"service"`
-	Real    string `json:"real"` // its name in the configuration, or that of the node
+	Real    string `json:"real"` // the real server's name in the configuration; for a maintenance, the node name
 	Override
-	// Stamp is higher than those of all orders that were known when this one was given. Earlier versions did
+	// Stamp is higher than the stamp of every order that was known when this order was given. Earlier versions did
 	// not set it.
 	Stamp int64 `json:"stamp,omitempty"`
 	// Here limits the order to one node of a pair.
 	Here bool `json:"here,omitempty"`
-	// Revoked orders are kept, so that a node that was away does not bring them back.
+	// Revoked marks an order that was revoked. Such orders are kept, so that a node that was away does not bring them
+	// back.
 	Revoked bool `json:"revoked,omitempty"`
 	// Key identifies the pair key under which a maintenance was ordered. If that key is removed before the node has
 	// followed the order, the order ends.
 	Key string `json:"key,omitempty"`
 }
 
-// Action returns the Action of the Order from which this one comes.
+// Action returns the Order.Action that produced this standing order.
 func (o StandingOrder) Action() string {
 	if o.Revoked {
 		return map[string]string{OverrideDrain: "undrain", OverrideDisable: "enable", OverrideWeight: "configured"}[o.What]
@@ -87,17 +88,17 @@ type Order struct {
 	Service string `json:"service"` // the name of the service
 	// Real is the address of the real server, with a port if the configuration has one.
 	Real string `json:"real"`
-	// Action is drain, undrain, disable, enable, weight, or configured. The latter revokes an override of the
-	// weight.
+	// Action is "drain", "undrain", "disable", "enable", "weight" or "configured". The action "configured" revokes a
+	// weight override.
 	Action string `json:"action"`
-	Weight uint32 `json:"weight,omitempty"` // the new weight, for the action weight
-	// Timeout is the longest time of a drain. Zero means the drain time of the service, and a negative value
+	Weight uint32 `json:"weight,omitempty"` // the new weight, for the action "weight"
+	// Timeout limits how long a drain may take. Zero means the drain time of the service, and a negative value
 	// means no limit.
 	Timeout Milliseconds `json:"timeout_ms,omitempty"`
 	Reason  string       `json:"reason,omitempty"` // shown in the status
-	// Here limits the order to this node, although the pair has a key.
+	// Here limits the order to this node, even if a pair key would otherwise share it.
 	Here bool `json:"here,omitempty"`
-	// Stamp is that of the StandingOrder. The director sets it.
+	// Stamp becomes the stamp of the StandingOrder. The director sets it.
 	Stamp int64 `json:"-"`
 }
 
@@ -108,14 +109,16 @@ type Server struct {
 	Overrides []Override `json:"overrides"` // the orders in effect
 	// Changed is whether the order changed anything. It is set only in the response to an order.
 	Changed bool `json:"changed"`
-	// Loaded is the number of Listeners for which the kernel has an entry of the server.
+	// Loaded counts the listeners at which the kernel has an entry for the server. Listeners counts all listeners at
+	// which the server serves.
 	Loaded    int `json:"loaded"`
 	Listeners int `json:"listeners"`
-	// Weight is the highest weight of these entries.
+	// Weight is the highest weight among the server's entries in the kernel.
 	Weight   uint32 `json:"weight"`
 	Active   uint32 `json:"active_connections"`   // active connections
 	Inactive uint32 `json:"inactive_connections"` // inactive connections
-	// Master is whether this node has the address of the service. Otherwise the connections do not pass here.
+	// Master is true if this node holds the address of the service. Otherwise the connections do not pass through this
+	// node.
 	Master bool      `json:"master"`
 	At     time.Time `json:"at"` // when the kernel was read
 	// Others are the other directors that share orders. It is set only in the response to an order.

@@ -23,32 +23,36 @@ type Partner interface {
 	Keep(ctx context.Context) (ConfirmResult, error)
 }
 
-// Change has files that are not installed yet.
+// Change holds configuration files that are not installed yet.
 type Change struct {
-	From  string        `json:"from"`  // the node that has them
-	Files []config.Text `json:"files"` // haldir.toml first
-	// Digest is that of the configuration on From. It is set if that has values from other files, which may differ.
+	From  string        `json:"from"`  // the node that the files come from
+	Files []config.Text `json:"files"` // the new files, haldir.toml first
+	// Digest identifies the configuration on the node From. It is set if that configuration reads values from other
+	// files, because those values might differ between nodes.
 	Digest string `json:"digest,omitempty"`
-	// Before has the files that they replace. A node that has the change already returns to these with the others.
+	// Before holds the files that the change replaces. In a rollback, a node that already had the change returns to
+	// these files, as the other nodes do.
 	Before []config.Text `json:"before,omitempty"`
 }
 
 // Exchange is what directors with the same key share.
 type Exchange struct {
 	Node string `json:"node"`
-	// At is the time of the sender's clock, to which all other times refer.
+	// At is the current time on the sender's clock. All other times refer to that clock.
 	At     time.Time       `json:"at"`
 	Orders []StandingOrder `json:"orders,omitempty"`
-	// Digest is that of the running configuration.
+	// Digest identifies the sender's running configuration.
 	Digest string `json:"digest"`
-	// Known is the digest of the other director's configuration, if this one has its files.
+	// Known is the digest of the receiver's configuration, if the sender has the files of that configuration.
 	Known string `json:"known,omitempty"`
-	// Files are sent only to a director with a different configuration that does not know them.
+	// Files holds the sender's configuration files. They are sent only if the receiver runs a different configuration
+	// and does not have them yet.
 	Files []config.Text `json:"files,omitempty"`
-	// Confirmed is the last change that an operator has confirmed for the pair. Waits is set while another one waits for that.
+	// Confirmed is the last change that an operator has confirmed for the pair. Waits is set while another change waits
+	// for confirmation.
 	Confirmed Confirmed `json:"confirmed"`
 	Waits     bool      `json:"waits,omitempty"`
-	// Numbers are the highest numbers of signed VRRP adverts that the sender knows, see process.Numbers.
+	// Numbers holds the highest sequence numbers that the sender knows for signed VRRP adverts; see process.Numbers.
 	Numbers map[uint64]uint64 `json:"numbers,omitempty"`
 }
 
@@ -93,14 +97,14 @@ func ServePartner(ctx context.Context, listener net.Listener, partner Partner, l
 }
 
 // NewPartner returns a client of another director. The address is for error messages, and dial authenticates the
-// other side. by is the operator who asks.
+// other side. The argument by names the operator who makes the requests.
 func NewPartner(address, by string, dial func(context.Context) (net.Conn, error)) *Client {
 	c := NewSoleClient(address)
 	c.by, c.dial = by, dial
 	return c
 }
 
-// Exchange sends what this director shares, and returns what the other one does.
+// Exchange sends the state that this director shares, and returns the state that the other director shares.
 func (c *Client) Exchange(ctx context.Context, ours Exchange) (Exchange, error) {
 	return post[Exchange](ctx, c, "exchange", ours)
 }

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// api has the requests that a server handles.
+// api routes the requests that a server handles.
 type api struct {
 	*http.ServeMux
 	log *slog.Logger
@@ -27,7 +27,7 @@ func newAPI(log *slog.Logger) api {
 	return a
 }
 
-// bounded adds a request that may take no longer than bound.
+// bounded registers the handler of a request, with the time limit bound.
 func (a api) bounded(pattern string, bound time.Duration, do func(context.Context, *http.Request) (any, error)) {
 	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := do(r.Context(), r)
@@ -95,7 +95,7 @@ func withoutBody[Result any](do func(context.Context) (Result, error)) func(cont
 	return func(ctx context.Context, _ *http.Request) (any, error) { return do(ctx) }
 }
 
-// withBody decodes the body of a request, which has at most limit bytes, and passes it to a method of the backend.
+// withBody decodes a request body of at most limit bytes, and passes it to a method of the backend.
 func withBody[Request, Result any](limit int64, do func(context.Context, Request) (Result, error)) func(context.Context, *http.Request) (any, error) {
 	return func(ctx context.Context, r *http.Request) (any, error) {
 		var request *Request

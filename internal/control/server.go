@@ -20,8 +20,8 @@ import (
 type Backend interface {
 	// Status returns the current state, read from the kernel and the other processes.
 	Status(ctx context.Context) (Status, error)
-	// Reload reads the configuration again and applies what changed. If the file is refused, the result has
-	// the reasons, not the error.
+	// Reload reads the configuration again and applies what changed. If the file is refused, the reasons are reported
+	// in the result, not as an error.
 	Reload(ctx context.Context) (ReloadResult, error)
 	// Events returns the selected events.
 	Events(ctx context.Context, request EventsRequest) (EventsResult, error)
@@ -32,24 +32,25 @@ type Backend interface {
 	Reconfigure(ctx context.Context, request ReconfigureRequest) (ReloadResult, error)
 	// Confirm keeps a change that would otherwise be undone.
 	Confirm(ctx context.Context) (ConfirmResult, error)
-	// Failover hands over without losing a packet, and waits until that is done. If no other node takes over,
-	// the result has the reason, not the error.
+	// Failover hands over without losing a packet, and waits until that is done. If no other node takes over, the
+	// reason is reported in the result, not as an error.
 	Failover(ctx context.Context, request FailoverRequest) (FailoverResult, error)
-	// Failback returns virtual routers to their preferred nodes, if this node is master or may become it.
+	// Failback returns virtual routers to their preferred nodes, if this node is their master or may become their
+	// master.
 	Failback(ctx context.Context) (FailoverResult, error)
-	// Maintenance switches it on or off, and waits until that is done.
+	// Maintenance switches maintenance mode on or off, and waits until that is done.
 	Maintenance(ctx context.Context, request MaintenanceRequest) (MaintenanceResult, error)
 	// NoteDrill adds a journal entry about a drill, and returns it.
 	NoteDrill(ctx context.Context, note DrillNote) (DrillNote, error)
-	// Checks returns the checks of a real server, given as an address with or without port, with their recent
-	// results.
+	// Checks returns the checks of a real server and their recent results. The server is given as an address, with or
+	// without a port.
 	Checks(ctx context.Context, real string) (ChecksReport, error)
 	// Order overrides the configuration of a real server. It returns the state of the server once the kernel
 	// has the change.
 	Order(ctx context.Context, order Order) (Server, error)
 	// Zero resets the counters of one service or of all.
 	Zero(ctx context.Context, request ZeroRequest) (ZeroResult, error)
-	// Upgrade switches to the program on disk. It returns only if it refuses to.
+	// Upgrade switches to the program on disk. It returns only if the upgrade is refused.
 	Upgrade(ctx context.Context) (UpgradeResult, error)
 	// Server reads one real server from the kernel.
 	Server(ctx context.Context, service, real string) (Server, error)
@@ -61,8 +62,8 @@ const SocketName = "haldir.sock"
 const (
 	// requestBound limits how long a request may take.
 	requestBound = 30 * time.Second
-	// HandoverBound limits how long a request with a handover may take. That is three of the longest
-	// intervals, a second, and the takeover.
+	// HandoverBound limits how long a request with a handover may take. It allows for three times the longest advert
+	// interval, one more second, and the takeover.
 	HandoverBound = 150 * time.Second
 	// maxRequest is the longest body of a request without files, in bytes.
 	maxRequest = 64 << 10
@@ -90,7 +91,7 @@ func Listen(path string) (net.Listener, error) {
 	return listener, nil
 }
 
-// Share lets the members of a group connect to the API socket, instead of those of the previous group. An empty name
+// Share lets the members of a group connect to the API socket. The previous group loses that access. An empty name
 // means the group of this process.
 func Share(path, group string) error {
 	gid := os.Getegid()
@@ -186,7 +187,7 @@ func respond(w http.ResponseWriter, log *slog.Logger, body any, err error) {
 }
 
 func refuse(w http.ResponseWriter, status int, message string) {
-	data, _ := json.Marshal(failure{message}) // a string has no error
+	data, _ := json.Marshal(failure{message}) // encoding a string cannot fail
 	write(w, status, data)
 }
 

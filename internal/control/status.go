@@ -23,17 +23,17 @@ func Of(d time.Duration) Milliseconds {
 	return Milliseconds(float64(d.Round(time.Microsecond)) / float64(time.Millisecond))
 }
 
-// Duration converts back.
+// Duration converts m to a time.Duration.
 func (m Milliseconds) Duration() time.Duration {
 	return time.Duration(float64(m) * float64(time.Millisecond))
 }
 
 // Status is the state of one director.
 type Status struct {
-	API     string    `json:"api"`     // Version
+	API     string    `json:"api"`     // the version of the API
 	Node    string    `json:"node"`    // the name of this node
 	At      time.Time `json:"at"`      // when the status was read
-	Release string    `json:"release"` // of the running program
+	Release string    `json:"release"` // the version of the running program
 
 	// Pair is the verdict on all directors together.
 	Pair PairStatus `json:"pair"`
@@ -60,7 +60,7 @@ type Status struct {
 	// Groups are the sync groups.
 	Groups   []GroupStatus   `json:"sync_groups,omitempty"`
 	Services []ServiceStatus `json:"services"` // one for each listener of a service
-	// Removed are services that are no longer configured, but still have connections.
+	// Removed lists the services that are no longer configured, but still have connections.
 	Removed []RemovedStatus `json:"removed,omitempty"`
 	// Directors are the other directors that sent messages.
 	Directors []DirectorStatus `json:"directors,omitempty"`
@@ -78,14 +78,15 @@ type Status struct {
 
 // ConfigStatus is the running configuration.
 type ConfigStatus struct {
-	Path   string    `json:"path"`   // the file or directory that it was read from
-	Digest string    `json:"digest"` // SHA-256 of its meaning, equal on both directors
+	Path   string    `json:"path"`   // the file or directory that the configuration was read from
+	Digest string    `json:"digest"` // SHA-256 of its canonical form, equal on both directors
 	Loaded time.Time `json:"loaded"` // when it was read
 	// LastReload is the result of the last reload, if there was one.
 	LastReload *ReloadResult `json:"last_reload,omitempty"`
 	// Until is when the last change will be undone unless an operator confirms it. It is absent otherwise.
 	Until *time.Time `json:"until,omitempty"`
-	// RolledBack is when a previous configuration replaced the file's. It is absent if the file's is running.
+	// RolledBack is when a previous configuration replaced the one in the file. It is absent while the configuration in
+	// the file is running.
 	RolledBack *time.Time `json:"rolled_back,omitempty"`
 }
 
@@ -102,24 +103,27 @@ type ReloadResult struct {
 	Losses []string `json:"losses,omitempty"`
 	// Until is when the change will be undone unless an operator confirms it. It is absent otherwise.
 	Until *time.Time `json:"until,omitempty"`
-	// RolledBack is when a previous configuration replaced the file's. It is absent if the file's is running.
+	// RolledBack is when a previous configuration replaced the one in the file. It is absent while the configuration in
+	// the file is running.
 	RolledBack *time.Time `json:"rolled_back,omitempty"`
 	// Problem is what went wrong even though the configuration was applied.
 	Problem string `json:"problem,omitempty"`
-	// First names the directors that must apply this change before this one. Otherwise no node has some of the
-	// addresses in the meantime.
+	// First names the directors that must apply this change before this one. Otherwise some addresses are held by no
+	// node in the meantime.
 	First []string `json:"first,omitempty"`
-	// Nodes has the results of a reload of the pair, in the order in which the nodes apply it.
+	// Nodes lists the result for each node if the whole pair is reloaded, in the order in which the nodes apply the
+	// change.
 	Nodes []NodeReload `json:"nodes,omitempty"`
-	// Others are the other directors that were asked to undo the same change. Only a rollback has them.
+	// Others are the other directors that were asked to undo the same change. It is set only for a rollback.
 	Others []Partnership `json:"others,omitempty"`
 }
 
 // NodeReload is the result of a reload on one node of the pair.
 type NodeReload struct {
-	Node string `json:"node"` // its name
+	Node string `json:"node"` // the name of the node
 	ReloadResult
-	// Later is the reason if the node could not apply the change yet. It does when it can be reached.
+	// Later is the reason why the node could not apply the change yet, if any. The node applies the change when it can
+	// be reached.
 	Later string `json:"later,omitempty"`
 }
 
@@ -131,8 +135,8 @@ type ProcessStatus struct {
 	Since      time.Time    `json:"since"`
 	Restarts   int          `json:"restarts"`               // how often it was restarted after it died
 	LastExit   string       `json:"last_exit,omitempty"`    // how it last ended
-	Down       Milliseconds `json:"last_down_ms,omitempty"` // how long it was missing then
-	Scheduling string       `json:"scheduling,omitempty"`   // the policy of the kernel, and the reason if real-time scheduling was refused
+	Down       Milliseconds `json:"last_down_ms,omitempty"` // how long it was down after its last exit
+	Scheduling string       `json:"scheduling,omitempty"`   // the kernel's scheduling policy, and the reason if real-time scheduling was refused
 }
 
 // Process returns the process of a role, or the zero value.
@@ -148,10 +152,11 @@ type RouterStatus struct {
 	VRID      uint8     `json:"vrid"`      // the virtual router ID
 	State     string    `json:"state"`     // init, backup, master, leaving, unknown
 	Since     time.Time `json:"since"`     // when the state began
-	Reason    string    `json:"reason"`    // of the last transition
+	Reason    string    `json:"reason"`    // the reason for the last transition
 	// Ineligible is the reason why this node must not be master, if any.
 	Ineligible string `json:"ineligible,omitempty"`
-	// Ceded is set after a handover on request until this node is master again. Until then it does not preempt.
+	// Ceded is set after a requested handover, until this node is master again. While it is set, this node does not
+	// preempt.
 	Ceded bool `json:"ceded,omitempty"`
 	// SplitBrain is set while another node is also master. SplitBrains counts how often that happened since the
 	// director started.
@@ -169,25 +174,25 @@ type RouterStatus struct {
 	Trackers []TrackerStatus `json:"trackers,omitempty"`
 	// Notified is absent before the first notification.
 	Notified  *NotifyStatus     `json:"notified,omitempty"`
-	Interval  Milliseconds      `json:"interval_ms"`               // between two adverts
-	Source    string            `json:"source,omitempty"`          // of own adverts
+	Interval  Milliseconds      `json:"interval_ms"`               // the time between two adverts
+	Source    string            `json:"source,omitempty"`          // the source address of this node's adverts
 	Master    string            `json:"master,omitempty"`          // address of the master, empty if unknown
 	Peer      *PeerStatus       `json:"peer,omitempty"`            // absent if no advert was ever received
 	Sent      uint64            `json:"adverts_sent"`              // adverts that were sent
 	Received  uint64            `json:"adverts_received"`          // valid adverts of other nodes
-	Dropped   map[string]uint64 `json:"packets_dropped,omitempty"` // by reason
+	Dropped   map[string]uint64 `json:"packets_dropped,omitempty"` // the number of dropped packets, by reason
 	Lateness  Milliseconds      `json:"latest_lateness_ms"`        // how late the last timer was handled
-	MaxLate   Milliseconds      `json:"max_lateness_ms"`           // how late a timer was handled at most
+	MaxLate   Milliseconds      `json:"max_lateness_ms"`           // the greatest delay in handling a timer
 	Addresses []AddressStatus   `json:"addresses"`                 // the virtual addresses
-	// Moved is absent for a router without addresses that a cloud moves.
+	// Moved is the state of the addresses that a cloud moves. It is absent if the router has none.
 	Moved *MovedStatus `json:"moved,omitempty"`
-	Units []UnitStatus `json:"units,omitempty"` // the units of systemd that run only on the master
+	Units []UnitStatus `json:"units,omitempty"` // the systemd units that run only on the master
 	// VirtualMAC is absent for a router that uses the interface's own MAC address.
 	VirtualMAC *VirtualMAC `json:"virtual_mac,omitempty"`
 	Problem    string      `json:"problem,omitempty"` // what is wrong with the virtual router, if anything
 }
 
-// UnitStatus is the state of a unit of systemd.
+// UnitStatus is the state of a systemd unit.
 type UnitStatus struct {
 	Name string `json:"name"` // as in "wg-quick@wg0.service"
 	// State is what systemd reports now, such as "active" or "inactive". It is absent if unknown.
@@ -196,11 +201,12 @@ type UnitStatus struct {
 
 // MovedStatus is the state of the addresses that a cloud moves to the master.
 type MovedStatus struct {
-	Addresses []string `json:"addresses"` // those that the cloud moves
-	// Here is whether the cloud sends them to this node, as far as is known, and Since when this node took them.
+	Addresses []string `json:"addresses"` // the addresses that the cloud moves
+	// Here is true if, as far as is known, the cloud routes the addresses to this node. Since is when this node took
+	// them.
 	Here  bool      `json:"here"`
 	Since time.Time `json:"since,omitzero"`
-	// Problem is why the last program failed. Again is when the next one runs, if that is planned.
+	// Problem is the reason why the last program run failed. Again is the time of the next run, if one is planned.
 	Problem string    `json:"problem,omitempty"`
 	Again   time.Time `json:"again,omitzero"`
 }
@@ -209,7 +215,7 @@ type MovedStatus struct {
 type VirtualMAC struct {
 	Interface string `json:"interface"`     // the name of the interface
 	MAC       string `json:"mac,omitempty"` // absent if the interface does not exist
-	// Up is whether it receives and answers. It is absent if unknown.
+	// Up is true if the interface receives packets and answers them. It is absent if unknown.
 	Up    *bool  `json:"up,omitempty"`
 	Error string `json:"error,omitempty"` // the reason if it could not be set up
 }
@@ -218,13 +224,13 @@ type VirtualMAC struct {
 type PeerStatus struct {
 	Address  string       `json:"address"`     // the sender
 	Priority uint8        `json:"priority"`    // as advertised
-	Interval Milliseconds `json:"interval_ms"` // between two adverts, as advertised
-	Age      Milliseconds `json:"age_ms"`      // since it was received
-	// Checksum is the method that the peer uses, rfc5798 or rfc9568. It is absent for IPv6 and version 2, which
-	// have only one.
+	Interval Milliseconds `json:"interval_ms"` // the time between two adverts, as advertised
+	Age      Milliseconds `json:"age_ms"`      // time since the advert was received
+	// Checksum is the checksum method that the peer uses, rfc5798 or rfc9568. It is absent for IPv6 and version 2,
+	// which have only one method.
 	Checksum string `json:"checksum,omitempty"`
-	// Ahead is how far the clock of the peer is ahead of that of this node, according to a signed advert. It is negative if
-	// that clock is behind, and absent if the peer runs haldir, because clocks do not matter then.
+	// Ahead is how far the peer's clock is ahead of this node's clock, according to a signed advert. It is negative if
+	// the peer's clock is behind. It is absent if the peer runs haldir, because clocks do not matter then.
 	Ahead Milliseconds `json:"ahead_ms,omitempty"`
 }
 
@@ -243,12 +249,12 @@ type AddressStatus struct {
 	PutBack int `json:"put_back,omitempty"`
 	// Announced is when the last gratuitous ARP packet was sent. Zero means never.
 	Announced time.Time `json:"announced,omitzero"`
-	// Announcements counts the frames that have announced the address since this node holds it.
+	// Announcements counts the frames that have announced the address since this node began to hold it.
 	Announcements uint64 `json:"announcements"`
 	// ClaimedBy is the MAC address of the last other station that claimed the address by ARP, if any did since
 	// the director started.
 	ClaimedBy string        `json:"claimed_by,omitempty"`
-	Claimed   *Milliseconds `json:"claimed_ms_ago,omitempty"` // since then
+	Claimed   *Milliseconds `json:"claimed_ms_ago,omitempty"` // time since the last claim by another station
 	Error     string        `json:"error,omitempty"`          // the reason if the address could not be added or announced
 }
 
@@ -267,7 +273,7 @@ type ServiceStatus struct {
 	Real   []RealStatus `json:"real"`            // the real servers
 	// Sorry is the server that gets new connections while the quorum is lost. It is not checked.
 	Sorry *RealStatus `json:"sorry,omitempty"`
-	// Leaving are servers that are no longer configured, but still have connections.
+	// Leaving lists the servers that are no longer configured, but still have connections.
 	Leaving []LeavingStatus `json:"leaving,omitempty"`
 	Error   string          `json:"error,omitempty"` // the reason if the kernel does not have the service as configured
 	// Notified is the last notification about the quorum. It is absent before the first one.
@@ -276,13 +282,13 @@ type ServiceStatus struct {
 
 // PoolStatus is the state of the pool of a service.
 type PoolStatus struct {
-	// State is ok, below quorum, sorry (below quorum, and the sorry server serves), panic (so few servers are up
-	// that failing ones stay in the pool), unreached (no server answers at the virtual address), or undecided
+	// State is "ok", "below quorum", "sorry" (below quorum, and the sorry server serves), "panic" (so few servers are
+	// up that failing ones stay in the pool), "unreached" (no server answers at the virtual address), or "undecided"
 	// (too few servers have been checked yet).
 	State  string `json:"state"`
 	Quorum uint32 `json:"quorum"` // the total weight that must be up
-	// Up is the total weight of the real servers that are up. All includes those that are down, but not those
-	// that an operator removed.
+	// Up is the total weight of the real servers that are up. All is the total weight including servers that are down,
+	// but not servers that an operator removed.
 	Up  float64 `json:"up_weight"`
 	All float64 `json:"all_weight"`
 }
@@ -317,7 +323,7 @@ type RealStatus struct {
 	// Reason is the last result, such as "connection refused".
 	Reason string `json:"reason,omitempty"`
 	Detail string `json:"detail,omitempty"` // more about the last result
-	// Warning is set if the last check could not be made, or passed but needs attention. Reason has the cause.
+	// Warning is set if the last check could not be made, or passed but needs attention. Reason gives the cause.
 	Warning bool `json:"warning,omitempty"`
 	// Checks are the checks that determine the health.
 	Checks []CheckStatus `json:"checks,omitempty"`
@@ -329,8 +335,8 @@ type RealStatus struct {
 	Overrides []Override `json:"overrides,omitempty"`
 	// Notified is the last notification about this server. It is absent before the first one.
 	Notified *NotifyStatus `json:"notified,omitempty"`
-	// Rising is the final weight of a slow start, if there is one now. With slow_start, the weights in the kernel
-	// are multiples of the configured ones.
+	// Rising is the weight that the server reaches at the end of its slow start, if one is in progress. With
+	// slow_start, the weights in the kernel are multiples of the configured ones.
 	Rising   uint32 `json:"rising_to_weight,omitempty"`
 	Active   uint32 `json:"active_connections"`   // active connections
 	Inactive uint32 `json:"inactive_connections"` // inactive connections
@@ -350,9 +356,9 @@ type Stats struct {
 // DriftStatus describes the last time that another program changed haldir's part of the IPVS table. haldir
 // has undone the changes.
 type DriftStatus struct {
-	Age   Milliseconds `json:"ms_ago"` // since the last change
-	Times int          `json:"times"`  // since the director started
-	// Repairs are the first of the operations that undid the changes, and Operations is their number.
+	Age   Milliseconds `json:"ms_ago"` // time since the last change
+	Times int          `json:"times"`  // how often that happened since the director started
+	// Repairs lists the first few operations that undid the changes. Operations is the total number of such operations.
 	Repairs    []string `json:"repairs"`
 	Operations int      `json:"operations"`
 }
@@ -361,8 +367,8 @@ type DriftStatus struct {
 type InterfaceStatus struct {
 	Interface string `json:"interface"` // the name of the interface
 	Family    string `json:"family"`    // IPv4 or IPv6
-	// Dropped counts, by reason, the packets that failed a receive check, whatever their VRID. Of each VRID
-	// that is not configured, only one packet per minute is examined.
+	// Dropped counts, by reason, the packets that failed a receive check, whatever their VRID. For each VRID that is
+	// not configured, only one packet per minute is examined.
 	Dropped map[string]uint64 `json:"packets_dropped,omitempty"`
 	// Strangers are recent senders with a VRID that is not configured.
 	Strangers []StrangerStatus `json:"strangers,omitempty"`
@@ -372,7 +378,7 @@ type InterfaceStatus struct {
 type StrangerStatus struct {
 	VRID    uint8        `json:"vrid"`    // 0 if the packet is too short to have one
 	Address string       `json:"address"` // the sender
-	Age     Milliseconds `json:"age_ms"`  // since the packet was received
+	Age     Milliseconds `json:"age_ms"`  // time since the packet was received
 }
 
 // SplitBrain describes a second master.
@@ -381,7 +387,7 @@ type SplitBrain struct {
 	// With identifies the second master: the source address of its adverts, or the MAC address that answers ARP
 	// requests for a virtual address.
 	With string `json:"with"`
-	// Evidence is adverts, arp or beacons.
+	// Evidence is what revealed the second master: "adverts", "arp" or "beacons".
 	Evidence string `json:"evidence"`
 	// Seen is how old the newest evidence is.
 	Seen Milliseconds `json:"seen_ms_ago"`
@@ -390,7 +396,7 @@ type SplitBrain struct {
 // LatenessStatus is a histogram of how late adverts were sent.
 type LatenessStatus struct {
 	Count uint64       `json:"count"`   // adverts that were sent
-	Sum   Milliseconds `json:"sum_ms"`  // of all delays
+	Sum   Milliseconds `json:"sum_ms"`  // the sum of all delays
 	Max   Milliseconds `json:"max_ms"`  // the greatest delay
 	Last  Milliseconds `json:"last_ms"` // the delay of the last advert
 	// Buckets are cumulative, in the order of their bounds.
@@ -407,10 +413,11 @@ type LatenessBucket struct {
 type SyncStatus struct {
 	Interface string `json:"interface"` // the interface that sends and receives
 	ID        uint8  `json:"id"`        // the sync ID, equal on both directors
-	// Sends and Listens are whether the kernel's daemons run as configured. They are absent if unknown.
+	// Sends and Listens show whether the kernel's sending and receiving sync daemons run as configured. They are absent
+	// if unknown.
 	Sends   *bool `json:"sends,omitempty"`
 	Listens *bool `json:"listens,omitempty"`
-	// Connections counts the kernel's table. It is absent if unknown.
+	// Connections counts the connections in the kernel's table. It is absent if unknown.
 	Connections *SyncConnections `json:"connections,omitempty"`
 	// Others are the counts that other directors reported lately.
 	Others []SyncOther `json:"others,omitempty"`
@@ -420,8 +427,8 @@ type SyncStatus struct {
 	Error   string       `json:"error,omitempty"` // the reason if the daemons do not run as configured
 }
 
-// SyncBacklog is how many bytes wait in the sockets of the kernel's daemons, and how many received messages
-// were lost since they started because a buffer was full. The connections in a lost message are learned
+// SyncBacklog shows how many bytes wait in the sockets of the kernel's sync daemons. It also counts the received
+// messages that were lost to a full buffer since the daemons started. The connections in a lost message are learned
 // when they are sent again.
 type SyncBacklog struct {
 	Unsent uint64 `json:"unsent_bytes"`  // bytes that wait to be sent
@@ -432,16 +439,17 @@ type SyncBacklog struct {
 // SyncConnections counts connections by origin.
 type SyncConnections struct {
 	Own     int `json:"own"`     // handled by this director
-	Learned int `json:"learned"` // received from another one
+	Learned int `json:"learned"` // received from another director
 	// More is set if the count ended early because the table is large.
 	More bool `json:"more,omitempty"`
 }
 
-// SyncOther has the counts of another director. If it has learned as many connections as this director has of
-// its own, the sync is complete, except for connections of the last seconds and those not yet established.
+// SyncOther holds the connection counts of another director. The sync is complete if that director has learned as many
+// connections as this director handles itself. Connections from the last few seconds and connections that are not yet
+// established are an exception.
 type SyncOther struct {
 	Node string       `json:"node"`   // the name of the other director
-	Age  Milliseconds `json:"age_ms"` // since it counted
+	Age  Milliseconds `json:"age_ms"` // time since the other director counted
 	SyncConnections
 }
 
@@ -458,15 +466,15 @@ type TrackerStatus struct {
 	Checked *Milliseconds `json:"checked_ms_ago,omitempty"`
 	// Stale is set if the last check is older than it should be.
 	Stale bool `json:"stale,omitempty"`
-	// Reason and Detail are those of the last check.
+	// Reason and Detail describe the result of the last check.
 	Reason string `json:"reason,omitempty"`
 	Detail string `json:"detail,omitempty"`
 	// Warning is set if the last check could not be made.
 	Warning bool `json:"warning,omitempty"`
 	// Weight is the configured weight, or 0 without one.
 	Weight int `json:"weight,omitempty"`
-	// Effect is the current effect of the tracker: "not eligible", "last resort" if the node serves only if no
-	// better one can, a change of the priority such as "-60", or empty.
+	// Effect is the current effect of the tracker: "not eligible", "last resort", a priority change such as "-60", or
+	// empty. "last resort" means that the node serves only if no better node can.
 	Effect string `json:"effect,omitempty"`
 	// NeverUp is set if the tracker is down and was never up on this node since it was configured.
 	NeverUp bool `json:"never_up,omitempty"`

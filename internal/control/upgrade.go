@@ -10,7 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/wake"
 )
 
-// UpgradeResult has the reason why an upgrade was refused.
+// UpgradeResult holds the reason why an upgrade was refused, if it was.
 type UpgradeResult struct {
 	Refused string `json:"refused"` // the reason if nothing was changed
 }
