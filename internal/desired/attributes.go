@@ -28,8 +28,8 @@ func Tunnel(s *config.Service, real *config.Real) ipvsctl.Tunnel {
 	}
 }
 
-// skipDrained lets the clients of a server with weight 0 use other servers. The schedulers that hash the address of a client
-// would refuse it otherwise.
+// skipDrained lets the clients of a server with weight 0 use other servers. Otherwise the schedulers that hash the
+// client address would refuse these clients.
 func skipDrained(s *ipvsctl.Service) {
 	hashes := s.Scheduler == "sh" || s.Scheduler == "mh"
 	if hashes && slices.ContainsFunc(s.Dests, func(d ipvsctl.Dest) bool { return d.Weight == 0 }) {
@@ -55,7 +55,7 @@ func persistencePrefix(s *config.Service, listen netip.AddrPort) uint8 {
 	return s.Attributes.PersistencePrefix
 }
 
-// ListenerName returns the name of a listener for people. For a firewall-mark service it is the
+// ListenerName returns the display name of a listener. For a firewall-mark service it is the
 // mark with the marked addresses.
 func ListenerName(s config.Service, listen netip.AddrPort) string {
 	if s.FWMark == 0 {

@@ -9,7 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 )
 
-// Candidate is a real server of one listener with the result of one round of checks.
+// Candidate is a real server at one listener, together with the result of one round of checks.
 type Candidate struct {
 	Service string             `json:"service"`
 	Listen  netip.AddrPort     `json:"listen"`
@@ -33,8 +33,8 @@ type CandidateCheck struct {
 	Duration time.Duration      `json:"duration_ns"`
 }
 
-// Here splits the targets of the services into those that any host can check, and those that only
-// a running director can check because they go through its IPVS table.
+// Here splits the targets of the services into two lists. Any host can check the first list. Only a running director
+// can check the second, because those checks go through its IPVS table.
 func (p *Probes) Here() (here, elsewhere []healthcheck.Target) {
 	for _, t := range p.Targets {
 		switch {

@@ -26,15 +26,15 @@ type Inputs struct {
 	Roles  map[string]Role                // by the name of the virtual router
 	Health map[string]healthcheck.Verdict // by target
 	Risen  map[string]time.Time           // by target: when this director saw it come up
-	// Pools has the previous pools. The quorum of a pool depends on its previous value.
+	// Pools holds the previous pools. The quorum of a pool depends on its previous value.
 	Pools map[ipvsctl.ServiceKey]Pool
-	// Served has the services to which clients connect successfully, although no real server
+	// Served marks the services to which clients connect successfully, although no real server
 	// answers this node at the virtual address.
 	Served    map[ipvsctl.ServiceKey]bool
 	Overrides Overrides
 	Removed   []RemovedDest
 	Now       time.Time
-	// Directors has the addresses of the other directors. They may be real servers as well.
+	// Directors lists the addresses of the other directors. They may be real servers as well.
 	Directors []netip.Addr
 	// Probes and Routers are derived from Config if they are nil.
 	Probes  *Probes
@@ -43,23 +43,23 @@ type Inputs struct {
 
 // State is the desired state of a host.
 type State struct {
-	// Links has the interfaces with the MAC addresses of virtual routers.
+	// Links lists the interfaces that carry the MAC addresses of virtual routers.
 	Links     []netif.VirtualLink
 	Addresses []netif.Address
-	// Attributes has the attributes of the addresses that have any.
+	// Attributes maps addresses to their attributes. It omits addresses without any.
 	Attributes map[netif.Address]netif.Attributes
 	Routing    netif.Routing
 	Table      ipvsctl.Table
-	// Marks has the rules that mark the packets of firewall-mark services.
+	// Marks lists the rules that mark the packets of firewall-mark services.
 	Marks []mark.Rule
-	// Untouched has our services that stay as they are in the kernel, because the role of
+	// Untouched marks those of our services that stay as they are in the kernel, because the role of
 	// their router is not decided yet.
 	Untouched map[ipvsctl.ServiceKey]bool
 	Announce  map[arp.Target]arp.Schedule
-	// Epochs has the beginning of the mastership for each announced address. A new mastership
+	// Epochs maps each announced address to the start of its mastership. A new mastership
 	// starts the announcements over.
 	Epochs map[arp.Target]time.Time
-	// Pools has the pools of all services, whatever the roles are.
+	// Pools holds the pools of all services, whatever the roles are.
 	Pools map[ipvsctl.ServiceKey]Pool
 	// Next is when the state has to be computed again even if no input changes. Zero means never.
 	Next time.Time
@@ -146,9 +146,9 @@ func Compute(in Inputs) State {
 }
 
 // schedule returns when to announce an address. The previous master keeps the address until it hears
-// the first quick repetition, and may answer ARP requests until then. The quick repetitions correct the
-// neighbours that it has answered. A moving MAC address needs one more, because the last packets of the
-// previous master may have misled switches.
+// the first quick repetition, and may answer ARP requests until then. The quick repetitions correct the neighbours that
+// got such an answer. A moving MAC address needs one more repetition, because the last packets of the previous master
+// may have misled switches.
 func schedule(g config.GARP, movingMAC bool) arp.Schedule {
 	s := arp.Schedule{Burst: g.Burst, Quick: 2, Spacing: g.Spacing, Again: g.Again, Refresh: g.Refresh, MovingMAC: movingMAC}
 	if movingMAC {
@@ -188,8 +188,7 @@ func service(s *config.Service, listen netip.AddrPort, pool Pool) ipvsctl.Servic
 	return out
 }
 
-// DestKey returns the key of a real server at a listener. Without a port of its own it has that of
-// the listener.
+// DestKey returns the key of a real server at a listener. A real server without its own port uses the listener's port.
 func DestKey(real config.Real, listen netip.AddrPort) ipvsctl.DestKey {
 	if real.Redirects {
 		return ipvsctl.DestKey{Address: real.Address, Port: listen.Port()}
@@ -231,7 +230,7 @@ func protocolOf(s config.Service) ipvsctl.Protocol {
 	return protocol
 }
 
-// forwardBy returns the name of the forwarding method to a real server.
+// forwardBy returns the name of the method that forwards packets to a real server.
 func forwardBy(s *config.Service, real *config.Real) string {
 	if real.Local() {
 		return config.Local
@@ -239,13 +238,13 @@ func forwardBy(s *config.Service, real *config.Real) string {
 	return s.Forward
 }
 
-// forwardOf returns the forwarding method with a name, which the configuration has validated.
+// forwardOf returns the forwarding method with the given name. The configuration has validated that name.
 func forwardOf(name string) ipvsctl.Forward {
 	method, _ := ipvsctl.ParseForward(name)
 	return method
 }
 
-// dummyAddress is the IPv4 dummy address (RFC 7600, section 4.8). It stands in the adverts of a
+// dummyAddress is the IPv4 dummy address (RFC 7600, section 4.8). It appears in the adverts of a
 // virtual router without addresses, because an advert must have at least one (RFC 9568, section 5.2.5).
 var dummyAddress = netip.AddrFrom4([4]byte{192, 0, 0, 8})
 
@@ -260,8 +259,8 @@ func Routers(cfg *config.Config) []vrrp.RouterConfig {
 		if cfg.LeftOut != "" { // a part of the configuration is missing here, so do not take over from a complete node
 			v.Preempt, v.Priority = false, min(v.Priority, vrrp.OwnerPriority-1)
 		}
-		// If the configuration gives this priority to any node, adverts do not show whether their sender is a
-		// last resort.
+		// If any node has the configured priority vrrp.LastResort, adverts do not show whether their sender is a last
+		// resort.
 		lastResort := cfg.LeftOut == "" && v.Priorities.Lowest() > vrrp.LastResort
 		r := vrrp.RouterConfig{
 			Name: v.Name, Interface: v.Interface, VRID: v.RouterID, Priority: v.Priority, Owner: v.Priority == vrrp.OwnerPriority,

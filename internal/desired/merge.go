@@ -11,13 +11,13 @@ import (
 	"github.com/haldir-lb/haldir/internal/plain"
 )
 
-// maxRecords is how many orders are kept for other directors, the newest ones.
+// maxRecords is how many of the newest orders are kept for other directors.
 const maxRecords = 1000
 
-// stampOf returns the stamp of an order. An order of an earlier version has only a time.
+// stampOf returns the stamp of an order. An order from an earlier version has no stamp, so its time is used.
 func stampOf(o Override) int64 { return cmp.Or(o.Stamp, o.At.UnixMilli()) }
 
-// NextStamp returns the stamp of a new order, which is higher than those of all known ones. So the clocks
+// NextStamp returns the stamp for a new order, which is higher than every known stamp. So the clocks
 // of the nodes matter only for orders that were given while the nodes could not reach each other.
 func (all Overrides) NextStamp(now time.Time) int64 {
 	next := now.UnixMilli()
@@ -33,7 +33,8 @@ func newer(a, b Override) bool {
 	return cmp.Or(cmp.Compare(stampOf(a), stampOf(b)), cmp.Compare(rest(a), rest(b))) > 0
 }
 
-// Merge returns all orders with the newer ones of others, and these newer ones also separately.
+// Merge adds the orders from the list others that are unknown or newer. The result next is the merged list, and the
+// result news lists only the adopted orders.
 func (all Overrides) Merge(others Overrides) (next, news Overrides) {
 	type subject struct{ service, real, what string }
 	next = slices.Clone(all)
@@ -58,8 +59,8 @@ func (all Overrides) Merge(others Overrides) (next, news Overrides) {
 	return next, news
 }
 
-// Split separates the overrides in effect from the records for other directors: revoked ones, and the maintenance of
-// nodes.
+// Split separates the overrides in effect from the records for other directors: revoked overrides and maintenance
+// orders.
 func (all Overrides) Split() (active, records Overrides) {
 	for _, o := range all {
 		if o.Revoked || o.What == control.OverrideMaintenance {
@@ -85,8 +86,8 @@ func (all Overrides) Shared() (shared Overrides) {
 	return shared
 }
 
-// Received returns the orders of another node that apply to a configuration. ahead is how far the clock of that node
-// is ahead.
+// Received returns the orders of another node that apply to a configuration. The argument ahead is how far that node's
+// clock is ahead of ours.
 func (all Overrides) Received(c *config.Config, ahead time.Duration) (valid Overrides) {
 	for _, o := range all {
 		_, real, err := FindReal(c, o.Service, o.Real)

@@ -18,7 +18,7 @@ import (
 // Override is an operator's override of one real server of a service.
 type Override = control.StandingOrder
 
-// Overrides has overrides, at most one of each kind for a real server.
+// Overrides is a list of overrides, with at most one of each kind per real server.
 type Overrides []Override
 
 // Of returns the overrides of one real server.
@@ -56,7 +56,7 @@ func (m *member) apply(list []control.Override) {
 	}
 }
 
-// FindReal returns the real server with a name as an operator types it: its address, with a port if
+// FindReal looks up a real server by the name that an operator types. That name is the address, with a port if
 // the service has several real servers at that address.
 func FindReal(c *config.Config, service, name string) (config.Service, config.Real, error) {
 	s, exists := lists.Find(c.Services, func(s config.Service) bool { return s.Name == service })
@@ -84,15 +84,15 @@ func FindReal(c *config.Config, service, name string) (config.Service, config.Re
 }
 
 // withListenersPort reports whether name is the address of the server with the port of a listener.
-// The status shows it like that.
+// The status shows real servers in that form.
 func withListenersPort(s config.Service, r config.Real, name string) bool {
 	at, err := netip.ParseAddrPort(name)
 	return err == nil && r.Port == 0 && at.Addr() == r.Address &&
 		slices.ContainsFunc(s.Listen, func(l netip.AddrPort) bool { return l.Port() == at.Port() })
 }
 
-// Obey returns the overrides after an operator's order, including the revoked one, and whether they differ from
-// all. It does not modify all.
+// Obey applies an operator's order to a copy of the overrides, and reports whether the copy differs. An override that
+// the order revokes stays in the copy, marked as revoked.
 func (all Overrides) Obey(c *config.Config, order control.Order, by string, now time.Time) (Overrides, bool, error) {
 	s, real, err := FindReal(c, order.Service, order.Real)
 	if err != nil {
@@ -135,7 +135,7 @@ func (all Overrides) Obey(c *config.Config, order control.Order, by string, now 
 	return append(slices.DeleteFunc(slices.Clone(all), same), o), true, nil
 }
 
-// DropUnconfigured returns the overrides of configured real servers, and a message for each removed one.
+// DropUnconfigured returns the overrides of configured real servers, and a message for each override that it drops.
 func (all Overrides) DropUnconfigured(c *config.Config) (kept Overrides, dropped []string) {
 	for _, o := range all {
 		if _, real, err := FindReal(c, o.Service, o.Real); err != nil || real.String() != o.Real {
@@ -147,9 +147,9 @@ func (all Overrides) DropUnconfigured(c *config.Config) (kept Overrides, dropped
 	return kept, dropped
 }
 
-// EndDrains returns the overrides after it has set the end of each complete drain. A drain is complete if all entries
-// of the real server have weight 0 and no connections, or after its timeout. Only the node that holds the address knows
-// the connections. On other nodes a drain ends with its timeout.
+// EndDrains returns a copy of the overrides in which each complete drain has its end time. A drain is complete if all
+// entries of the real server have weight 0 and no connections, or after its timeout. Only the node that holds the
+// address knows the connections. On other nodes a drain ends with its timeout.
 func (all Overrides) EndDrains(c *config.Config, r KernelReading, roles map[string]Role, now time.Time) (Overrides, bool) {
 	next, changed := slices.Clone(all), false
 	for i := range next {
@@ -208,8 +208,8 @@ func CountReal(s config.Service, real config.Real, live ipvsctl.LiveTable) RealC
 	return c
 }
 
-// ListenersOf returns the listeners at which a real server serves. If the service has listeners of
-// both address families, these are the ones of its own family.
+// ListenersOf returns the listeners at which a real server serves. If the service has listeners in both address
+// families, it returns only those in the real server's family.
 func ListenersOf(s config.Service, real config.Real) []netip.AddrPort {
 	return slices.DeleteFunc(slices.Clone(s.Listen), func(listen netip.AddrPort) bool {
 		return !slices.ContainsFunc(s.At(listen).Real, func(r config.Real) bool { return r.String() == real.String() })

@@ -15,8 +15,8 @@ import (
 )
 
 // path is a route through IPVS to one real server, for checks that go to a virtual address. It is a
-// firewall-mark service with one destination. The packets of such a check have that mark. A
-// director has its paths in every role.
+// firewall-mark service with one destination. The packets of such a check have that mark. A director keeps its paths
+// loaded in every role.
 type path struct {
 	real    netip.Addr
 	port    uint16 // the port that NAT maps to; zero keeps the port
@@ -79,18 +79,18 @@ func (in Inputs) stopped() bool {
 	return len(in.Roles) > 0
 }
 
-// ownedElsewhere reports whether another node owns the addresses of a router. Adverts of the owner
-// may come from such an address, even while this node holds it.
+// ownedElsewhere reports whether another node owns the addresses of a router. The owner might send its adverts from one
+// of these addresses, even while this node holds it.
 func ownedElsewhere(v config.VRRP) bool {
 	return v.Priority != 0 && v.Priority != vrrp.OwnerPriority && slices.Contains(slices.Collect(maps.Values(v.Priorities.ByNode)), vrrp.OwnerPriority)
 }
 
 // pathSysctls returns the kernel parameters for packets from a virtual address. By default the kernel
-// drops packets whose source is one of its own addresses. On the master these are the replies of real
-// servers to checks through the virtual address, unless they come back by NAT, and the adverts of a
-// node that owns the address.
+// drops packets whose source is one of its own addresses. On the master, that affects the adverts of a node that owns
+// the address. It also affects the replies of real servers to checks through the virtual address, unless they come back
+// by NAT.
 func pathSysctls(cfg *config.Config) []netif.Sysctl {
-	checked := make(map[string]bool) // the virtual routers with such checks
+	checked := make(map[string]bool) // the virtual routers with checks through the virtual address
 	for _, s := range cfg.Services {
 		through := func(r config.Real) bool {
 			return slices.ContainsFunc(s.ChecksOf(r), func(c config.Check) bool { return c.ThroughVIP })

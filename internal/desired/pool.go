@@ -40,13 +40,13 @@ const (
 	QuorumLost
 )
 
-// member is a real server with everything that decides about its place in the pool.
+// member is a real server with everything that determines its place in the pool.
 type member struct {
 	weight uint32 // configured, or set by an operator
 	share  healthcheck.Share
 	health healthcheck.Status // Up without checks
 	reach  healthcheck.Status // at the virtual address; Unknown or empty without a check there
-	risen  time.Time          // when a director saw it come up; zero if none did
+	risen  time.Time          // when a director saw it come up; zero if no director saw that
 	mode   mode
 	blamed bool // down only because it does not answer at the virtual address
 }
@@ -79,14 +79,14 @@ type Pool struct {
 	// Up is the total weight of the members that are up, and All is the total weight of all members.
 	// Both are in hundredths. Drained and disabled members do not count.
 	Up, All uint64
-	// Entries has the entries of the members, in their order.
+	// Entries holds one entry for each member, in the order of the members.
 	Entries []Entry
 	// Sorry is true if the sorry server gets the new connections.
 	Sorry bool
-	// Unreached is true if no server answers this node at the virtual address. State is PoolOK
-	// nevertheless if clients get answers there, see Inputs.Served.
+	// Unreached is true if no server answers this node at the virtual address. If clients get answers there, State is
+	// still PoolOK; see Inputs.Served.
 	Unreached bool
-	// Next is the next step of a slow start; zero if there is none.
+	// Next is the time of the next step of a slow start; zero if there is none.
 	Next time.Time
 }
 
@@ -192,9 +192,8 @@ func (s *strengths) quorum(policy config.Pool, before Quorum) Quorum {
 	return before
 }
 
-// Unserved returns the names of the services with too few real servers. A pool whose servers do not
-// answer at the virtual address counts only on the master, because only its packets take the same way
-// as those of clients.
+// Unserved returns the names of the services with too few real servers. A pool whose servers do not answer at the
+// virtual address counts only on the master, because only the master's packets take the same path as client packets.
 func Unserved(c *config.Config, pools map[ipvsctl.ServiceKey]Pool, roles map[string]Role) []string {
 	var out []string
 	for listen, s := range config.Listeners(c.Services) {
@@ -237,7 +236,7 @@ func newRamp(length time.Duration, members []member) ramp {
 	return r
 }
 
-// entry returns the entry of a serving member. Its weight is zero only if the configured one is.
+// entry returns the entry of a serving member. Its weight is zero only if the configured weight is zero.
 func (r ramp) entry(m member, now time.Time) Entry {
 	full := m.share.Of(min(m.weight*r.scale, maxWeight))
 	step := r.step(m, now)
@@ -270,9 +269,9 @@ func (r ramp) age(weight, full uint32) time.Duration {
 	return max(0, (step*r.length+rampSteps-1)/rampSteps)
 }
 
-// handoverEnd returns until when two directors may both have the IPVS entries of a router, because
-// a handover is make-before-break. It is zero without a handover. The old master needs up to three
-// intervals to find its successor, waits up to ReleaseBound for its announcement, and then changes
+// handoverEnd returns the end of the period in which two directors might both have the IPVS entries of a router. They
+// overlap because a handover is make-before-break. The result is zero without a handover. The old master needs up to
+// three intervals to find its successor, waits up to ReleaseBound for the successor's announcement, and then changes
 // its kernel.
 func handoverEnd(v config.VRRP, role Role, now time.Time) time.Time {
 	switch {
@@ -286,9 +285,9 @@ func handoverEnd(v config.VRRP, role Role, now time.Time) time.Time {
 	return time.Time{}
 }
 
-// pauseDirectors sets the weight of real servers that are also directors to 0 while two directors
-// have the IPVS entries. Such a server would schedule new connections a second time, in the worst
-// case back to their origin. A pool without other real servers stays as it is.
+// pauseDirectors gives weight 0 to real servers that are also directors. This is needed while two directors have the
+// IPVS entries. Such a server would schedule new connections a second time, in the worst case back to their origin. A
+// pool without other real servers stays as it is.
 func pauseDirectors(dests []ipvsctl.Dest, directors []netip.Addr) {
 	paused := func(d ipvsctl.Dest) bool { return slices.Contains(directors, d.Key.Address) }
 	if !slices.ContainsFunc(dests, func(d ipvsctl.Dest) bool { return d.Weight > 0 && !paused(d) }) {

@@ -13,15 +13,15 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// Probes has the targets of all checks in a configuration. Identical checks of several services
+// Probes holds the targets of all checks in a configuration. Identical checks of several services
 // share one target.
 type Probes struct {
 	Targets []healthcheck.Target
-	ids     map[healthcheck.Target]string // IDs by the target without its ID
+	ids     map[healthcheck.Target]string // maps a target, with its ID field empty, to its ID
 	Users   map[string][]string           // names of the services, or of the virtual router, by ID
 	Tracked map[string]bool               // IDs of the trackers of virtual routers
-	// Questions has the checks whether real servers answer at the virtual addresses, and Reached
-	// their IDs. Their verdicts take a server out of its pool only under the conditions of blame.
+	// Questions lists the checks that test whether real servers answer at the virtual addresses. Reached holds the IDs
+	// of these checks. The function blame decides whether their verdicts take a server out of its pool.
 	Questions []healthcheck.Target
 	Reached   map[string]bool
 	marks     map[path]uint32
@@ -35,7 +35,7 @@ type listener struct {
 	listen  netip.AddrPort
 }
 
-// checkedReal has the targets of a real server at a listener. It caches the result of TargetsOf.
+// checkedReal holds the targets of a real server at a listener. It caches the result of TargetsOf.
 type checkedReal struct {
 	address netip.Addr
 	port    uint16
@@ -74,8 +74,8 @@ func NewProbes(cfg *config.Config) *Probes {
 	return p
 }
 
-// add adds a target unless it exists, and returns it with its ID. The ID has the type and the
-// address. Checks of the same address with different options also have a number.
+// add adds a target unless it exists, and returns it with its ID. The ID consists of the type and the address. If
+// checks of the same address differ in their options, a number is appended.
 func (p *Probes) add(service string, t healthcheck.Target, taken map[string]int) healthcheck.Target {
 	id, exists := p.ids[t]
 	if !exists {
@@ -171,7 +171,7 @@ func KnownVerdict(t healthcheck.Target, health map[string]healthcheck.Verdict) (
 		v, ok = health[probeName(t)]
 	}
 	if program, digest, masked := strings.Cut(t.ID, secret.Mask); !ok && masked {
-		// Earlier releases had the arguments of a script in the ID.
+		// In earlier releases, the ID contained the arguments of a script.
 		for id, earlier := range health {
 			if strings.HasPrefix(id, program) && strings.HasSuffix(id, digest) {
 				v, ok = earlier, true

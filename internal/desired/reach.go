@@ -10,8 +10,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/reach"
 )
 
-// reachTarget returns a health check that sends packets for the virtual address of a listener to a real server, and
-// passes if the server answers. It returns false if this check is unnecessary or impossible.
+// reachTarget returns a health check that sends a real server packets addressed to a listener's virtual address. The
+// check passes if the server answers. It returns false if this check is unnecessary or impossible.
 func reachTarget(s *config.Service, real *config.Real, listen netip.AddrPort) (healthcheck.Target, bool) {
 	checks := s.ChecksOf(*real)
 	own := DestKey(*real, listen)
@@ -31,7 +31,7 @@ func reachTarget(s *config.Service, real *config.Real, listen netip.AddrPort) (h
 	}, true
 }
 
-// addReach adds the check of reachTarget, and returns its ID. It is empty if there is none.
+// addReach adds the check of reachTarget, and returns its ID. The ID is empty if there is no such check.
 func (p *Probes) addReach(s *config.Service, real *config.Real, listen netip.AddrPort) string {
 	t, possible := reachTarget(s, real, listen)
 	if !possible {

@@ -15,18 +15,18 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Others lists the other directors of a [[vrrp]] block. Able are those that can be its master, as far as this node
-// knows. Behind are those of Able that do not run the new configuration of this node yet.
+// Others lists the other directors of a [[vrrp]] block. Able lists the directors that can be master of the block, as
+// far as this node knows. Behind lists the directors in Able that do not yet run this node's new configuration.
 type Others struct {
 	Able, Behind []string
-	// Rivals are those of Behind that would certainly be master next to this node if the nodes ignored each other's adverts:
-	// the backups if this node is master, otherwise the master.
+	// Rivals lists the directors in Behind that would certainly be master at the same time as this node if the nodes
+	// ignored each other's adverts. If this node is master, these are the backups. Otherwise it is the master.
 	Rivals []string
 	Master bool // this node is master
 }
 
 // Losses lists what the clients of this node lose when it applies a new configuration, and the roles
-// that move. The keys of others are the names of [[vrrp]] blocks. The result first names the nodes that must apply
+// that move. The map others is keyed by [[vrrp]] block name. The second result, first, lists the nodes that must apply
 // the configuration before this one, because no node would answer for an address otherwise.
 func Losses(old, next *config.Config, roles map[string]Role, others map[string]Others) (lines, first []string) {
 	addf := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
@@ -85,16 +85,17 @@ func Losses(old, next *config.Config, roles map[string]Role, others map[string]O
 	return lines, first
 }
 
-// Deafness is a [[vrrp]] block in which nodes with two configurations ignore each other's adverts.
+// Deafness is a [[vrrp]] block in which nodes with the old and the new configuration ignore each other's adverts.
 type Deafness struct {
 	Block string
-	// Steps is how to change the HMAC mode without two masters. It is empty if the mode is not the only reason.
+	// Steps describes how to change the HMAC mode without causing two masters. It is empty if the mode is not the only
+	// reason.
 	Steps    string
-	key      string // the key of the configuration that is the reason
+	key      string // the configuration key that causes the deafness
 	priority uint8  // of this node
 }
 
-// Deaf returns the blocks in which nodes with the two configurations ignore each other's adverts.
+// Deaf returns the blocks in which nodes with the old and the new configuration ignore each other's adverts.
 func Deaf(old, next *config.Config) (all []Deafness) {
 	for _, now := range next.VRRP {
 		for _, was := range old.VRRP {
@@ -169,7 +170,8 @@ func moves(node string, old, next config.VRRP, role Role, others Others) string 
 	case role.State == vrrp.Master && ends:
 		return fmt.Sprintf("no node holds its addresses for %v, until this node is master again", vrrp.MasterDownInterval(next.Priority, next.Interval).Round(time.Millisecond))
 	case role.State == vrrp.Backup && next.Preempt && !role.Ceded && was == node && now == node && next.Priorities.For(node) > old.Priorities.For(node):
-		// By the file, this node had the highest priority already, but another is master, for example with keepalived.
+		// According to the file, this node already had the highest priority. But another node is master, for example
+		// one that runs keepalived.
 		return "this node gets a higher priority and may take over"
 	case !next.Preempt || now == was || now == "":
 	case role.State == vrrp.Master && now != node:
@@ -184,8 +186,8 @@ func moves(node string, old, next config.VRRP, role Role, others Others) string 
 // each other's adverts.
 func sameAdverts(a, b config.VRRP) bool { return differentAdverts(a, b) == "" }
 
-// differentAdverts returns the key because of which directors with these two configurations of a virtual router ignore each
-// other's adverts. It is empty if they accept them.
+// differentAdverts compares two configurations of a virtual router, and returns the key that makes their directors
+// ignore each other's adverts. The result is empty if the directors accept each other's adverts.
 func differentAdverts(a, b config.VRRP) string {
 	switch {
 	case a.RouterID != b.RouterID:
@@ -227,7 +229,7 @@ func Favourite(p config.Priorities) string {
 	return best
 }
 
-// SameRouters reports whether the speaker needs no update after a change of the configuration.
+// SameRouters reports whether two configurations are the same for the speaker, so that it needs no update.
 func SameRouters(a, b *config.Config) bool {
 	return a.LeftOut == b.LeftOut && maps.Equal(a.Secrets, b.Secrets) && reflect.DeepEqual(a.VRRP, b.VRRP) && reflect.DeepEqual(a.SyncGroups, b.SyncGroups)
 }

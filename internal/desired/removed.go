@@ -86,8 +86,8 @@ type tableEntry struct {
 	dest    ipvsctl.DestKey
 }
 
-// entriesOf returns the entries of all real servers of services, and of the sorry servers of those
-// services for which count returns true.
+// entriesOf returns the table entries for all real servers of the given services. It includes a service's sorry server
+// if the function count returns true for that service.
 func entriesOf(services []config.Service, count func(ipvsctl.ServiceKey) bool) map[tableEntry]bool {
 	all := make(map[tableEntry]bool)
 	for listen, s := range config.Listeners(services) {
@@ -132,8 +132,8 @@ func stillDraining(removed []RemovedDest, c *config.Config, pools map[ipvsctl.Se
 	})
 }
 
-// Drained reports whether the entry has weight 0 and no connections, or does not exist. Before the
-// kernel has weight 0, new connections may still arrive.
+// Drained reports whether the entry has weight 0 and no connections, or does not exist. Until the weight in the kernel
+// is 0, new connections may still arrive.
 func (p RemovedDest) Drained(live ipvsctl.LiveTable) bool {
 	service, _ := live.Find(p.Service.Key)
 	dest := FindDest(service, p.Dest.Key)

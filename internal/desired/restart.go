@@ -9,8 +9,8 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// AdoptPool marks real servers as up that are in the kernel's table and have no verdict yet, so that
-// a restart or a reload does not remove them from their pools.
+// AdoptPool marks a real server as up if it is in the kernel's table and has no verdict yet. Otherwise a restart or a
+// reload would remove it from its pool.
 func (p *Probes) AdoptPool(services []config.Service, live ipvsctl.LiveTable, health map[string]healthcheck.Verdict, now time.Time) {
 	for listen, s := range config.Listeners(services) {
 		s := s.At(listen)
@@ -30,8 +30,8 @@ func (p *Probes) AdoptPool(services []config.Service, live ipvsctl.LiveTable, he
 	}
 }
 
-// ResumeSlowStarts continues the slow starts of a previous director process. For each real server
-// with less than its full weight in the kernel it returns, by target, when it came up.
+// ResumeSlowStarts continues the slow starts of a previous director process. It finds the real servers that have less
+// than their full weight in the kernel. The result maps their targets to the time when they came up.
 func (in Inputs) ResumeSlowStarts(live ipvsctl.LiveTable) map[string]time.Time {
 	risen := make(map[string]time.Time)
 	for listen, s := range config.Listeners(in.Config.Services) {

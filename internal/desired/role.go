@@ -12,13 +12,13 @@ const (
 	// ReleaseBound is how long a router that has lost its role keeps the addresses
 	// if the new master does not announce them.
 	ReleaseBound = time.Second
-	// MoveBound replaces ReleaseBound if a cloud moves the addresses, and the new master reports when it has them. It is
-	// also how long addresses wait for units that stop.
+	// MoveBound replaces ReleaseBound if a cloud moves the addresses and the new master will report their arrival. It
+	// is also how long the host keeps the addresses while units are stopping.
 	MoveBound = 30 * time.Second
-	// Linger is the shortest time for which a router that has lost its role keeps the addresses after the
-	// new master has announced them, because packets are still on their way here, or wait for an answer.
-	// Until the addresses are removed, this host may still answer ARP requests. So the router waits for the
-	// next announcement, which corrects the neighbours again, but no longer than lingerBound.
+	// Linger is the shortest time for which a router that has lost its role keeps the addresses after the new master
+	// has announced them. Some packets are then still on their way here, or are waiting for an answer. Until the
+	// addresses are removed, this host may still answer ARP requests. So the router waits up to lingerBound for the
+	// next announcement, which corrects the neighbours again.
 	Linger      = 10 * time.Millisecond
 	lingerBound = 50 * time.Millisecond
 	// mutedLinger replaces Linger and lingerBound if the MAC address moves with the role. This host stops sending from
@@ -51,23 +51,23 @@ type Role struct {
 	// MasterSince is when the router became master. A handover without a successor does not
 	// interrupt a mastership. Zero if the router is not master.
 	MasterSince time.Time
-	// Led is how long the router was master immediately before this role, or before a fault that was short or during which
-	// the host kept the addresses. It is zero if the router was not master. If it is set, the new master announces the
-	// addresses again.
+	// Led is how long the router was master immediately before this role. A fault in between is ignored if it was
+	// short, or if the host kept the addresses during it. Led is zero if the router was not master. If Led is set, the
+	// new master announces the addresses again.
 	Led time.Duration
 	// DecidedBy is when Decided becomes true even if no master was heard; see ElectionEnd. It is zero if Decided is set.
 	DecidedBy time.Time
 	// Release is how the router hands its addresses to the new master.
 	Release Release
-	// Arriving is true on a backup while the master waits for it to take the addresses from the cloud. The host then
-	// already has the addresses and services.
+	// Arriving is true on a backup while the master waits for this node to take the addresses from the cloud. The host
+	// then already has the addresses and services.
 	Arriving bool
 }
 
 // Release is how a router hands its addresses to the new master.
 type Release struct {
-	// Pending is true while the router has lost its role but keeps the addresses, until
-	// the new master has announced them, or units have stopped; see AwaitsUnits.
+	// Pending is true while the router has lost its role but keeps the addresses. It keeps them until the new master
+	// has announced them, or until its units have stopped; see AwaitsUnits.
 	Pending   bool
 	Began     time.Time // when the router began to give way
 	Announced time.Time // when the new master had announced all addresses; zero until then
@@ -77,14 +77,15 @@ type Release struct {
 // Holds reports whether the host has the addresses of a router in this role.
 func (r Role) Holds() bool { return r.State.Holds() || r.Release.Pending || r.Arriving }
 
-// AwaitsUnits reports whether a router that cannot send adverts keeps the addresses only for units that have not stopped.
+// AwaitsUnits reports whether the router cannot send adverts, and keeps the addresses only because its units have not
+// stopped yet.
 func (r Role) AwaitsUnits() bool { return r.Release.Pending && cannotAdvertise(r.Reason) }
 
 func cannotAdvertise(reason vrrp.Reason) bool {
 	return reason == vrrp.ReasonLinkDown || reason == vrrp.ReasonNoSource
 }
 
-// Due returns when Next changes the role even without an event, and zero for never.
+// Due returns the time at which Next changes the role even without an event. Zero means never.
 func (r Role) Due() time.Time {
 	if r.Release.Pending {
 		return r.Release.Ends
@@ -92,8 +93,8 @@ func (r Role) Due() time.Time {
 	return r.DecidedBy
 }
 
-// ElectionEnd returns when a backup that has heard no master may assume that there is one, because it
-// would otherwise have become master itself.
+// ElectionEnd returns when a backup that has heard no master may assume that a master exists. Without one, the backup
+// would have become master itself by then.
 func (r Role) ElectionEnd(v *config.VRRP) time.Time {
 	own := vrrp.RouterConfig{Version: v.Version, Priority: v.Priority}
 	return r.Since.Add(own.MasterDownInterval(max(v.Interval, r.Interval)) + electionMargin)
@@ -104,14 +105,14 @@ type RoleEvent struct {
 	// Transition is what the speaker has reported, if anything. Held is true if the host has the addresses.
 	Transition *vrrp.Transition
 	Held       bool
-	// Announced is since when another station has announced all addresses of the router;
-	// zero if it has not.
+	// Announced is a time since which another station has announced every address of the router. It is zero if no
+	// station has announced them all.
 	Announced time.Time
 	// Reannounce makes a master announce its addresses again.
 	Reannounce bool
-	// Asked is true while the master asks this node to take the addresses from the cloud, so that it can hand over.
+	// Asked is true while the master wants to hand over, and asks this node to take the addresses from the cloud first.
 	Asked bool
-	// Reports is true if another node reports whether it has these addresses.
+	// Reports is true if another node reports whether it has taken the addresses from the cloud.
 	Reports bool
 	// Units is true until the units that run only on the master have stopped here.
 	Units bool
@@ -190,9 +191,8 @@ func (r Role) afterTransition(v *config.VRRP, e RoleEvent, now time.Time) Role {
 }
 
 // keeps reports whether a router that loses its role keeps the addresses for now, because a living
-// master has yet to announce them. The master does so once it has the addresses and the IPVS
-// services, so no packet is lost. After any other loss of the role, they are removed at once, unless
-// units still need them.
+// master has yet to announce them. The master announces them only when it has the addresses and the IPVS services, so
+// no packet is lost. After any other loss of the role, the addresses are removed at once, unless units still need them.
 func (r Role) keeps(v *config.VRRP, e RoleEvent) bool {
 	switch t := e.Transition; t.Reason {
 	case vrrp.ReasonSuccessor, vrrp.ReasonHigherPriority, vrrp.ReasonHigherAddress, vrrp.ReasonSeniority, vrrp.ReasonGroupYielded:
@@ -207,7 +207,8 @@ func (r Role) keeps(v *config.VRRP, e RoleEvent) bool {
 		return !v.VMAC && e.Announced.Before(t.At.Add(-t.Silent))
 	case vrrp.ReasonLinkDown, vrrp.ReasonNoSource:
 		// No other node is master yet, and units that stop may need the addresses. Once the link works again, there may be
-		// a new master, so the addresses are removed at once. So are addresses on another interface, whose link may work.
+		// a new master, so the addresses are removed at once. They are also removed at once if some are on another
+		// interface, because the link of that interface might work.
 		return e.Units && !v.VMAC && (t.Reason != vrrp.ReasonLinkDown || len(v.Interfaces()) == 1)
 	}
 	return false

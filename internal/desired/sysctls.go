@@ -42,7 +42,7 @@ func Sysctls(cfg *config.Config) []netif.Sysctl {
 	// connections to it.
 	set("vs/expire_quiescent_template", "1")
 	set("vs/conn_reuse_mode", reuseMode(cfg))
-	// Reject packets that do not fit into a tunnel, and report the size that does. Otherwise they
+	// Reject packets that do not fit into a tunnel, and report the size that fits. Otherwise they
 	// are fragmented, and many networks drop fragments.
 	if slices.ContainsFunc(cfg.Services, func(s config.Service) bool { return s.Forward == "tun" }) {
 		set("vs/pmtu_disc", "1")
@@ -64,9 +64,9 @@ func Sysctls(cfg *config.Config) []netif.Sysctl {
 	return append(out, connectionSysctls(cfg)...)
 }
 
-// reuseMode returns the value of conn_reuse_mode: in which states of a connection a new one may reuse
-// its port. With dr and tun the director sees no replies, so a closed connection stays in FIN_WAIT,
-// which needs mode 3. With nat, mode 1 is enough.
+// reuseMode returns the value of conn_reuse_mode, which selects the connection states in which a new connection may
+// reuse a port. With dr and tun the director sees no replies, so a closed connection stays in FIN_WAIT, which needs
+// mode 3. With nat, mode 1 is enough.
 func reuseMode(cfg *config.Config) string {
 	if slices.ContainsFunc(cfg.Services, func(s config.Service) bool { return s.Forward != "nat" }) {
 		return "3"
@@ -74,7 +74,7 @@ func reuseMode(cfg *config.Config) string {
 	return "1"
 }
 
-// Timeouts returns the timeouts of connections in the configuration.
+// Timeouts returns the configured connection timeouts.
 func Timeouts(cfg *config.Config) ipvsctl.Timeouts {
 	if len(cfg.Services) == 0 {
 		return ipvsctl.Timeouts{}

@@ -13,16 +13,16 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// TrackerStates has the state of all trackers.
+// TrackerStates holds the state of all trackers.
 type TrackerStates struct {
 	Links   map[InterfaceTracker]track.Status
 	Health  map[string]healthcheck.Verdict // by target
 	Numbers map[string]int                 // by target: the last readable number
 	Pools   map[ipvsctl.ServiceKey]Pool
-	// Proven has the trackers that were up on this node since they were configured, by their ID.
+	// Proven holds the IDs of the trackers that have been up on this node since they were configured.
 	Proven map[string]bool
-	// Late is true once the trackers have had enough time for a first result. A tracker with a
-	// weight that is still unknown then counts as failed.
+	// Late is true once the trackers have had enough time for a first result. From then on, a weighted tracker counts
+	// as failed while its state is unknown.
 	Late bool
 }
 
@@ -38,7 +38,7 @@ func InterfaceTrackerOf(t config.Tracker) InterfaceTracker {
 }
 
 // EffectivePriorities returns the effective priority and eligibility of this node's virtual routers
-// by their names. The map before has the previous result.
+// by their names. The argument before is the previous result.
 func EffectivePriorities(c *config.Config, routers []config.VRRP, r TrackerStates, before map[string]track.EffectivePriority) map[string]track.EffectivePriority {
 	out := make(map[string]track.EffectivePriority, len(routers))
 	for _, v := range routers {
@@ -70,7 +70,7 @@ func (r TrackerStates) Factor(c *config.Config, v config.VRRP, t config.Tracker)
 }
 
 // Prove returns the trackers that have been up on this node: those of r.Proven that are still configured,
-// and those that are up now. added is true if r.Proven lacks one of them.
+// and those that are up now. The result added is true if r.Proven lacks any of the returned trackers.
 func (r TrackerStates) Prove(c *config.Config, routers []config.VRRP) (proven map[string]bool, added bool) {
 	proven = make(map[string]bool)
 	for _, v := range routers {
@@ -140,7 +140,7 @@ func (p *Probes) track(c *config.Config) {
 			if id == "" || p.Has(id) {
 				continue
 			}
-			// Checks without an address, such as scripts, have the unspecified one.
+			// Checks without an address, such as scripts, get the unspecified address.
 			address := cmp.Or(t.Address, netip.IPv4Unspecified())
 			p.Users[id], p.Tracked[id] = []string{v.Name}, true
 			p.Targets = append(p.Targets, healthcheck.Target{
@@ -177,8 +177,8 @@ func Hindrance(c *config.Config, router string, roles map[string]Role, effective
 	return string(role.Reason)
 }
 
-// groupFault returns why the routers that move together with this one cannot run: the reason of the member that
-// cannot, and its name. It is empty if there is none.
+// groupFault returns why the routers that move together with this one cannot run: the reason and the name of the faulty
+// member. The result is empty if no member is faulty.
 func groupFault(c *config.Config, router string, roles map[string]Role) string {
 	blocks := []string{config.Block(router)}
 	if group := c.GroupOf(blocks[0]); group != nil {

@@ -76,8 +76,8 @@ func InterfaceOf(v config.VRRP, a netip.Addr) string {
 }
 
 // addLink adds the interface with the MAC address of a virtual router. It is up while the router holds
-// its addresses. After a reload, a removed router that still hands over may share it with its
-// replacement.
+// its addresses. After a reload, a removed router that still hands over may share the interface with the router that
+// replaces it.
 func (d *State) addLink(v config.VRRP, role Role) {
 	link, any := VirtualLink(v)
 	if !any || v.Priority == 0 || role.Reason == vrrp.ReasonShutdown && !role.Holds() {
@@ -91,7 +91,7 @@ func (d *State) addLink(v config.VRRP, role Role) {
 	}
 }
 
-// virtualSysctls returns the kernel parameters of the parent interfaces of virtual links.
+// virtualSysctls returns the kernel parameters for the parent interfaces of virtual links.
 func virtualSysctls(cfg *config.Config) []netif.Sysctl {
 	var out []netif.Sysctl
 	for _, v := range cfg.Routers() {
