@@ -20,30 +20,30 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// keepReplaced is the shortest time for which a replaced key is still accepted. The last adverts with it may still be
-// on their way.
+// keepReplaced is the shortest time for which a replaced key is still accepted. The last adverts that it signed might
+// still be on their way.
 const keepReplaced = time.Minute
 
-// advertKeys has the keys that sign VRRP adverts. It has none if adverts are not signed.
+// advertKeys holds the keys that sign VRRP adverts. It is empty if adverts are not signed.
 type advertKeys struct {
-	used    []vrrp.HMACKey // by the speaker; the first one signs
-	file    []vrrp.HMACKey // as last read
-	changed time.Time      // when one of them last changed
-	heard   uint8          // the ID of the key in the last advert of another router after that; 0 if there was none
+	used    []vrrp.HMACKey // the keys that the speaker uses; the first one signs
+	file    []vrrp.HMACKey // the keys in the file, as last read
+	changed time.Time      // when either list last changed
+	heard   uint8          // the key ID in another router's last advert since that change; 0 if there was none
 	unread  error          // why the file could not be read
 	unsaved error          // why the keys in use are not saved
 }
 
-// savedKeys has the keys in use across restarts. Otherwise a director that starts during a replacement would forget the previous
-// key, which the others still use.
+// savedKeys preserves the keys in use across restarts. Otherwise a director that starts during a key replacement would
+// forget the previous key, which the other directors still use.
 type savedKeys struct {
 	Used []vrrp.HMACKey `json:"used"`
-	// Signs replaces Used if the keys come from a credential, which may be encrypted. It is the proof of the key that
-	// signs, so the credential has to contain the previous key until the replacement is over.
+	// Signs replaces Used if the keys come from a credential, which may be encrypted. It holds only the proof of the
+	// signing key, so the credential has to contain the previous key until the replacement is over.
 	Signs string `json:"signs,omitempty"`
 }
 
-// saved returns what may be saved of the keys in use.
+// saved returns the keys in use, in the form that may be saved.
 func (k *advertKeys) saved(credential bool) savedKeys {
 	if credential && len(k.used) > 0 {
 		return savedKeys{Signs: proofs(k.used, "")[0]}
@@ -64,14 +64,15 @@ func (k *advertKeys) read(file []vrrp.HMACKey, now time.Time) {
 	k.unread = nil
 }
 
-// signsNew reports whether the first key of the file signs, and not the one that it replaces.
+// signsNew reports whether adverts are signed with the first key of the file, rather than with the key that it
+// replaces.
 func (k *advertKeys) signsNew() bool {
 	return len(k.used) == 0 || reflect.DeepEqual(k.used[0], k.file[0])
 }
 
-// renew replaces the keys in use by those of the file, without an interruption. The previous key signs until the other
-// directors are ready for the new one, and is accepted as long as one of them is behind; compare defines both words.
-// renew reports whether the keys in use have changed.
+// renew replaces the keys in use with the keys of the file, without an interruption. The previous key signs until the
+// other directors are ready for the new one. It is accepted as long as any director is behind. The method compare
+// defines "ready" and "behind". renew reports whether the keys in use have changed.
 func (k *advertKeys) renew(ready, behind bool, now time.Time) bool {
 	first, second := k.file, k.used
 	switch {
@@ -102,14 +103,14 @@ func proofs(keys []vrrp.HMACKey, node string) []string {
 	})
 }
 
-// derive returns the key for one purpose that belongs to a key for adverts.
+// derive derives a key for one purpose from an advert key.
 func derive(k vrrp.HMACKey, purpose string) []byte {
 	return secret.Key{Secret: secret.Text(k.Secret)}.Derive(purpose)
 }
 
-// compare compares the keys of the file with the proofs of the other nodes. lacking has the nodes without the first
-// key. ready is true if there are other nodes, and all accept that key. behind is true if a node may still sign with a
-// key that is not in the file.
+// compare compares the keys of the file with the proofs of the other nodes. The result lacking lists the nodes without
+// the first key. The result ready is true if there are other nodes and all of them accept that key. The result behind
+// is true if a node might still sign with a key that is not in the file.
 func (k *advertKeys) compare(nodes []string, peers []peer.Peer) (lacking []string, ready, behind bool) {
 	if len(nodes) < 2 && k.heardNew() {
 		return nil, true, false
@@ -137,7 +138,7 @@ func (k *advertKeys) heardNew() bool {
 	return k.heard == first.ID && !slices.ContainsFunc(k.used, func(u vrrp.HMACKey) bool { return u.ID == first.ID && !reflect.DeepEqual(u, first) })
 }
 
-// hear records the key of the last advert of another router.
+// hear records which key signed the last advert from another router.
 func (k *advertKeys) hear(s speaker.State) {
 	for _, r := range s.Routers {
 		if h := r.Heard; h != nil && h.Key != 0 && s.At.Add(-h.Age).After(k.changed) {
@@ -182,8 +183,8 @@ func (d *Director) loadAdvertKeys() {
 	k.renew(false, true, now)
 }
 
-// renewAdvertKeys makes the keys of the file replace those in use as far as the other directors allow that. It returns
-// true if the speaker needs the result.
+// renewAdvertKeys replaces the keys in use with the keys of the file, as far as the other directors are ready. It
+// returns true if the keys have changed, so that the speaker needs an update.
 func (d *Director) renewAdvertKeys(now time.Time) bool {
 	k := &d.advertKeys
 	if reflect.DeepEqual(k.used, k.file) {
@@ -198,8 +199,8 @@ func (d *Director) renewAdvertKeys(now time.Time) bool {
 	return changed
 }
 
-// otherNodes returns the names of the other directors, and the messages of all. If the configuration has no names, they are
-// those of the directors that were heard.
+// otherNodes returns the names of the other directors, and the messages of all senders. If the configuration names no
+// nodes, it returns the names of the directors that were heard.
 func (d *Director) otherNodes(now time.Time) (names []string, peers []peer.Peer) {
 	peers = slices.Concat(d.peers.book.Peers(now), d.peers.unproven.Peers(now))
 	if names = d.index().nodes; len(names) == 0 {
@@ -209,7 +210,8 @@ func (d *Director) otherNodes(now time.Time) (names []string, peers []peer.Peer)
 	return lists.Filter(names, func(name string) bool { return name != d.config.Node }), peers
 }
 
-// keyHolders returns the directors whose keys matter. If no message counts, the other director may have a different key.
+// keyHolders returns the directors whose keys matter. If no trusted director is alive, it includes senders whose
+// messages are ignored, because the other director might have a different key.
 func (d *Director) keyHolders(now time.Time) []peer.Peer {
 	if len(d.alive(now)) > 0 {
 		return d.trusted(now)
@@ -257,14 +259,14 @@ func (d *Director) otherKey(now time.Time) (node, remedy string) {
 			return p.Node, "copy pair.key to " + p.Node
 		case slices.Contains(proofs(k.used, p.Node), p.Signs): // it has our key, and is replacing it
 			return p.Node, "copy pair.key from " + p.Node + " to this node"
-		default: // nothing shows that it belongs to the pair
+		default: // nothing shows that the sender belongs to the pair
 			return p.Node, fmt.Sprintf("if %s is %s, give both nodes the same pair.key; otherwise stop haldir there", status.AddressText(p.From), p.Node)
 		}
 	}
 	return "", ""
 }
 
-// whereIsKey adds to a text about pair.key that the file does not count, if that is so.
+// whereIsKey adds a note to a text about pair.key if the key comes from a credential instead of that file.
 func (d *Director) whereIsKey(text string) string {
 	if d.KeyIsCredential {
 		return strings.Replace(text, "pair.key", "pair.key (here a credential, which haldir reads only at a restart)", 1)

@@ -6,14 +6,15 @@ import (
 	"github.com/haldir-lb/haldir/internal/process"
 )
 
-// advertNumbers has the sequence numbers of signed adverts. The speaker keeps them in the run directory, and the director
-// saves a copy every minute, because a reboot empties that directory.
+// advertNumbers holds the sequence numbers of signed adverts. The speaker keeps them in the run directory, and the
+// director saves a copy every minute, because a reboot empties that directory.
 type advertNumbers struct {
 	saved map[uint64]uint64 // before this director started
 	file  process.Numbers   // nil if adverts are not signed
 }
 
-// open returns the path of the file for the speaker, with the saved numbers. There is none if adverts are not signed.
+// open prepares the speaker's file with the saved numbers, and returns its path. The path is empty if adverts are not
+// signed.
 func (n *advertNumbers) open(runDir string, used bool) string {
 	if !used {
 		return ""

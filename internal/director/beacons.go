@@ -14,17 +14,17 @@ import (
 )
 
 // Two masters that do not hear each other may still both reach the gateway, which sends all clients to one of them. So
-// a director sends beacons through the gateway to each director that it misses. When the beacons of another director
-// stop, a master announces its addresses again. Beacons change no role, so they need no signature.
+// a director sends beacons through the gateway to each director whose messages are overdue. When the beacons of another
+// director stop, a master announces its addresses again. Beacons change no role, so they need no signature.
 
 const (
-	// overdueAfter is the time after its last message when a director is missed.
+	// overdueAfter is how long a director may be silent before its messages count as overdue.
 	overdueAfter = peer.Every * 3 / 2
 	// lostBeacons is how many beacons in a row may be lost.
 	lostBeacons = 2
 )
 
-// beacons owns the senders and the receivers of beacons. The key of its maps is the name of the node.
+// beacons owns the senders and the receivers of beacons. Its maps are keyed by node name.
 type beacons struct {
 	from  map[string]beaconSender
 	known map[string]location // the directors that were heard, also before a reboot; replaced as a whole
@@ -40,13 +40,13 @@ type location struct {
 // beaconSender is a director whose beacons arrive.
 type beaconSender struct {
 	location
-	routers     int       // of which it is master
-	first, last time.Time // of its beacons
+	routers     int       // how many routers it is master of
+	first, last time.Time // when its first and its last beacon arrived
 }
 
 func directorsPath(stateDir string) string { return filepath.Join(stateDir, "directors.json") }
 
-// hearBeacon records a beacon. The first one of a director is answered at once.
+// hearBeacon records a beacon. The first beacon from a director is answered at once.
 func (d *Director) hearBeacon(now time.Time, b peer.Beacon, from location) {
 	before, again := d.beacons.from[b.Node]
 	if !again {
@@ -59,7 +59,7 @@ func (d *Director) hearBeacon(now time.Time, b peer.Beacon, from location) {
 	if b.Routers < before.routers {
 		d.winClientsBack(now)
 	}
-	// A beacon names no routers, so it proves a split brain only if its sender is master of all.
+	// A beacon names no routers, so it proves a split brain only if its sender is master of all routers.
 	heard := slices.ContainsFunc(d.alive(now), func(p peer.Peer) bool { return p.Node == b.Node })
 	if heard || b.Routers < len(d.index().own) || d.beacons.known[b.Node] != from {
 		return
@@ -73,11 +73,11 @@ func (d *Director) hearBeacon(now time.Time, b peer.Beacon, from location) {
 
 // winClientsBack announces the addresses again, because another director may have had them.
 func (d *Director) winClientsBack(now time.Time) {
-	// Forged beacons must not cause announcements without a pause.
+	// Forged beacons must not cause continuous announcements.
 	d.reannounce(now, func(r desired.Role) bool { return now.Sub(r.Epoch) >= splitBrainQueryEvery })
 }
 
-// watchBeacons notices the directors whose beacons have stopped, and sends those of this node.
+// watchBeacons notices the directors whose beacons have stopped, and sends this node's beacons.
 func (d *Director) watchBeacons(now time.Time) {
 	own := peer.Beacon{Node: d.config.Node}
 	overdue := now.Add(-overdueAfter)
@@ -86,7 +86,7 @@ func (d *Director) watchBeacons(now time.Time) {
 			own.Routers++
 		}
 		if role.State == vrrp.Master && role.Reason == vrrp.ReasonMasterDown {
-			overdue = desired.Later(overdue, role.MasterSince) // the previous master may still be one
+			overdue = desired.Later(overdue, role.MasterSince) // the previous master might still be master
 		}
 	}
 	every := max(splitBrainQueryEvery, d.index().interval)
@@ -108,8 +108,8 @@ func (d *Director) watchBeacons(now time.Time) {
 	}
 }
 
-// missed returns the directors that need beacons: those without a message since overdue, or since their own beacons
-// began.
+// missed returns the directors that need beacons. A director needs them if it has sent no message since the time
+// overdue, or none since its own beacons began.
 func (b *beacons) missed(trusted []peer.Peer, overdue time.Time) map[location]bool {
 	missed := make(map[location]bool)
 	for _, l := range b.known {
@@ -127,8 +127,8 @@ func (b *beacons) missed(trusted []peer.Peer, overdue time.Time) map[location]bo
 	return missed
 }
 
-// rememberDirectors records where the other directors are. It forgets those that the configuration no longer names or,
-// if that has no names, those that another one has replaced.
+// rememberDirectors records where the other directors are. It forgets directors that the configuration no longer names.
+// If the configuration names no nodes, it forgets directors that another director has replaced.
 func (d *Director) rememberDirectors(trusted []peer.Peer) {
 	known, named := make(map[string]location), d.index().nodes
 	for node, l := range d.beacons.known {

@@ -22,8 +22,8 @@ const (
 	// helloBound is how long a starting director waits for the state of the speaker and the checker. If one
 	// does not answer in time, it is also just starting and has no state.
 	helloBound = 2 * time.Second
-	// olderBound replaces helloBound for a speaker that was running before the director. It may be master, and
-	// slow on a busy machine. If it hangs, the supervisor replaces it much earlier.
+	// olderBound replaces helloBound for a speaker that was running before the director. Such a speaker might be
+	// master, and might be slow on a busy machine. If it hangs, the supervisor replaces it much earlier.
 	olderBound = time.Minute
 )
 
@@ -101,8 +101,8 @@ func (d *Director) begin(ctx context.Context) error {
 }
 
 // awaitStates waits for the states of the speaker and the checker. If the speaker is already configured,
-// this director is the replacement of a previous one. If the speaker crashes during the wait, resume has
-// the roles that its successor must continue.
+// this director is the replacement of a previous one. If the speaker crashes during the wait, the result resume holds
+// the roles that the next speaker must continue.
 func (d *Director) awaitStates(ctx context.Context) (replacement bool, resume map[string]vrrp.Resume) {
 	began, bound := time.Now(), time.NewTimer(helloBound)
 	defer bound.Stop()

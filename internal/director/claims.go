@@ -11,7 +11,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/wake"
 )
 
-// handleClaims records a claim of one of our addresses by another station, and the claims queued behind it.
+// handleClaims records that another station has claimed one of our addresses. It also handles the claims queued behind
+// the first one.
 func (d *Director) handleClaims(first arp.Claim) {
 	now := time.Now()
 	handleBatch(first, d.claims, func(c arp.Claim) {
@@ -24,7 +25,7 @@ func (d *Director) handleClaims(first arp.Claim) {
 	d.roles.advance(now)
 }
 
-// listenForClaims starts to listen on each interface of the configuration, unless it does already.
+// listenForClaims starts to listen on each interface of the configuration, unless it already listens there.
 func (d *Director) listenForClaims() {
 	vips := make(map[netip.Addr]bool)
 	for _, address := range d.roles.effective(d.config).VIPs() {

@@ -48,7 +48,7 @@ func (d *Director) setAsideDamaged(consequence string, err error) bool {
 	return true
 }
 
-// clearSocketPath renames a file at the default path of the API's socket if it is not a socket. A file at
+// clearSocketPath renames the file at the API's default socket path if that file is not a socket. A file at
 // a configured path stays, because it may belong to another program.
 func (d *Director) clearSocketPath() {
 	path := filepath.Join(d.RunDir, control.SocketName)

@@ -49,8 +49,9 @@ type Options struct {
 	// Path is the configuration file, as the status shows it.
 	Path string
 	// Load reads and validates the configuration files. If files is not nil, it validates those instead, which come
-	// from another node. before is the running configuration, or nil at a start. A reload also refuses faults that
-	// before does not have. LoadTexts validates texts that were read earlier, with the values that the host had then.
+	// from another node. The argument before is the running configuration, or nil at a start. A reload also refuses
+	// faults that the running configuration does not have. LoadTexts validates texts that were read earlier, with the
+	// values that the host had then.
 	Load      func(before *config.Config, files []config.Text) (*config.Config, error)
 	LoadTexts func([]config.Text, config.HostValues) (*config.Config, error)
 	// Restarted is true if this director replaces one that died.
@@ -65,13 +66,14 @@ type Options struct {
 	Supervisor, Speaker, Checker process.Link
 	// Pulse gets the director's heartbeats; may be nil.
 	Pulse *process.Pulse
-	// Memory has the secrets of the running configuration for the next director. It is a file that exists only in
+	// Memory holds the secrets of the running configuration for the next director. It is a file that exists only in
 	// memory, or nil.
 	Memory *os.File
 	Host   apply.Host
 	// Peers carries the messages between directors; nil if there are no others.
 	Peers peer.Link
-	// Streams connects directors with the same keys, which Keys reads; nil if there are no others.
+	// Streams connects directors that have the same pair keys; nil if there are no other directors. Keys reads these
+	// keys.
 	Streams peer.Streams
 	Keys    func() ([]secret.Key, error)
 	// AdvertKeys reads the keys that sign VRRP adverts. It is called only if a virtual router needs them, and fails if there
@@ -91,9 +93,9 @@ type Options struct {
 	HowToOpen func(context.Context, ...firewall.Path) (string, error)
 	// Examine checks whether the installed program can replace the running one.
 	Examine func(context.Context) error
-	// Ready is called after the start and after each reload, Reloading before each reload.
+	// Ready is called after the start and after each reload. Reloading is called before each reload.
 	Ready, Reloading func()
-	Release          string // of the binary, for the status
+	Release          string // the version of the binary, for the status
 	Log              *slog.Logger
 }
 
@@ -127,7 +129,7 @@ type Director struct {
 	lastReload *control.ReloadResult
 	rollback   rollback
 	reread     string         // the stamp of the files that rereadFiles has read last
-	rereading  bool           // it reads them now
+	rereading  bool           // rereadFiles is reading the files now
 	unsaved    wake.LastError // why the running configuration is not saved
 
 	maintenance        *control.Maintenance // nil if this node may be master
@@ -151,17 +153,17 @@ type Director struct {
 	journal       *journal.Journal
 	web           webServer
 	socket        string // the path of the API's socket
-	readers       string // the last group that shared the API's socket, or empty
+	readers       string // the last group that was given access to the API socket, or empty
 	notifications notifications
 
 	children        process.Children
 	requests        requests
 	advertKeys      advertKeys
 	advertNumbers   advertNumbers
-	lastConfigureID uint64 // the status request that followed the latest configuration of the speaker
+	lastConfigureID uint64 // the ID of the status request sent after the speaker was last configured
 	speakerLost     error  // set once the link to the speaker is closed
 
-	claims    chan arp.Claim                      // of our addresses by other stations
+	claims    chan arp.Claim                      // other stations' claims on our addresses
 	listening map[string]bool                     // the interfaces on which claims are received
 	vips      atomic.Pointer[map[netip.Addr]bool] // the addresses whose claims matter; read by the listeners
 
@@ -217,7 +219,8 @@ func New(o Options) *Director {
 }
 
 // Run runs the director until ctx ends or orphaned is closed. Then the speaker hands over, and the director
-// removes the addresses and restores the original settings of the host. Each value from reload reloads the configuration.
+// removes the addresses and restores the original settings of the host. Each signal on the channel reload reloads the
+// configuration.
 func (d *Director) Run(ctx context.Context, orphaned <-chan struct{}, reload <-chan os.Signal) error {
 	if err := d.prepare(); err != nil {
 		return err
@@ -298,7 +301,7 @@ func (d *Director) prepare() error {
 	return nil
 }
 
-// shareSocket gives the API's socket to the group of the configuration, if that differs from the previous one.
+// shareSocket gives the configured group access to the API socket, if that group differs from the previous one.
 func (d *Director) shareSocket(before string) {
 	group := d.config.API.Group
 	if group == before {
@@ -310,8 +313,8 @@ func (d *Director) shareSocket(before string) {
 	d.readers = cmp.Or(group, d.readers)
 }
 
-// Readers implements control.Backend. It returns the last group even after that was removed from the configuration,
-// because its members may still be connected.
+// Readers implements control.Backend. It returns the last group even after the group was removed from the
+// configuration, because its members may still be connected.
 func (d *Director) Readers(ctx context.Context) (string, error) {
 	return fetch(ctx, d, func() string { return d.readers })
 }

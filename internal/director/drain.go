@@ -17,7 +17,7 @@ import (
 // drains owns the real servers that get no new connections and wait for the end of the open ones.
 type drains struct {
 	removed []desired.RemovedDest // draining servers that are no longer in the configuration
-	// services are the services whose connections countDraining counts. A value in wake starts the next
+	// services are the services whose connections countDraining counts. A value on the channel wake starts the next
 	// count.
 	services []ipvsctl.ServiceKey
 	wake     chan struct{}
@@ -134,8 +134,8 @@ func (s *served) update(pools map[ipvsctl.ServiceKey]desired.Pool) (keys []ipvsc
 	return keys
 }
 
-// count compares the active connections in the kernel with those at the last call. It reports whether they
-// have increased for the first time for any service.
+// count compares the number of active connections in the kernel with the number at the last call. It reports whether
+// any service shows its first increase.
 func (s *served) count(live ipvsctl.LiveTable) (found bool) {
 	for key, before := range s.active {
 		service, loaded := live.Find(key)

@@ -23,7 +23,7 @@ func (d *Director) finish() error {
 	defer cancel()
 	d.Pulse.Beat(process.Director, endBound)
 	d.roles.stop(time.Now())
-	d.sendToPeers(time.Now()) // otherwise they notice the end only by the silence
+	d.sendToPeers(time.Now()) // otherwise the peers notice the stop only from the silence
 	outcome, err := d.applier.Wait(ctx, d.update())
 	if err == nil && len(d.syncDaemons()) > 0 {
 		// Connections that the kernel has not sent yet would be lost with the daemon.
@@ -43,7 +43,7 @@ func (d *Director) restoreHost() error {
 	ctx, cancel := context.WithTimeout(context.Background(), kernelBound)
 	defer cancel()
 	if len(d.units) > 0 {
-		_ = d.DropRefusals(nil) // applyRefusals has logged why the kernel does not support it
+		_ = d.DropRefusals(nil) // applyRefusals has logged why the kernel does not support refusals
 	}
 	return errors.Join(d.applier.Restore(ctx), d.forgetLastConfig())
 }

@@ -171,7 +171,7 @@ var sharedKinds = []journal.Kind{
 	journal.KindIPVS, journal.KindDrift, journal.KindAddress, journal.KindRouting, journal.KindNotify,
 }
 
-// eventsOfOthers requests the events since a time from the other directors. They send the age of each
+// eventsOfOthers asks the other directors for their events since the given time. They send the age of each
 // event, so that their clocks do not matter.
 func (d *Director) eventsOfOthers(ctx context.Context, since time.Time) (all []control.OtherEvents) {
 	ctx, cancel := context.WithTimeout(ctx, othersBound)
@@ -199,7 +199,7 @@ func (d *Director) eventsOfOthers(ctx context.Context, since time.Time) (all []c
 	}
 }
 
-// eventsOf returns the events of another director, with times of this node's clock.
+// eventsOf returns the events of another director, with their times converted to this node's clock.
 func eventsOf(p peer.Peer) []journal.Event {
 	events := []journal.Event{}
 	for _, e := range p.Events {
@@ -211,8 +211,8 @@ func eventsOf(p peer.Peer) []journal.Event {
 	return events
 }
 
-// addEvents adds to a message the events that other directors have requested, and the request of
-// this node.
+// addEvents adds the events that other directors have requested to a message. It also adds this node's own request for
+// events.
 func (d *Director) addEvents(m *peer.Message, now time.Time) {
 	if since := d.peers.wants; !since.IsZero() {
 		m.Wants = min(max(now.Sub(since).Milliseconds(), 1), peer.MaxWants)

@@ -41,8 +41,8 @@ func (d *Director) preferredNode(v config.VRRP) string {
 	return desired.Favourite(v.Priorities)
 }
 
-// misplacedRouters returns the routers that a failback moves. This node hands over theirs, and takes back ours.
-// problems lists the routers that cannot move now.
+// misplacedRouters returns the routers that a failback moves. This node hands over the routers in the list theirs, and
+// takes back the routers in the list ours. The result problems lists the routers that cannot move now.
 func (d *Director) misplacedRouters(now time.Time) (theirs, ours []config.VRRP, problems []control.Handover) {
 	pair := d.pairNow(now).Believing()
 	for _, v := range d.index().routers {
@@ -66,7 +66,7 @@ func (d *Director) misplacedRouters(now time.Time) (theirs, ours []config.VRRP, 
 }
 
 // whyOutranked returns why another node would not take a router over: its trackers have reduced its priority below
-// the priority of this node. It returns an empty string if they have not, or if that is unknown.
+// the priority of this node. It returns an empty string if that is not the case, or if it is unknown.
 func (d *Director) whyOutranked(pair *status.Pair, v config.VRRP, node string) string {
 	ours := d.tracking.priorities[v.Name].Priority
 	for _, p := range pair.Peers {

@@ -12,7 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// ownFirewall has what the firewall of this host drops, by the name of the virtual router.
+// ownFirewall records which adverts this host's firewall drops, by virtual router name.
 type ownFirewall map[string]vrrp.Blocked
 
 // drops reports whether the firewall drops received or sent adverts of any router.
@@ -23,7 +23,7 @@ func (f ownFirewall) drops() (all vrrp.Blocked) {
 	return all
 }
 
-// recordBlocked records what the speaker reports, and adds an event if that is news.
+// recordBlocked records what the speaker reports, and adds an event if the state of the firewall has changed.
 func (d *Director) recordBlocked(b speaker.Blocked) {
 	before := d.firewall.drops()
 	d.firewall[b.Router] = b.Blocked
@@ -47,7 +47,7 @@ func (d *Director) recordBlocked(b speaker.Blocked) {
 }
 
 // openFirewall returns a command that makes the firewall of this host accept packets between directors
-// on these paths: sent packets if sent is true, and received ones otherwise.
+// on these paths. The command covers outgoing packets if the argument sent is true, and incoming packets otherwise.
 func (d *Director) openFirewall(ctx context.Context, paths []peer.Path, sent bool) (string, error) {
 	all := lists.Map(paths, func(p peer.Path) firewall.Path { return firewall.Path{Interface: p.Interface, IPv6: p.IPv6, Out: sent} })
 	return d.HowToOpen(ctx, all...)

@@ -10,14 +10,14 @@ import (
 )
 
 // follower makes something outside of the kernel follow the role of a virtual router: the addresses
-// of a cloud, or units of systemd.
+// of a cloud, or systemd units.
 type follower struct {
 	follow.Task
 	block config.VRRP
 	stop  context.CancelFunc // interrupts the running action
 }
 
-// followRoles starts the actions that are due for addresses of clouds and units of systemd.
+// followRoles starts the actions that are due for cloud addresses and systemd units.
 func (d *Director) followRoles(now time.Time) {
 	if d.roles.stale { // the host comes first
 		d.update()
@@ -28,14 +28,15 @@ func (d *Director) followRoles(now time.Time) {
 	d.followWithUnits(now)
 }
 
-// followAgain makes followRoles run again at a time, unless that has passed.
+// followAgain makes followRoles run again at the given time, unless that time has passed.
 func (d *Director) followAgain(at, now time.Time) {
 	if now.Before(at) {
 		d.due.follow = desired.Earlier(d.due.follow, at)
 	}
 }
 
-// since returns when a condition became true: at the time before if it already was, or now. It is zero if the condition is false.
+// since returns the time at which a condition became true, or zero if the condition is false. The argument before is
+// the previous result.
 func since(before time.Time, condition bool, now time.Time) time.Time {
 	switch {
 	case !condition:
@@ -46,9 +47,9 @@ func since(before time.Time, condition bool, now time.Time) time.Time {
 	return before
 }
 
-// act runs the action of a follower in the background if one is due. Then it calls ended on the loop; before is the task
-// without the result of the action. An action that reaches the goal Here waits until the host is in its desired state, because
-// clients may connect as soon as it has ended.
+// act runs the action of a follower in the background if one is due. Then it calls the function ended on the loop, and
+// passes the task as it was before the result was recorded. An action towards the goal follow.Here first waits until
+// the host is in its desired state, because clients might connect as soon as the action has ended.
 func (d *Director) act(f *follower, now time.Time, run func(context.Context, follow.Action) (problem string, lost bool), ended func(before follow.Task, lost bool)) {
 	action := f.Next(now)
 	if action == follow.None {

@@ -37,8 +37,9 @@ func (d *Director) Failover(ctx context.Context, request control.FailoverRequest
 	})
 }
 
-// moveRouters handles a request of an operator, and reports its result. choose returns the routers that this node hands over,
-// and those that it takes back. e is the event if all of them have moved.
+// moveRouters handles a request of an operator, and reports its result. The function choose returns the routers that
+// this node hands over, and the routers that it takes back. The argument e is the event to record if all routers have
+// moved.
 func (d *Director) moveRouters(ctx context.Context, e journal.Event, choose func(*control.FailoverResult) (theirs, ours []config.VRRP, err error)) (control.FailoverResult, error) {
 	result := control.FailoverResult{By: control.CallerOf(ctx), Handovers: []control.Handover{}}
 	done, err := takeTurn(ctx, d.operations, "operation")
@@ -75,7 +76,7 @@ func (d *Director) moveRouters(ctx context.Context, e journal.Event, choose func
 	return result, err
 }
 
-// doUnlessStopping is try, but fails if the node is stopping.
+// doUnlessStopping works like the method try, but fails if the node is stopping.
 func (d *Director) doUnlessStopping(ctx context.Context, f func() error) error {
 	return d.try(ctx, func() error {
 		if d.stopping {
@@ -85,8 +86,8 @@ func (d *Director) doUnlessStopping(ctx context.Context, f func() error) error {
 	})
 }
 
-// mastersToHandOver returns the routers of which this node is master, all of them or those with the given names. If
-// they cannot be handed over, it returns the reason.
+// mastersToHandOver returns the routers for which this node is master. If any names are given, it returns only those
+// routers. If they cannot be handed over, it returns the reason.
 func (d *Director) mastersToHandOver(names []string) (masters []config.VRRP, refused string, err error) {
 	x, wanted := d.index(), make(map[string]bool)
 	for _, name := range names {
@@ -115,7 +116,8 @@ func namesOf(routers []config.VRRP) []string {
 	return lists.Map(routers, func(v config.VRRP) string { return v.Name })
 }
 
-// withSuccessor returns the routers that another node may be able to take over, and the problems of the others.
+// withSuccessor returns the routers that another node might be able to take over, and a problem for each remaining
+// router.
 func (d *Director) withSuccessor(routers []config.VRRP) (ready []config.VRRP, problems []control.Handover) {
 	pair, problems := d.pairNow(time.Now()).Believing(), []control.Handover{}
 	for _, v := range routers {
@@ -129,8 +131,8 @@ func (d *Director) withSuccessor(routers []config.VRRP) (ready []config.VRRP, pr
 	return ready, problems
 }
 
-// whyNoSuccessor returns why none of the given nodes can take a router over, according to their own reports. It is empty
-// if one of them may be able to.
+// whyNoSuccessor returns why none of the given nodes can take a router over, according to their own reports. The result
+// is empty if any of the nodes might be able to take over.
 func whyNoSuccessor(pair *status.Pair, v config.VRRP, nodes ...string) string {
 	var all []string
 	for _, node := range nodes {
@@ -186,8 +188,9 @@ func (d *Director) handOver(ctx context.Context, routers []config.VRRP) ([]contr
 	return problems, nil
 }
 
-// moveRoles sends the speaker a request to move routers. It waits until moved returns true for the role of each one, at
-// most for bound, and then until the host has its desired state. times has the time at which each router moved.
+// moveRoles sends the speaker a request to move routers. It waits until the function moved returns true for the role of
+// each router, and then until the host is in its desired state. The argument bound limits the wait. The result times
+// maps each router to the time at which it moved.
 func (d *Director) moveRoles(
 	ctx context.Context, request string, routers []config.VRRP, bound time.Duration, moved func(desired.Role) bool,
 ) (times map[string]time.Time, roles map[string]desired.Role, err error) {
@@ -212,7 +215,7 @@ func (d *Director) moveRoles(
 	return times, roles, err
 }
 
-// handoverEnded reports whether a handover that began at a time has ended, with or without success.
+// handoverEnded reports whether a handover that began at the given time has ended, with or without success.
 func handoverEnded(r desired.Role, began time.Time) bool {
 	releasing := r.State == vrrp.Backup && r.Release.Pending // until the successor has announced the addresses
 	return !r.Since.Before(began) && r.State != vrrp.Leaving && !releasing
@@ -234,8 +237,8 @@ func whyNotHandedOver(v config.VRRP, r desired.Role, present []netif.PresentAddr
 	return ""
 }
 
-// whyNotAnnounced returns an empty string if another host has announced the addresses of a router since a time, or
-// answers for them.
+// whyNotAnnounced returns a problem if no other host serves the addresses of a router. The result is empty if another
+// host has announced the addresses since the given time, or answers for them.
 func (d *Director) whyNotAnnounced(ctx context.Context, v config.VRRP, since time.Time) string {
 	if announced, err := fetch(ctx, d, func() time.Time { return d.roles.announced(&v, time.Now()) }); err != nil || !announced.Before(since) {
 		return ""

@@ -17,7 +17,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/wake"
 )
 
-// health owns the verdicts of all health checks. The key of its maps is the ID of the check's target.
+// health owns the verdicts of all health checks. Its maps are keyed by target ID.
 type health struct {
 	verdicts map[string]healthcheck.Verdict
 	changes  uint64               // number of changed verdicts so far
@@ -119,7 +119,7 @@ const (
 	cacheAgain = time.Minute
 	// cacheShare limits the time spent on saving to 1/cacheShare of all time.
 	cacheShare = 50
-	// cacheLimit is the greatest age of verdicts with which a node may start.
+	// cacheLimit is the maximum age of saved verdicts that a starting node still uses.
 	cacheLimit = 10 * time.Minute
 )
 
@@ -128,9 +128,9 @@ const (
 type healthCache struct {
 	At     time.Time                      `json:"at"`
 	Health map[string]healthcheck.Verdict `json:"health"`
-	// Proven has the trackers that have ever been up; see tracking.proven.
+	// Proven holds the trackers that have ever been up; see tracking.proven.
 	Proven map[string]bool `json:"proven,omitempty"`
-	// Adverts has the sequence numbers of signed adverts, see process.Numbers.
+	// Adverts holds the sequence numbers of signed adverts; see process.Numbers.
 	Adverts map[uint64]uint64 `json:"adverts,omitempty"`
 }
 
@@ -138,8 +138,9 @@ func healthCachePath(stateDir string) string { return filepath.Join(stateDir, "h
 
 // loadHealth loads the sequence numbers of signed adverts, and which trackers have ever been up. If the node was
 // restarted within cacheLimit, it also loads the verdicts of the real servers, unless the checker has already sent
-// newer ones. They are marked as Known until the first check. Verdicts of trackers are not loaded, because after a
-// reboot a server on this host may not be ready yet. If the disk does not respond, all real servers are unknown.
+// newer ones. The loaded verdicts are marked as Known until the first check. Verdicts of trackers are not loaded,
+// because after a reboot a server on this host may not be ready yet. If the disk does not respond, all real servers are
+// unknown.
 func (d *Director) loadHealth(restarted bool) {
 	var found healthCache
 	d.setAsideDamaged("until the first checks it is unknown which real servers are up, and which trackers have ever been up", loadState(d, healthCachePath(d.StateDir), &found))
@@ -159,7 +160,7 @@ func (d *Director) loadHealth(restarted bool) {
 // saveHealth saves the verdicts regularly until ctx ends.
 func (d *Director) saveHealth(ctx context.Context) {
 	var saved time.Time
-	var changes uint64 // health.changes when they were saved
+	var changes uint64 // the value of health.changes at the last save
 	var last wake.LastError
 	for pause := cacheEvery; wake.After(ctx, pause) == nil; {
 		pause = cacheEvery

@@ -13,12 +13,12 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// index holds values derived from a configuration that many events need. Otherwise a takeover of
+// index caches values that are derived from a configuration and are needed for many events. Otherwise a takeover of
 // a thousand virtual routers would derive all of them a thousand times. Callers must not change the values.
 type index struct {
 	of      *config.Config
 	routers []config.VRRP           // Config.Routers
-	byName  map[string]int          // in routers
+	byName  map[string]int          // positions in the slice routers
 	byBlock map[string][]string     // names of routers
 	own     []vrrp.RouterConfig     // desired.Routers
 	holders map[netip.Addr][]string // names of routers by virtual address
@@ -27,11 +27,11 @@ type index struct {
 	paths   []peer.Path             // to the other directors
 	nodes   []string                // Config.Nodes
 	sysctls []netif.Sysctl          // desired.Sysctls
-	// elsewhere has the addresses of each block that are not on its own interface.
+	// elsewhere maps each block to those of its addresses that are not on the block's own interface.
 	elsewhere  map[string][]netif.Address
 	schedulers []string      // of all services, sorted
 	enforces   bool          // a router accepts only signed adverts
-	interval   time.Duration // the shortest one in own; zero if that is empty
+	interval   time.Duration // the shortest advert interval in the slice own; zero if own is empty
 }
 
 func newIndex(c *config.Config) *index {
@@ -80,7 +80,7 @@ func (x *index) router(name string) *config.VRRP {
 	return nil
 }
 
-// holds reports whether a master of a block has an address.
+// holds reports whether an address is among those that the master of a block holds.
 func (x *index) holds(block string, a netif.Address) bool {
 	return slices.ContainsFunc(x.byBlock[block], func(name string) bool {
 		return slices.Contains(desired.HeldAddresses(*x.router(name)), a)

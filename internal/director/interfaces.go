@@ -12,12 +12,12 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// links has the state of the interfaces of this host.
+// links holds the state of the interfaces of this host.
 type links struct {
-	up     map[string]bool  // an interface is missing while its state is unknown
+	up     map[string]bool  // an interface has no entry while its state is unknown
 	exist  map[string]bool  // every interface that the watcher has reported
 	synced bool             // the watcher has reported all interfaces
-	events chan netif.Event // that the loop has not handled yet
+	events chan netif.Event // the events that the loop has not handled yet
 }
 
 // changedLink is the change of an interface.
@@ -27,8 +27,8 @@ type changedLink struct {
 	renewed bool            // sockets and daemons that are bound to it may need a restart
 }
 
-// event handles an event in the goroutine of the watcher. If the queue is full, the watcher waits. It reads the state of all
-// interfaces again after the kernel has dropped events.
+// event handles an event in the goroutine of the watcher. If the queue is full, the watcher waits. If the kernel then
+// drops events, the watcher reads the state of all interfaces again.
 func (d *Director) event(e netif.Event) {
 	if e.Link.Virtual && (e.Kind == netif.LinkDown || e.Kind == netif.LinkGone) {
 		d.applier.Kick()
@@ -47,8 +47,9 @@ func (d *Director) event(e netif.Event) {
 	}
 }
 
-// handleLinkEvents handles an event and those that wait behind it. Only the latest state of each interface counts. LinkNew does
-// not change it, because it does not contain that, and a wrong guess could cost this node a role.
+// handleLinkEvents handles an event and those that wait behind it. Only the latest state of each interface counts. A
+// LinkNew event does not contain the state, so it leaves the state unchanged: a wrong guess could cost this node a
+// role.
 func (d *Director) handleLinkEvents(first netif.Event) {
 	latest, synced := make(map[string]changedLink), false
 	handleBatch(first, d.links.events, func(e netif.Event) {
@@ -123,13 +124,13 @@ func (d *Director) recordExistence(name string, exists bool) (used bool) {
 }
 
 // renew makes the speaker and the sync daemon notice that an interface or its addresses have changed,
-// because their sockets are bound to these. The host has already notified the announcer.
+// because their sockets are bound to the interface and its addresses. The host has already notified the announcer.
 func (d *Director) renew(name string) {
 	if up, known := d.links.up[name]; known && d.configured(name) {
 		d.sendLinkState(name, up) // the speaker checks its sockets and source addresses
 	}
-	// The events before links.synced describe the interfaces as they were at the start of this process. The
-	// daemons already run on those.
+	// The events before links.synced describe the interfaces as they were at the start of this process. The sync
+	// daemons already run on those interfaces.
 	if s := d.config.Sync; s != nil && s.Interface == name && d.links.synced {
 		d.applier.RestartSync()
 	}

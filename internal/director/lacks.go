@@ -25,17 +25,18 @@ const (
 	// lackIntervals is how many advertisement intervals a lack has to last before it changes the priority. A
 	// backup waits as long for a silent master.
 	lackIntervals = 3
-	// retryEvery is how often a master finds out whether it still lacks something. The applier tries as often.
+	// retryEvery is how often a master finds out whether it still lacks something. The applier retries at the same
+	// rate.
 	retryEvery = time.Second
 )
 
-// lacks has what this host lacks to serve each virtual router, such as an interface or a kernel
-// module, by the name of the block. After a while, the virtual router becomes a last resort: this
-// node is its master only if no complete node can be; see track.Lack.
+// lacks records what this host lacks to serve each virtual router, such as an interface or a kernel module. It is keyed
+// by block name. If a lack persists, the virtual router becomes a last resort: this node is its master only if no node
+// without a lack can be master; see track.Lack.
 type lacks map[string]*track.LackRecord
 
-// updateLacks compares the needs of all virtual routers with the host. It returns when the priorities change even
-// without an event; zero for never.
+// updateLacks compares the needs of all virtual routers with the host. It returns the time at which the priorities
+// change even without an event. Zero means never.
 func (d *Director) updateLacks(now time.Time) (next time.Time) {
 	outcome, changed := d.applier.Outcome(), false
 	for i := range d.config.VRRP {
@@ -105,7 +106,7 @@ func (d *Director) findLack(v *config.VRRP, outcome *apply.Outcome) track.Lack {
 	}
 	balances := func(s config.Service) bool { return s.VRRP == v.Name }
 	if _, refused := errors.AsType[*netif.SysctlError](outcome.SysctlErr); refused && (v.VMAC || slices.ContainsFunc(d.config.Services, balances)) {
-		return track.Lack{What: "cannot set kernel parameters", Minor: true} // a problem in the status has the error
+		return track.Lack{What: "cannot set kernel parameters", Minor: true} // the status shows the error as a problem
 	}
 	return track.Lack{}
 }
@@ -157,7 +158,7 @@ func (d *Director) knowsHost(outcome *apply.Outcome) bool {
 	return d.links.synced && !outcome.At.IsZero()
 }
 
-// roleOf returns the role of a block. Its routers of both families have the same one.
+// roleOf returns the role of a block. The block's IPv4 and IPv6 routers have the same role.
 func (d *Director) roleOf(v *config.VRRP) desired.Role {
 	return d.roles.of[config.RouterName(v.Name, v.Six())]
 }
@@ -172,8 +173,8 @@ func (d *Director) lackOf(v config.VRRP) string {
 	return ""
 }
 
-// tryAgain forgets that attempts to serve have failed, because an interface or the configuration has
-// changed. It also forgets virtual routers that are no longer configured.
+// tryAgain forgets failed attempts to serve. It is called when an interface or the configuration has changed. It also
+// forgets virtual routers that are no longer configured.
 func (l lacks) tryAgain(c *config.Config) {
 	for name, record := range l {
 		record.Tried = false

@@ -14,9 +14,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/statefile"
 )
 
-// lastConfig has the running configuration, and the previous one for a rollback. A director saves both in one file, for
-// the director that replaces it after a crash, and the secrets in Options.Memory. Older versions read only the first two
-// parts of the file:
+// lastConfig holds the running configuration, and the previous one for a rollback. A director saves both in one file,
+// for the director that replaces it after a crash. It saves the secrets in Options.Memory. Older versions read only the
+// first two parts of the file:
 //
 //   - the name and size of each text of the running configuration, as a line of JSON
 //   - these texts
@@ -128,7 +128,7 @@ func (l lastConfig) save(path string) error {
 func (d *Director) lastConfigPath() string { return filepath.Join(d.RunDir, "in-force") }
 
 // Versions up to 1dde6dd kept the previous configuration in further files. They are read after an
-// upgrade, and removed as soon as in-force has everything.
+// upgrade, and removed as soon as the file "in-force" contains everything.
 const (
 	oldRollback = "undo.json"        // until and rolled_back
 	oldPrevious = "previous"         // the previous configuration
@@ -196,7 +196,7 @@ func (d *Director) remember() error {
 func (d *Director) save(last lastConfig) error {
 	err := last.save(d.lastConfigPath())
 	if len(last.host.Secrets) == 0 {
-		last.secrets = nil // earlier versions can run this configuration, and hooks would inherit the memory from them
+		last.secrets = nil // an earlier version can run this configuration, and its hooks would inherit Options.Memory
 	}
 	if err == nil && d.Memory != nil {
 		err = secret.Save(d.Memory, last.host.Secrets, last.secrets)
