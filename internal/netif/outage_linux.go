@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxOutage limits the saved routes. An interface with more has a routing daemon, which
-// restores them.
+// maxOutage limits the number of saved routes. If an interface has more routes, a routing daemon manages and restores
+// them.
 const maxOutage = 10000
 
 // nexthopObject is RTA_NH_ID of the kernel.
@@ -65,7 +65,7 @@ func NewOutage(ctx context.Context, ifname string) (Outage, error) {
 			if binary.NativeEndian.Uint32(m[flags:])&unix.RTM_F_CLONED != 0 || !leadsTo(m[unix.SizeofRtMsg:], on) {
 				continue
 			}
-			// The kernel removes the nexthop object too, which another program added.
+			// The kernel also removes the nexthop object that another program added.
 			if slices.ContainsFunc(attributesOf(m[unix.SizeofRtMsg:]), func(a syscall.NetlinkRouteAttr) bool { return a.Attr.Type == nexthopObject }) {
 				return o, fmt.Errorf("a route through %s uses a nexthop object (ip nexthop show), which haldir cannot restore", ifname)
 			}
@@ -139,8 +139,8 @@ func (o Outage) End() error {
 	return nil
 }
 
-// putBack adds addresses or routes. It retries failed ones while others succeed, because a
-// route may need the one to its gateway first.
+// putBack adds addresses or routes. It retries the failures as long as each round makes progress, because a route can
+// depend on the route to its gateway.
 func putBack(kind int, messages [][]byte) error {
 	for len(messages) > 0 {
 		var left [][]byte

@@ -11,7 +11,7 @@ type Connection struct {
 	Local, Remote netip.AddrPort
 }
 
-// GUEPort returns a UDP port that receives GUE, with the unspecified address of its family.
+// GUEPort combines a UDP port that receives GUE with the unspecified address: :: if six is set, or else 0.0.0.0.
 func GUEPort(port uint16, six bool) netip.AddrPort {
 	if six {
 		return netip.AddrPortFrom(netip.IPv6Unspecified(), port)

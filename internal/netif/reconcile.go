@@ -17,18 +17,18 @@ import (
 const (
 	// reconcileRounds limits the attempts while other programs change addresses too.
 	reconcileRounds = 3
-	// maxReadingAge is the maximum age of a reading that a Change may start with. Reading
-	// again would take a third of a takeover, while clients wait.
+	// maxReadingAge is the maximum age of an earlier reading of the addresses that a Change can reuse. A new reading
+	// would take a third of the takeover time, while clients wait.
 	maxReadingAge = 20 * time.Millisecond
 	// addBatch is how many addresses one call of Add adds.
 	addBatch = 100
 )
 
-// Reconcile adds the desired addresses and removes our other ones. It uses but does not change
-// addresses of other programs. It adds before it removes. It can be repeated at any time.
+// Reconcile adds the desired addresses and removes those of our addresses that are not desired. It uses but does not
+// change addresses of other programs. It adds before it removes. It can be repeated at any time.
 //
-// A failure of one address does not affect the others and is in Failed. The error is for a
-// failure to change or read the addresses at all. Then the result is incomplete.
+// A failure of one address does not affect the others and is listed in Failed. An error means that the addresses could
+// not be changed or read at all. The result is then incomplete.
 func (a *Addresses) Reconcile(ctx context.Context, desired []Address) (AddressResult, error) {
 	c, err := a.Begin(ctx, desired)
 	c.addFirst = true
@@ -41,15 +41,15 @@ func (a *Addresses) Reconcile(ctx context.Context, desired []Address) (AddressRe
 	return c.Finish(ctx)
 }
 
-// Change is a Reconcile in steps, so that the caller can do other work between them: Remove,
-// Add until it returns none, and Finish.
+// Change is a Reconcile in steps, so that the caller can do other work between them. Call Remove, then Add until it
+// returns no addresses, then Finish.
 type Change struct {
 	addresses *Addresses
 	desired   []Address
 	addFirst  bool // add addresses before removing others
 
 	table   addressTable
-	readAt  time.Time // the time of table
+	readAt  time.Time // when table was read
 	reused  bool      // table is from an earlier Change
 	plan    addressPlan
 	missing []Address // for the next calls of Add
@@ -99,7 +99,7 @@ func (c *Change) Finish(ctx context.Context) (AddressResult, error) {
 	round := 1
 	if c.reused {
 		round = 0
-		clear(c.failed) // they may be due to the old reading
+		clear(c.failed) // the old reading might have caused the failures
 	}
 	for done := !c.reused && c.plan.empty(); !done; round++ {
 		if err := c.read(ctx); err != nil {
@@ -181,8 +181,8 @@ func (c *Change) Remove(ctx context.Context) error {
 	return nil
 }
 
-// removeOne removes an address. The kernel would remove its secondary addresses too; those in kept
-// stay.
+// removeOne removes an address. The kernel would remove its secondary addresses too, so removeOne preserves the ones
+// that the argument kept lists.
 func (c *Change) removeOne(held heldAddress, kept []heldAddress) (err error) {
 	if len(kept) > 0 {
 		undo, refusal := c.addresses.kernel.promote(held.Interface)
@@ -193,7 +193,7 @@ func (c *Change) removeOne(held heldAddress, kept []heldAddress) (err error) {
 		case foreign >= 0:
 			return fmt.Errorf("the kernel would remove %s with it: %w", kept[foreign].Prefix, refusal)
 		default:
-			// All of them are ours, so the next round adds them again.
+			// All these secondary addresses are ours, so the next round adds them again.
 		}
 	}
 	return unlessGone(c.addresses.kernel.remove(held), syscall.EADDRNOTAVAIL)

@@ -14,9 +14,9 @@ import (
 // RedirectTable is the name of the nftables tables for redirects.
 const RedirectTable = "haldir_realserver"
 
-// Redirect makes this host accept packets for an address that it lacks. It sends them to a
-// port of the address of the receiving interface, and replies have the original address as
-// their source. It has no effect while that interface has the address.
+// Redirect makes this host accept packets for an address that it lacks. The packets go to a port at the receiving
+// interface's own address. Replies use the original address as their source. A redirect has no effect while the
+// receiving interface holds the original address.
 type Redirect struct {
 	Protocol string     `json:"protocol"` // tcp, udp or sctp
 	Address  netip.Addr `json:"address"`
@@ -38,8 +38,8 @@ func (r Redirect) Compare(other Redirect) int {
 // Redirects are the redirects in the kernel.
 type Redirects = Rules[Redirect]
 
-// redirectTables are the tables for redirects: one of family inet, or one each of families ip
-// and ip6 before Linux 5.2, which cannot redirect in family inet.
+// redirectTables are the tables for redirects: normally a single inet table. Linux before 5.2 cannot redirect in the
+// inet family, so it gets an ip table and an ip6 table instead.
 type redirectTables struct{ inet, ip, ip6 ruleTable[Redirect] }
 
 // ReadRedirects reads the tables. A kernel without nf_tables has none.

@@ -46,7 +46,7 @@ func redirectExprs(r Redirect) ([]expr.Any, error) {
 	}), nil
 }
 
-// redirectOf decodes such a rule.
+// redirectOf decodes a rule that redirectExprs built.
 func redirectOf(exprs []expr.Any) Redirect {
 	r := Redirect{Address: addressAt(exprs, 3), Port: numberAt(exprs, 7), To: numberAt(exprs, 10)}
 	for name, number := range redirectProtocols {

@@ -49,7 +49,8 @@ func DefaultRoutes(ctx context.Context) ([]Route, error) {
 	return routes, nil
 }
 
-// prefixOf converts a network, and returns the zero value for nil. The library has 16 bytes for 0.0.0.0/0.
+// prefixOf converts a network, and returns the zero value for nil. The netlink library uses a 16-byte address for
+// 0.0.0.0/0.
 func prefixOf(n *net.IPNet) netip.Prefix {
 	if n == nil {
 		return netip.Prefix{}
@@ -62,8 +63,8 @@ func prefixOf(n *net.IPNet) netip.Prefix {
 	return netip.PrefixFrom(addr, bits)
 }
 
-// RouteTo returns the route that the kernel would use for packets to dst, from source if that
-// is valid. It returns an error if there is none.
+// RouteTo returns the route that the kernel would use for packets to dst, from the address source unless that is the
+// zero value. It returns an error if there is no route.
 func RouteTo(ctx context.Context, dst, source netip.Addr) (Route, error) {
 	names, err := linkNames(ctx)
 	if err != nil {
@@ -111,9 +112,8 @@ func (RealServer) ReplyWays(ctx context.Context, from netip.Addr) ([]Route, erro
 	return ways, nil
 }
 
-// someClients returns addresses that represent all clients. No network has them, because RFC
-// 2544 and RFC 5180 reserve them for benchmarks. There are several, to find more than one next
-// hop of a route.
+// someClients returns addresses that represent all clients. No network uses them, because RFC 2544 and RFC 5180 reserve
+// them for benchmarks. It returns several, so that lookups can find the different next hops of a multipath route.
 func someClients(six bool) []netip.Addr {
 	var all []netip.Addr
 	for i := range byte(8) {

@@ -9,13 +9,13 @@ type Rule[T any] interface {
 	String() string
 }
 
-// Rules is the content of one of our nftables tables, each of which has rules of one type.
+// Rules is the content of one of our nftables tables. Each table holds rules of one type.
 type Rules[T Rule[T]] struct {
 	// Present means that the table exists.
 	Present bool
 	// Rules are the active rules, sorted.
 	Rules []T
-	// Strange counts unknown rules, and chains and rules that are not active.
+	// Strange counts the unknown rules, the inactive chains, and the rules in those chains.
 	Strange int
 }
 

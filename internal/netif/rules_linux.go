@@ -14,8 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/nft"
 )
 
-// ruleTable describes one of our nftables tables, which has one chain, and encodes and decodes
-// its rules.
+// ruleTable describes one of our nftables tables, and how to encode and decode its rules. The table has one chain.
 type ruleTable[T Rule[T]] struct {
 	family   nftables.TableFamily
 	name     string
@@ -24,9 +23,10 @@ type ruleTable[T Rule[T]] struct {
 	hook     *nftables.ChainHook
 	priority *nftables.ChainPriority
 	exprs    func(T) ([]expr.Any, error)
-	// parse reads the values from the positions at which exprs puts them. It accepts any rule, see decode.
+	// parse reads the values from the positions at which the function exprs puts them. It accepts any rule; decode
+	// checks the result.
 	parse func([]expr.Any) T
-	// feature and modules are for the error if the kernel does not support the rules.
+	// The fields feature and modules appear in the error message if the kernel does not support the rules.
 	feature, modules string
 }
 
@@ -84,14 +84,13 @@ func (t ruleTable[T]) dump(conn *nftables.Conn) (Rules[T], error) {
 	return found, nil
 }
 
-// active reports whether a chain has the name, type, hook and priority of ours.
+// active reports whether a chain has the same name, type, hook and priority as our chain.
 func (t ruleTable[T]) active(c *nftables.Chain) bool {
 	return c.Name == t.chain && c.Type == t.kind && c.Hooknum != nil && *c.Hooknum == *t.hook &&
 		c.Priority != nil && *c.Priority == *t.priority
 }
 
-// decode decodes a rule. It returns false unless haldir would encode the result in the same
-// way.
+// decode decodes a rule. It returns false unless encoding the result gives the same expressions again.
 func (t ruleTable[T]) decode(exprs []expr.Any) (T, bool) {
 	r := t.parse(exprs)
 	want, err := t.exprs(r)

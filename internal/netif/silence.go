@@ -6,12 +6,12 @@ import (
 	"net/netip"
 )
 
-// SilenceTable is the name of the nftables table of family arp with the silences.
+// SilenceTable is the name of the nftables table that holds the silences. Its family is arp.
 const SilenceTable = "haldir_realserver"
 
-// Silence drops the ARP packets of the kernel with an address as their sender, whatever
-// arp_ignore and arp_announce are, and whichever interface has the address. It does not affect
-// packet sockets.
+// Silence is a rule that drops the kernel's outgoing ARP packets if their sender is the given address. It works
+// regardless of arp_ignore and arp_announce, and of the interface that holds the address. It does not affect packet
+// sockets.
 type Silence struct {
 	Address netip.Addr `json:"address"` // IPv4
 }
@@ -29,8 +29,8 @@ func (RealServer) ReadSilences(ctx context.Context) (Silences, error) {
 	return silenceTable().read(ctx)
 }
 
-// SetSilences replaces the table in one transaction, or removes it if want is empty. It returns
-// an *UnsupportedError if the kernel has no rules for ARP.
+// SetSilences replaces the table in one transaction, or removes it if the list want is empty. It returns an
+// *UnsupportedError if the kernel does not support ARP rules.
 func (RealServer) SetSilences(ctx context.Context, want []Silence) error {
 	return silenceTable().set(ctx, want)
 }

@@ -23,8 +23,8 @@ func silenceTable() ruleTable[Silence] {
 // arpOutput is NF_ARP_OUT.
 var arpOutput = nftables.ChainHookRef(1)
 
-// CanSilence reports whether the kernel has rules for ARP. It tests that with a transaction
-// that adds and deletes a table.
+// CanSilence reports whether the kernel supports ARP rules. It tests that with a transaction that adds and deletes a
+// table.
 func (RealServer) CanSilence() (bool, error) {
 	conn, err := nft.New()
 	if err != nil {
@@ -54,5 +54,5 @@ func silenceExprs(s Silence) ([]expr.Any, error) {
 		[]expr.Any{&expr.Verdict{Kind: expr.VerdictDrop}}), nil
 }
 
-// silenceOf decodes such a rule.
+// silenceOf decodes a rule that silenceExprs built.
 func silenceOf(exprs []expr.Any) Silence { return Silence{addressAt(exprs, 3)} }

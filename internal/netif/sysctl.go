@@ -11,8 +11,8 @@ import (
 	"syscall"
 )
 
-// sysctlRoot is the directory of the sysctls. Those below net belong to the network namespace
-// of the thread that opens them.
+// sysctlRoot is the directory of the sysctls. The sysctls below net/ belong to the network namespace of the thread that
+// opens them.
 const sysctlRoot = "/proc/sys"
 
 // Sysctl is a kernel parameter and a value for it.
@@ -61,7 +61,7 @@ func sysctlFile(path string) (string, error) {
 	return filepath.Join(sysctlRoot, filepath.FromSlash(path)), nil
 }
 
-// explainSysctl replaces the name of the file with an explanation of the error.
+// explainSysctl removes the file name from an error and adds an explanation.
 func explainSysctl(err error) error {
 	if known, ok := errors.AsType[*fs.PathError](err); ok {
 		err = known.Err

@@ -33,20 +33,20 @@ type SysctlRestore struct {
 	Left     []SysctlLeft
 }
 
-// ApplySysctls sets the sysctls of want and verifies them. It restores those that an earlier
-// call with the same record set and want lacks. The record is a file in an existing directory
-// that a reboot clears, such as one below /run.
+// ApplySysctls sets the sysctls in the list want and verifies them. If an earlier call with the same record set a
+// sysctl that is no longer in the list, ApplySysctls restores it. The record is a file in an existing directory that a
+// reboot clears, such as one below /run.
 //
 // It saves all previous values to disk before the first change, and never replaces a saved
 // value. So it can be repeated at any time, even after a crash in the middle.
 //
 // It ignores sysctls of missing interfaces. Repeat the call when the interface exists.
 //
-// With Forwarding6 it also keeps Router Advertisements working on every interface. It keeps a
-// value that has a stronger effect than the wanted one.
+// If the list contains Forwarding6, ApplySysctls also keeps Router Advertisements working on every interface. It keeps
+// an existing value that has a stronger effect than the wanted one.
 //
-// If a sysctl in want cannot be read, or the record is damaged or cannot be written, it changes
-// nothing. If one cannot be set, it still sets the others.
+// ApplySysctls changes nothing if a wanted sysctl cannot be read, or if the record is damaged or cannot be written. If
+// one sysctl cannot be set, the others are still set.
 func ApplySysctls(record string, want []Sysctl) ([]SysctlChange, error) {
 	unlock, err := lockDirectory(path.Dir(record))
 	if err != nil {
@@ -60,10 +60,9 @@ func ApplySysctls(record string, want []Sysctl) ([]SysctlChange, error) {
 	return changes, nil
 }
 
-// RestoreSysctls restores the values before the first ApplySysctls, in reverse order, and
-// removes the record. Without a record it does nothing. It keeps and returns values that
-// another program changed. If it cannot restore a value, it keeps the record, so that the call
-// can be repeated.
+// RestoreSysctls restores the values from before the first ApplySysctls, in reverse order, and removes the record.
+// Without a record it does nothing. It leaves values alone that another program changed, and lists them in the result.
+// If it cannot restore a value, it keeps the record, so that the call can be repeated.
 func RestoreSysctls(record string) (SysctlRestore, error) {
 	unlock, err := lockDirectory(path.Dir(record))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -80,7 +79,8 @@ func RestoreSysctls(record string) (SysctlRestore, error) {
 	return result, nil
 }
 
-// undoSystem is the access of undo to the system. Tests simulate a crash between any two calls.
+// undoSystem is the interface through which the type undo accesses the system. Tests simulate a crash between any two
+// calls.
 type undoSystem interface {
 	boot() (string, error)
 	readSysctl(path string) (string, error)
@@ -88,7 +88,7 @@ type undoSystem interface {
 	// interfaces lists the directories below path.
 	interfaces(path string) ([]string, error)
 	readFile(name string) ([]byte, error)
-	// replace and remove are atomic and synced. The file to remove may be missing.
+	// replace and remove are atomic and synced. Removing a missing file is not an error.
 	replace(name string, data []byte) error
 	remove(name string) error
 }

@@ -52,7 +52,7 @@ func (u undo) apply(want []Sysctl) ([]SysctlChange, error) {
 	return changes, u.save(record)
 }
 
-// applicable returns want without the sysctls of interfaces that are missing.
+// applicable returns the wanted sysctls, except those of missing interfaces.
 func (u undo) applicable(want []Sysctl) ([]Sysctl, error) {
 	present := map[string][]string{} // interfaces by folder
 	var out []Sysctl
@@ -76,7 +76,7 @@ func (u undo) applicable(want []Sysctl) ([]Sysctl, error) {
 	return out, nil
 }
 
-// plan adds every sysctl that setting want will change to the record.
+// plan adds entries to the record for the wanted sysctls, and for the sysctls that change as a side effect.
 func (u undo) plan(record *undoRecord, want []Sysctl) error {
 	var errs []error
 	for i, s := range want {
@@ -104,7 +104,7 @@ func (u undo) plan(record *undoRecord, want []Sysctl) error {
 	return errors.Join(errs...)
 }
 
-// split divides the entries into those that want lacks and the others.
+// split divides the entries into two lists. An entry is kept if its sysctl or its Cause is still wanted.
 func (r *undoRecord) split(want []Sysctl) (unwanted, kept []undoEntry) {
 	for _, e := range r.Entries {
 		if indexOf(want, e.Path) >= 0 || e.Cause != "" && indexOf(want, e.Cause) >= 0 {
@@ -116,8 +116,8 @@ func (r *undoRecord) split(want []Sysctl) (unwanted, kept []undoEntry) {
 	return unwanted, kept
 }
 
-// passes is how often set writes all values, because one sysctl can change another that was
-// written before.
+// passes is how many times the method set goes through the values to write them. One pass is not enough, because a
+// sysctl can change another that was written earlier.
 const passes = 2
 
 // set writes the values that differ and verifies them.
@@ -150,7 +150,7 @@ func (u undo) set(want []Sysctl) ([]SysctlChange, error) {
 // gradual is a sysctl whose larger values include the effect of smaller ones.
 const gradual = "net/ipv4/vs/conn_reuse_mode"
 
-// keepLarger keeps a larger value of gradual that an administrator has set.
+// keepLarger keeps the administrator's value of conn_reuse_mode (see gradual) if it is larger than the wanted value.
 func (u undo) keepLarger(record *undoRecord, want []Sysctl) ([]Sysctl, error) {
 	i := indexOf(want, gradual)
 	if i < 0 {

@@ -24,16 +24,16 @@ type undoRecord struct {
 type undoEntry struct {
 	Path    string `json:"path"`
 	Earlier string `json:"earlier"` // the value found before our first change
-	// Ours are the values that we set: two while one replaces the other, and none if only
-	// Cause changes this sysctl.
+	// Ours lists the values that we set. It holds two while a new value replaces an old one, and none if only Cause
+	// changes this sysctl.
 	Ours []string `json:"ours,omitempty"`
-	// Cause is another sysctl that we set and that also changes this one. Along are the
-	// values that this one gets when Cause is set or restored.
+	// Cause is another sysctl that we set and that also changes this one. Along lists the values that this sysctl gets
+	// when Cause is set or restored.
 	Cause string   `json:"cause,omitempty"`
 	Along []string `json:"along,omitempty"`
 }
 
-// expects reports whether value is the previous one or one that we caused.
+// expects reports whether a value is the sysctl's original value, or the result of one of our changes.
 func (e undoEntry) expects(value string) bool {
 	return slices.ContainsFunc(slices.Concat([]string{e.Earlier}, e.Ours, e.Along), func(known string) bool {
 		return sameValue(known, value)
@@ -44,7 +44,8 @@ func (r *undoRecord) find(path string) int {
 	return slices.IndexFunc(r.Entries, func(e undoEntry) bool { return e.Path == path })
 }
 
-// put adds an entry, or adds its values to the existing one, which keeps its Earlier.
+// put adds an entry. If the sysctl already has one, put merges the new values into it and leaves the field Earlier
+// unchanged.
 func (r *undoRecord) put(e undoEntry) {
 	i := r.find(e.Path)
 	if i < 0 {

@@ -7,9 +7,9 @@ import "net/netip"
 const (
 	DeviceIPIP   = "tunl0"   // IPv4 in IPv4
 	DeviceSIT    = "sit0"    // IPv6 in IPv4
-	DeviceIP6    = "ip6tnl0" // both in IPv6
-	DeviceGRE    = "gre0"    // both in GRE over IPv4
-	DeviceIP6GRE = "ip6gre0" // both in GRE over IPv6
+	DeviceIP6    = "ip6tnl0" // IPv4 or IPv6 in IPv6
+	DeviceGRE    = "gre0"    // IPv4 or IPv6 in GRE over IPv4
+	DeviceIP6GRE = "ip6gre0" // IPv4 or IPv6 in GRE over IPv6
 )
 
 // TunnelDevices lists the names of the devices, sorted.
@@ -28,8 +28,8 @@ type Tunnel struct {
 	Inside uint8 `json:"inside,omitempty"`
 }
 
-// v4compatible has the addresses that the kernel adds to DeviceSIT for each IPv4 address of the
-// host (RFC 4291, section 2.5.5.1).
+// v4compatible is the prefix of the addresses that the kernel adds to DeviceSIT for each IPv4 address of the host (RFC
+// 4291, section 2.5.5.1).
 var v4compatible = netip.MustParsePrefix("::/96")
 
 // ByKernel reports whether the kernel itself adds an address to a tunnel, and removes it when
@@ -39,9 +39,9 @@ func ByKernel(a Address) bool {
 	return addr.IsLinkLocalUnicast() || a.Interface == DeviceSIT && v4compatible.Contains(addr)
 }
 
-// TunnelDevice returns the device that decapsulates packets of the inner IP family from a tunnel
-// over the outer one, and the number of bytes that encapsulation adds to each packet. The type is
-// "ipip", "gue" or "gre", and the checksum "none", "full" or "remote".
+// TunnelDevice returns the device that decapsulates a tunnel's packets, and the number of bytes that encapsulation adds
+// to each packet. The argument kind is "ipip", "gue" or "gre", and checksum is "none", "full" or "remote". The flags
+// inner6 and outer6 are true if the inner or the outer packet is IPv6.
 func TunnelDevice(kind, checksum string, inner6, outer6 bool) (device string, overhead int) {
 	device, overhead = DeviceIPIP, 20
 	switch {

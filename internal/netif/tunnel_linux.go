@@ -20,7 +20,7 @@ type tunnelKind struct {
 	feature string
 }
 
-// tunnelKinds has the type of each tunnel device.
+// tunnelKinds maps the name of each tunnel device to its type.
 var tunnelKinds = map[string]tunnelKind{
 	DeviceIPIP:   {"ipip", "ipip", "IP-in-IP tunnels"},
 	DeviceSIT:    {"sit", "sit", "tunnels of IPv6 in IPv4"},
@@ -57,11 +57,11 @@ func tunnelOf(link netlink.Link) Tunnel {
 	return t
 }
 
-// EnsureTunnel makes a device decapsulate packets from any sender: it exists, is up, does not use
-// ARP, accepts both families if it can, and has the MTU, unless that is zero. The name must be
-// one of TunnelDevices, because the kernel allows only one device of each type for any sender.
+// EnsureTunnel makes a device decapsulate packets from any sender. Afterwards the device exists, is up, does not use
+// ARP, and accepts both IP families if it can. A nonzero mtu becomes its MTU. The name must be listed in TunnelDevices,
+// because for each type the kernel allows only one device that accepts any sender.
 //
-// It loads the kernel module if that is allowed. It can be repeated at any time.
+// EnsureTunnel loads the kernel module if that is allowed. The call can be repeated at any time.
 func (RealServer) EnsureTunnel(ctx context.Context, name string, mtu int) error {
 	return describe(ensureTunnel(ctx, name, mtu), "setting up tunnel device %s", name)
 }
@@ -113,9 +113,9 @@ func ensureTunnel(ctx context.Context, name string, mtu int) error {
 	return nil
 }
 
-// RestoreTunnel restores the state of a tunnel device before EnsureTunnel. It keeps an MTU that is
-// not in ours, because another program set it. It sets a device of the kernel module down, because
-// the kernel cannot delete it.
+// RestoreTunnel restores the state that a tunnel device had before EnsureTunnel. The argument ours lists the MTUs that
+// haldir has set. Any other MTU stays, because another program set it. A device that comes with the kernel module
+// cannot be deleted, so it is only set down.
 func (RealServer) RestoreTunnel(ctx context.Context, before Tunnel, ours ...int) error {
 	link, err := findLink(ctx, before.Name)
 	if errors.Is(err, ErrNoInterface) {
@@ -144,7 +144,7 @@ func restoreTunnel(link netlink.Link, before Tunnel, ours []int) error {
 		}
 	}
 	if !before.Exists {
-		// The kernel ignores this for the device of the module.
+		// The kernel ignores this for a device that comes with the module.
 		if err := netlink.LinkDel(link); err != nil && !errors.Is(err, unix.EOPNOTSUPP) {
 			return fmt.Errorf("deleting it: %w", err)
 		}

@@ -31,8 +31,8 @@ type VirtualLink struct {
 	Muted  bool // while up, it sends nothing, not even replies of the kernel
 }
 
-// NewVirtualLink returns the link of a virtual router, down. Its name consists of family, VRID
-// and parent, with a hash instead of the parent if that is too long.
+// NewVirtualLink returns the link of a virtual router, in the down state. Its name consists of the IP family, the VRID
+// and the parent's name. If the result is too long, a hash replaces the parent's name.
 func NewVirtualLink(parent string, vrid uint8, six bool) VirtualLink {
 	l := VirtualLink{Parent: parent, MAC: [6]byte{0x00, 0x00, 0x5e, 0x00, 0x01, vrid}, IPv6: six}
 	family := 4
@@ -103,10 +103,9 @@ var (
 		"address (remedy: use the interface below, or vmac = false)")
 )
 
-// PrepareLinks adds the desired links, removes our other ones, and sets links down that
-// should be down. It sets no link up. It does not add a link that should be down while its parent
-// is missing. A link that is down does not answer for its addresses, so set it down before you
-// remove them.
+// PrepareLinks adds the desired links, removes those of our links that are not desired, and sets links down that should
+// be down. It sets no link up. It skips a link if the link should be down and its parent is missing. A link that is
+// down does not answer for its addresses, so set the link down before you remove the addresses.
 func (v Director) PrepareLinks(ctx context.Context, desired []VirtualLink) (VirtualLinkResult, error) {
 	var result VirtualLinkResult
 	links, err := v.links(ctx)
@@ -147,7 +146,7 @@ func (v Director) PrepareLinks(ctx context.Context, desired []VirtualLink) (Virt
 	return result, nil
 }
 
-// setMuted mutes or unmutes a link that is up. It sets a link down that it cannot mute.
+// setMuted mutes or unmutes a link that is up. If muting fails, it sets the link down.
 func (v Director) setMuted(d VirtualLink, l Link, result *VirtualLinkResult) {
 	switch changed, err := v.ensureMuted(l, d.Muted); {
 	case err == nil && !changed:
@@ -209,7 +208,7 @@ func (v Director) RaiseLinks(ctx context.Context, desired []VirtualLink) (Virtua
 	return result, nil
 }
 
-// matches reports whether l is the link d, up or down.
+// matches reports whether the existing link l is the desired link d, regardless of whether it is up.
 func (d VirtualLink) matches(l Link, links []Link) bool {
 	parent, found := find(links, d.Parent)
 	return l.Virtual && l.Name == d.Name && slices.Equal(l.MAC, d.MAC[:]) && found && l.Parent == parent.Index
@@ -226,8 +225,8 @@ func virtualOf(l Link, links []Link) VirtualLink {
 	return out
 }
 
-// setParameters sets the sysctls that make a link answer only for its own addresses, with its own
-// MAC address. They disappear with the link.
+// setParameters sets the sysctls that make a link answer only for its own addresses, with its own MAC address. The
+// sysctls disappear with the link.
 func (v Director) setParameters(d VirtualLink) error {
 	want, err := v.parameters(d)
 	if err != nil {
@@ -290,8 +289,8 @@ func (v Director) parameters(d VirtualLink) ([]Sysctl, error) {
 	}, nil
 }
 
-// VirtualParentSysctls returns the sysctls for the parent of an IPv4 virtual link. They prevent
-// ARP packets of the parent with the virtual addresses, which would announce its own MAC address.
+// VirtualParentSysctls returns the sysctls for the parent of an IPv4 virtual link. They keep the parent from sending
+// ARP packets for the virtual addresses. Such packets would announce the parent's MAC address.
 func VirtualParentSysctls(parent string) []Sysctl {
 	return []Sysctl{
 		{"net/ipv4/conf/" + parent + "/arp_ignore", "1"},

@@ -33,7 +33,7 @@ type VirtualRoute struct {
 	Kind        RouteKind
 	Destination netip.Prefix // 0.0.0.0/0 or ::/0 is the default route
 	Gateway     netip.Addr   // the zero value if the destination is on the link
-	Interface   string       // if empty, the kernel chooses the one to the gateway
+	Interface   string       // if empty, the kernel chooses the interface that leads to the gateway
 	Source      netip.Addr   // preferred; may be the zero value
 	Table       int          // at least 1
 	Metric      int          // the lower one wins; for IPv6, zero means 1024
@@ -57,7 +57,7 @@ func (r VirtualRoute) String() string {
 	return text
 }
 
-// option returns an option of the ip command, or nothing if it is not set.
+// option returns an option of the ip command, or an empty string if the option is not set.
 func option(isSet bool, name string, value any) string {
 	if !isSet {
 		return ""
@@ -65,7 +65,7 @@ func option(isSet bool, name string, value any) string {
 	return fmt.Sprintf(" %s %v", name, value)
 }
 
-// slot identifies a route: the kernel has only one with the same values.
+// slot identifies a route: the kernel keeps only one route for each combination of these fields.
 type slot struct {
 	destination netip.Prefix
 	table       int
@@ -74,7 +74,7 @@ type slot struct {
 
 func (r VirtualRoute) slot() slot { return slot{r.Destination, r.Table, r.Metric} }
 
-// normal returns r with the defaults of the kernel.
+// normal returns r with the kernel's defaults filled in.
 func (r VirtualRoute) normal() VirtualRoute {
 	r.Kind = cmp.Or(r.Kind, Unicast)
 	r.Table = cmp.Or(r.Table, MainTable)
@@ -126,7 +126,7 @@ type heldRule struct {
 	ours bool
 }
 
-// Routing has the desired routes and rules.
+// Routing holds the desired routes and rules.
 type Routing struct {
 	Routes []VirtualRoute
 	Rules  []VirtualRule
@@ -135,7 +135,7 @@ type Routing struct {
 // Empty reports whether there are no routes and rules.
 func (r Routing) Empty() bool { return len(r.Routes)+len(r.Rules) == 0 }
 
-// Has reports whether a route or rule is among the desired ones, by its text in a RoutingResult.
+// Has reports whether a route or rule is desired. The argument is its text, as it appears in a RoutingResult.
 func (r Routing) Has(what string) bool {
 	return slices.ContainsFunc(r.Routes, func(d VirtualRoute) bool { return "route "+d.normal().String() == what }) ||
 		slices.ContainsFunc(r.Rules, func(d VirtualRule) bool { return "rule "+d.String() == what })
@@ -159,9 +159,9 @@ type routingChange struct {
 	do   func(routingKernel) error
 }
 
-// planRouting compares the desired and the existing routes and rules. It removes or replaces only
-// our own ones, and keeps desired ones of other programs. It adds routes before the rules that need
-// them, and removes them after those.
+// planRouting compares the desired and the existing routes and rules. The plan removes or replaces only entries that
+// haldir added. If another program has added a desired entry, that entry stays. Routes are added before the rules that
+// need them, and removed after those rules.
 func planRouting(desired Routing, routes []heldRoute, rules []heldRule) (changes []routingChange, failed []*ChangeError) {
 	var adding []routingChange
 	wanted := make(map[slot]bool)
@@ -209,8 +209,8 @@ type routingKernel interface {
 	removeRule(r VirtualRule) error
 }
 
-// SetRouting adds the desired routes and rules and removes our other ones. It does not change
-// those of other programs. A failure of one does not affect the others.
+// SetRouting adds the desired routes and rules and removes the undesired ones that haldir added. It does not change
+// routes and rules of other programs. One failed change does not affect the other changes.
 func (v Director) SetRouting(ctx context.Context, desired Routing) (RoutingResult, error) {
 	var result RoutingResult
 	routes, rules, err := v.readRouting(ctx)

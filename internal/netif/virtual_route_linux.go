@@ -20,8 +20,8 @@ var kindNumbers = map[RouteKind]int{
 	Unicast: unix.RTN_UNICAST, Blackhole: unix.RTN_BLACKHOLE, Unreachable: unix.RTN_UNREACHABLE, Prohibit: unix.RTN_PROHIBIT,
 }
 
-// readRouting lists the rules, and the routes of all tables except local. It leaves out routes and
-// rules that VirtualRoute and VirtualRule cannot describe, because they are not ours.
+// readRouting lists the rules, and the routes of all tables except the "local" table. It leaves out routes and rules
+// that VirtualRoute and VirtualRule cannot describe, because they are not ours.
 func (routingOf) readRouting(ctx context.Context) ([]heldRoute, []heldRule, error) {
 	names, err := linkNames(ctx)
 	if err != nil {

@@ -26,20 +26,20 @@ const (
 	AddressNew EventKind = "address new"
 	// AddressGone means that an address was removed.
 	AddressGone EventKind = "address gone"
-	// Synced means that all existing links and addresses have been reported: after the first
-	// reading, and after each one that lost events made necessary.
+	// Synced means that all existing links and addresses have been reported. It follows the first complete reading, and
+	// each new reading after a loss of events.
 	Synced EventKind = "synced"
 	// LinkChanged means that the MAC address or MTU of an interface changed.
 	LinkChanged EventKind = "link changed"
-	// RoutingGone means that our routes or routing rules may have been removed. Watch does not report
-	// it, see WatchRouting.
+	// RoutingGone means that our routes or routing rules might have been removed. Watch does not report this kind; see
+	// WatchRouting.
 	RoutingGone EventKind = "routing gone"
 )
 
 // Event is one change of a link or an address.
 type Event struct {
 	Kind    EventKind
-	Link    Link           // except for Synced and RoutingGone; its last state for LinkGone
+	Link    Link           // unset for Synced and RoutingGone; for LinkGone, the link's last state
 	Address PresentAddress // only for AddressNew and AddressGone
 }
 
@@ -47,7 +47,7 @@ type Event struct {
 // must be created again.
 func (e Event) Renews() bool { return e.Kind == LinkUp || e.Kind == LinkChanged }
 
-// tracker has the reported state, and converts changes to events.
+// tracker remembers the state that was reported, and converts changes to events.
 type tracker struct {
 	links     map[int]Link
 	addresses map[addressKey]PresentAddress
@@ -86,7 +86,7 @@ func (t *tracker) link(now Link) []Event {
 	return events
 }
 
-// rename reports a link and its addresses as gone with the old name and as new with the other.
+// rename reports a link and its addresses as gone under the old name, and then as added under the new name.
 func (t *tracker) rename(now Link) []Event {
 	kept := maps.Clone(t.addresses)
 	events := t.linkGone(now.Index)
@@ -112,8 +112,8 @@ func (t *tracker) linkGone(index int) []Event {
 	return append(events, Event{Kind: LinkGone, Link: last})
 }
 
-// address processes an existing address. It ignores addresses of unknown links, which are from
-// before the last reading.
+// address processes an existing address. It ignores addresses of unknown links, because those notifications are older
+// than the last reading.
 func (t *tracker) address(h heldAddress) []Event {
 	link, known := t.links[h.index]
 	if !known {

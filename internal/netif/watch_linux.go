@@ -66,8 +66,8 @@ func watchOnce(ctx context.Context, buffer int, t *tracker, sink func(Event)) (r
 	for {
 		msgs, from, err := socket.Receive()
 		if err != nil {
-			// After a loss of events (ENOBUFS) the queue still has old ones, which must not be
-			// applied to a newer reading. So close this socket.
+			// After a loss of events (ENOBUFS) the queue still holds old events, which must not be applied to a newer
+			// reading. So close this socket.
 			return received || errors.Is(err, unix.ENOBUFS), fmt.Errorf("receiving: %w", err)
 		}
 		if from.Pid != nl.PidKernel {
@@ -80,7 +80,7 @@ func watchOnce(ctx context.Context, buffer int, t *tracker, sink func(Event)) (r
 	}
 }
 
-// message processes a notification. It ignores those that it cannot decode.
+// message processes a notification. It ignores a notification that it cannot decode.
 func (t *tracker) message(m syscall.NetlinkMessage) []Event {
 	switch m.Header.Type {
 	case unix.RTM_NEWLINK, unix.RTM_DELLINK:
@@ -110,9 +110,9 @@ func (t *tracker) message(m syscall.NetlinkMessage) []Event {
 	return nil
 }
 
-// WatchRouting calls deleted when haldir's routes or routing rules may have been deleted, until ctx
-// ends. Then it returns nil. It does not receive the changes of other routes, because a host with the
-// routes of the Internet has thousands of them a second.
+// WatchRouting calls the function deleted whenever haldir's routes or routing rules might have been deleted. It returns
+// nil when ctx ends. It does not receive changes to other routes, because a host with a full Internet routing table
+// sees thousands of changes a second.
 func WatchRouting(ctx context.Context, deleted func()) error {
 	socket, err := subscribeRouting()
 	if err != nil {
@@ -145,11 +145,12 @@ func subscribeRouting() (*nl.NetlinkSocket, error) {
 	return socket, nil
 }
 
-// deletedRouting accepts the notifications of deleted rules, and those of deleted routes with
-// RouteProtocol. The header of a rule does not have the protocol, and there are few rules.
+// deletedRouting returns a filter that accepts notifications about deleted routes with RouteProtocol, and about all
+// deleted rules. Rules are not filtered by protocol, because their header does not contain it and there are few of
+// them.
 func deletedRouting() []bpf.Instruction {
 	const typeAt, protocolAt = 4, unix.SizeofNlMsghdr + 5 // in struct nlmsghdr, and in struct rtmsg after it
-	// A filter loads numbers in network byte order, but netlink uses that of the host.
+	// A filter loads numbers in network byte order, but netlink uses host byte order.
 	host := func(n uint16) uint32 {
 		return uint32(binary.BigEndian.Uint16(binary.NativeEndian.AppendUint16(nil, n)))
 	}

@@ -1,3 +1,3 @@
-// Package nft reads consistent nftables rules, replaces our tables, and reports changes to the rules. It also has
-// the table that makes clients wait for units of systemd.
+// Package nft reads consistent nftables rules, replaces our tables, and reports changes to the rules. It also manages
+// the table that makes clients wait for systemd units.
 package nft

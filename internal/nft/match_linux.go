@@ -21,7 +21,8 @@ func MatchBytes(header expr.PayloadBase, offset uint32, data []byte) []expr.Any 
 	return []expr.Any{&expr.Payload{DestRegister: 1, Base: header, Offset: offset, Len: uint32(len(data))}, Equals(data)}
 }
 
-// MatchIP matches the family of an address, the address at the offset for its family, and the protocol.
+// MatchIP matches a packet's IP family, one of its addresses, and its protocol. The address is expected at offset4 in
+// an IPv4 header, or at offset6 in an IPv6 header.
 func MatchIP(address netip.Addr, offset4, offset6 uint32, protocol byte) []expr.Any {
 	family, offset := byte(unix.NFPROTO_IPV4), offset4
 	if address.Is6() {

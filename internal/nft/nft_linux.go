@@ -24,8 +24,8 @@ func New(options ...nftables.ConnOption) (*nftables.Conn, error) {
 	}))...)
 }
 
-// Read calls read for the rules in the network namespace of this thread. It repeats the call if the
-// rules changed during it, so that the result is consistent.
+// Read uses the given function to read the rules in the network namespace of this thread. It calls the function again
+// if the rules changed in the meantime, so that the result is consistent.
 func Read[T any](ctx context.Context, read func(*nftables.Conn) (T, error)) (T, error) {
 	return dump.Whole(ctx, func() (T, error) {
 		var none T
@@ -82,7 +82,7 @@ func Remove(conn *nftables.Conn, table *nftables.Table) {
 	conn.DelTable(table)
 }
 
-// Unsupported reports whether an error means that the kernel lacks nftables, or a family of it.
+// Unsupported reports whether an error means that the kernel lacks nftables, or one of the nftables families.
 func Unsupported(err error) bool {
 	return errors.Is(err, unix.EAFNOSUPPORT) || errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EPROTONOSUPPORT)
 }

@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// DropRefusals makes the kernel drop the packets with which it refuses TCP connections to these addresses, and to no
-// others. A client that gets no answer tries again after a second, so it does not fail while its server moves to
-// another node.
+// DropRefusals makes the kernel drop its own resets that refuse TCP connections to the given addresses. The list
+// replaces the one from the previous call. A client that gets no answer tries again after a second, so it does not fail
+// while its server moves to another node.
 func DropRefusals(addresses []netip.Addr) error {
 	conn, err := New()
 	if err == nil {

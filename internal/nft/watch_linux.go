@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Watch calls changed once at the beginning, and after each transaction of any program that changes
-// the rules in the network namespace of this thread. It returns nil when ctx ends.
+// Watch calls the function changed once at the start, and again whenever any program commits a change to the rules in
+// the network namespace of this thread. It returns nil when ctx ends.
 func Watch(ctx context.Context, changed func()) error {
 	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
 	if err != nil {
@@ -30,7 +30,7 @@ func Watch(ctx context.Context, changed func()) error {
 		if ctx.Err() != nil {
 			return nil
 		}
-		// After a lost message (ENOBUFS) there was a change too.
+		// A lost message (ENOBUFS) also means that the rules changed.
 		if err != nil && !errors.Is(err, unix.ENOBUFS) {
 			return fmt.Errorf("watching nftables: %w", err)
 		}

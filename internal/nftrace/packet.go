@@ -15,12 +15,14 @@ const (
 	maxHops      = 255 // which VRRP and neighbour discovery require
 )
 
-// encode returns the packet with its number, and the type of its Ethernet frame. All packets except ICMPv6 contain
-// sequence, 8 octets after the IP header. TCP segments also contain it 4 octets after the IP header.
+// encode returns the packet's Ethernet type and its bytes, which include the given number. All IP packets except ICMPv6
+// contain the sequence argument 8 octets after the IP header. TCP segments also contain it 4 octets after the IP
+// header.
 func (p Packet) encode(number int, sequence uint32) (etherType uint16, b []byte) {
 	id := uint16(number + 1) // zero would be replaced
 	if p.Protocol == 0 {
-		// The number is in the MAC address of the sender. No neighbour learns that, because the request lacks the sender's IP address.
+		// The number is in the MAC address of the sender. No neighbour learns that MAC address, because the request
+		// lacks the sender's IP address.
 		b = binary.BigEndian.AppendUint16([]byte{0, 1, 8, 0, 6, 4, 0, 1, 2, 0, 0, 0}, id)
 		return rawip.EtherARP, append(append(b, make([]byte, 10)...), p.Destination.Addr().AsSlice()...)
 	}
@@ -36,7 +38,7 @@ func (p Packet) encode(number int, sequence uint32) (etherType uint16, b []byte)
 	return etherType, packet.Encode()
 }
 
-// numberOf returns the number in a network header.
+// numberOf returns the packet number that encode put into a network header.
 func numberOf(header []byte) int {
 	if len(header) < rawip.Header4 {
 		return -1
@@ -45,8 +47,8 @@ func numberOf(header []byte) int {
 	return int(binary.BigEndian.Uint16(header[at:])) - 1
 }
 
-// payload returns the header after IP, and where its checksum belongs, if it has one. For protocols other than TCP, UDP
-// and ICMPv6 it begins with zeros, which no program accepts.
+// payload returns the header that follows the IP header, and the offset of its checksum, or zero if it has no checksum.
+// For protocols other than TCP, UDP and ICMPv6 the header begins with zeros, which no program accepts.
 func (p Packet) payload(sequence uint32) (b []byte, sum int) {
 	b = binary.BigEndian.AppendUint16(nil, p.Source.Port())
 	b = binary.BigEndian.AppendUint16(b, p.Destination.Port())

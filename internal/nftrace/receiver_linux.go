@@ -33,7 +33,7 @@ func newReceiver(ifname string) (*receiver, error) {
 	return r, nil
 }
 
-// redirect makes packets from the TAP interface arrive on another one, and enables it.
+// redirect makes packets from the TAP interface arrive on the interface ifname, and sets the TAP interface up.
 func (r *receiver) redirect(name, ifname string) error {
 	_ = netif.WriteSysctl("net/ipv6/conf/"+name+"/disable_ipv6", "1") // a kernel without IPv6 lacks this
 	tap, err := netlink.LinkByName(name)

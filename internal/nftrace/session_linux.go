@@ -22,11 +22,12 @@ type Session struct {
 	messages  *netlink.Conn
 	events    []event
 	receivers map[string]*receiver // by the interface on which packets seem to arrive
-	refused   map[string]error     // why there is none for an interface
-	lock      int                  // the descriptor of lockName
+	refused   map[string]error     // by interface: why no receiver could be created
+	lock      int                  // the descriptor of the socket that is bound to lockName
 }
 
-// lockName is an abstract Unix socket. Each network namespace has its own, and it ends with the process.
+// lockName names an abstract Unix socket. The name is local to the network namespace, and is released when the process
+// ends.
 const lockName = "@haldir-doctor"
 
 // exclude prevents a second session, which would replace the rules of the first one.
@@ -95,7 +96,7 @@ func (s *Session) Send(number int, p Packet) error {
 	return errors.Join(r.input(source, etherType, b), s.collect())
 }
 
-// Stop ends the session and returns the way of each packet.
+// Stop ends the session and returns the trace of each packet.
 func (s *Session) Stop() ([]Trace, error) {
 	defer s.close()
 	err := s.collect()
@@ -105,7 +106,7 @@ func (s *Session) Stop() ([]Trace, error) {
 // patience limits the time for reading events.
 const patience = 5 * time.Second
 
-// collect reads the events up to now: the reply to a request comes after them.
+// collect reads all pending events. To find their end it sends a request, whose reply arrives after the events.
 func (s *Session) collect() error {
 	request := netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETGEN, Flags: netlink.Request}
 	_, err := s.messages.Send(netlink.Message{Header: request, Data: make([]byte, headerLength)})
@@ -161,7 +162,7 @@ func (s *Session) output(p Packet, b []byte) error {
 		priority++
 	}
 	err = errors.Join(unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PRIORITY, int(priority)), unix.BindToDevice(fd, p.Out))
-	if next.Is4() { // IPVS does not balance packets from such sockets
+	if next.Is4() { // IPVS does not balance packets from sockets with IP_NODEFRAG
 		err = errors.Join(err, unix.SetsockoptInt(fd, unix.SOL_IP, unix.IP_NODEFRAG, 1))
 	}
 	// The last of our chains drops the packet, which causes EPERM.

@@ -17,14 +17,14 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// beforeIPVS is the last priority before the hooks of IPVS for received and for forwarded packets.
+// beforeIPVS is the last priority before the IPVS hooks for received and for forwarded packets.
 const beforeIPVS = 97
 
 // signs identify our test packets, and the replies of the firewall to them.
 type signs struct {
-	mac      [6]byte // the source of received packets; that of forwarded packets is one higher
-	priority uint32  // of sent packets; that of packets without connection tracking is one higher
-	sequence uint32  // of TCP
+	mac      [6]byte // the source MAC address of received packets; forwarded packets use this value plus one
+	priority uint32  // the priority of sent packets; untracked packets use this value plus one
+	sequence uint32  // the TCP sequence number
 }
 
 // chain is one of our base chains. It accepts what no rule drops.
@@ -85,7 +85,7 @@ func (s signs) chains() map[nftables.TableFamily][]chain {
 
 var tableFamilies = []nftables.TableFamily{nftables.TableFamilyARP, nftables.TableFamilyINet}
 
-// load creates our tables. The kernel removes them when the connection is closed, if it is 5.12 or newer.
+// load creates our tables. Linux 5.12 and newer remove them when the connection is closed.
 func (s signs) load(conn *nftables.Conn, socket *netlink.Conn) error {
 	for family, chains := range s.chains() {
 		if err := remove(conn, family); err != nil {
@@ -109,7 +109,7 @@ func (s signs) load(conn *nftables.Conn, socket *netlink.Conn) error {
 	return nil
 }
 
-// remove removes a table, also one that a killed process left on an older kernel.
+// remove removes our table of one family. This includes a table that a killed process left behind on an older kernel.
 func remove(conn *nftables.Conn, family nftables.TableFamily) error {
 	nft.Remove(conn, &nftables.Table{Family: family, Name: tableName})
 	err := conn.Flush()
@@ -122,7 +122,7 @@ func remove(conn *nftables.Conn, family nftables.TableFamily) error {
 // ownerFlag is NFT_TABLE_F_OWNER: only this connection can change the table, which disappears with it.
 const ownerFlag = 2
 
-// create creates a table with flags, which the nftables library does not write.
+// create creates a table with flags. It uses netlink directly, because the nftables library does not send table flags.
 func create(socket *netlink.Conn, family nftables.TableFamily, flags uint32) error {
 	attributes := netlink.NewAttributeEncoder()
 	attributes.ByteOrder = binary.BigEndian

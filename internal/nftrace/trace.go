@@ -12,19 +12,19 @@ import (
 
 // Packet is a test packet.
 type Packet struct {
-	// In is the interface on which the packet seems to arrive, and Out the one on which it leaves. A packet
-	// with both is forwarded.
+	// In is the interface on which the packet seems to arrive, and Out is the interface on which it leaves. If both are
+	// set, the packet is forwarded.
 	In, Out string
-	// Next is where a sent packet is routed to, if that is not its destination, as with DR.
+	// Next is the next hop of a sent packet, if that differs from its destination, as with DR.
 	Next                netip.Addr
 	Source, Destination netip.AddrPort
-	Protocol            uint8 // of IP; zero for an ARP request, and ICMPv6 for a neighbour solicitation
+	Protocol            uint8 // the IP protocol; zero means an ARP request, and ICMPv6 means a neighbour solicitation
 	// Hidden marks a packet of a connection that IPVS hides from connection tracking. Such a packet is
 	// untracked when it is sent, and invalid when it is a reply.
 	Hidden bool
 }
 
-// Trace is the way of a packet through the rules.
+// Trace is the path of a packet through the rules.
 type Trace struct {
 	// Test is the number of the test packet, beginning with zero; -1 for a packet between directors.
 	Test int
@@ -44,7 +44,7 @@ type Step struct {
 	Mark         uint32 // of the packet after this step
 }
 
-// Families are the names of the families.
+// Families maps the numbers of the nftables families to their names.
 var Families = map[uint8]string{1: "inet", 2: "ip", 3: "arp", 5: "netdev", 10: "ip6"}
 
 func (s Step) String() string {
@@ -88,7 +88,7 @@ func (t Trace) Mark() (mark uint32, by Step) {
 	return mark, by
 }
 
-// Ends returns the protocol and the addresses of the packet; invalid ones if it is not an IP packet.
+// Ends returns the protocol and the addresses of the packet. The addresses are invalid if it is not an IP packet.
 func (t Trace) Ends() (protocol uint8, source, destination netip.Addr) {
 	p, _ := rawip.Parse(t.Network)
 	return p.Protocol, p.Source, p.Destination
@@ -96,7 +96,7 @@ func (t Trace) Ends() (protocol uint8, source, destination netip.Addr) {
 
 // event is a message of the kernel about one step.
 type event struct {
-	id uint32 // of the packet; later packets can have the same one
+	id uint32 // identifies the packet; later packets can reuse the ID
 	// Only the first event at each hook has the interfaces and headers.
 	packet Trace
 	step   Step

@@ -18,11 +18,11 @@ import (
 	"github.com/haldir-lb/haldir/internal/script"
 )
 
-// patience is how long a program without a limit delays other hooks, and the limit of a request if
-// the hook has none.
+// patience is the longest time for which a program without a timeout delays other hooks. It is also the timeout of an
+// HTTP request if the hook sets none.
 const patience = 10 * time.Second
 
-// runProgram runs the program of a hook. If a program without a limit takes longer than patience,
+// runProgram runs the program of a hook. If a program without a timeout takes longer than the constant patience,
 // runProgram returns and the program continues.
 func (n *Notifier) runProgram(e Event, h Hook) error {
 	if h.Timeout > 0 {
@@ -54,7 +54,7 @@ func (n *Notifier) runProgram(e Event, h Hook) error {
 func (n *Notifier) finishLate(e Event, err error) {
 	if n.base.Err() != nil {
 		if n.Told(e.Subject) == e.State {
-			n.recordDelivered(e.Subject, "") // killed: the next process repeats it
+			n.recordDelivered(e.Subject, "") // the program was killed, so the next process repeats the event
 		}
 		return
 	}
@@ -95,7 +95,8 @@ func (n *Notifier) post(e Event, h Hook) error {
 	}
 	err = n.Post(ctx, h.URL, body)
 	if errors.Is(err, errMalformed) {
-		// Mattermost refuses fields that have a different meaning there, but any chat service accepts one with only a text.
+		// Mattermost refuses our fields if it uses their names for something else. Any chat service accepts a body that
+		// contains only the text field.
 		if text, e := json.Marshal(map[string]string{"text": e.body().Text}); e == nil && n.Post(ctx, h.URL, text) == nil {
 			return nil
 		}
@@ -126,7 +127,7 @@ func Post(ctx context.Context, to string, body []byte) error {
 	request.Header.Set("User-Agent", "haldir")
 	response, err := client.Do(request)
 	if err != nil {
-		// The error would contain the URL, which may have a secret in it.
+		// The error would contain the URL, which might hold a secret.
 		if u, ok := errors.AsType[*url.Error](err); ok {
 			err = u.Err
 		}

@@ -24,8 +24,8 @@ const (
 	lastPause  = time.Minute
 	// killBound is how long Close waits for killed programs to end.
 	killBound = time.Second
-	// maxServiceHooks is how many hooks of services run at the same time. There may be thousands of
-	// real servers. Hooks of virtual routers do not wait for them.
+	// maxServiceHooks is how many hooks of services run at the same time. There may be thousands of real servers. Hooks
+	// of virtual routers do not wait for the hooks of services.
 	maxServiceHooks = 16
 )
 
@@ -47,7 +47,7 @@ type Options struct {
 // Notifier runs hooks. It is safe for concurrent use.
 type Notifier struct {
 	Options
-	// Lost is why the file of delivered states could not be read, or nil.
+	// Lost is the reason why the file of delivered states could not be read, or nil.
 	Lost   error
 	base   context.Context // of all hooks
 	cancel context.CancelFunc
@@ -57,10 +57,10 @@ type Notifier struct {
 	closed bool               // guarded by mu
 	hooks  map[Subject]Hooks  // guarded by mu
 	queues map[Subject]*queue // guarded by mu, with their fields
-	// delivered has the state that was delivered last, by Subject.String. It is empty while hooks run,
-	// because a crash would leave the result unknown. Guarded by mu.
+	// delivered maps each Subject.String to the state that was delivered last. That state is empty while the subject's
+	// hooks run, because a crash would leave the result unknown. Guarded by mu.
 	delivered map[string]State
-	// owed are hooks to run even though the state was delivered. Guarded by mu.
+	// owed lists the hooks that must run even though the state was delivered. Guarded by mu.
 	owed    map[Subject][]Hook
 	changes uint64 // how many times delivered has changed; guarded by mu
 	// running counts the running programs without a timeout. Guarded by mu.
@@ -72,7 +72,7 @@ type Notifier struct {
 	serviceHooks *semaphore.Weighted // counts the running hooks of services
 }
 
-// queue has the latest undelivered event of a subject.
+// queue holds the latest undelivered event of a subject.
 type queue struct {
 	pending *task
 	busy    bool          // a goroutine serves it
@@ -100,9 +100,8 @@ func New(o Options) *Notifier {
 	return n
 }
 
-// Set replaces the hooks. The next call of Tell runs a new hook even if the state was already
-// delivered to the others. In the first call no hook counts as new, because the hooks of an earlier
-// process are unknown.
+// Set replaces the hooks. The next call of Tell runs a new hook even if the state was already delivered to the other
+// hooks. In the first call of Set no hook counts as new, because the hooks of an earlier process are unknown.
 func (n *Notifier) Set(hooks map[Subject]Hooks) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -126,14 +125,14 @@ func (n *Notifier) Set(hooks map[Subject]Hooks) {
 	}
 }
 
-// configured returns the hooks of an event that the configuration still has.
+// configured returns the hooks of an event that are still configured.
 func (n *Notifier) configured(t *task) []Hook {
 	return lists.Filter(t.hooks, func(h Hook) bool { return slices.ContainsFunc(n.hooks[t.Subject][t.State], h.same) })
 }
 
-// Tell queues an event. It replaces a waiting event of the same subject. ready, which may be nil, is
-// called before the hooks run, and may block until its context ends. A state that was delivered last
-// is not delivered again unless Event.Again is set.
+// Tell queues an event. It replaces a waiting event of the same subject. The function ready, if not nil, is called
+// before the hooks run, and may block until its context ends. If the event's state is the one that was delivered last,
+// it is not delivered again unless Event.Again is set.
 func (n *Notifier) Tell(e Event, ready func(context.Context)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -259,9 +258,9 @@ func (n *Notifier) serve(s Subject, q *queue) {
 	}
 }
 
-// next returns the waiting event. If there is none, it returns the event whose delivery failed, which is
-// the argument again. If there is neither, it returns nil, and the caller must stop serving the queue.
-// Hooks that the configuration has lost are not tried again.
+// next returns the waiting event. If there is none, it returns the argument "again", which is the event whose delivery
+// failed. If neither exists, it returns nil, and the caller must stop serving the queue. Hooks that were removed from
+// the configuration are not retried.
 func (n *Notifier) next(s Subject, q *queue, again *task) *task {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -1,6 +1,6 @@
-// Package notify runs hooks when a virtual router, a group or a service changes state. A hook is a
-// program, a URL, or both. Each subject has a queue: one event is delivered at a time, only the latest
-// of the others is kept, and the last state is always delivered.
+// Package notify runs hooks when a virtual router, a group or a service changes state. A hook is a program, a URL, or
+// both. Each subject has a queue that delivers one event at a time. Only the latest waiting event is kept, and the last
+// state is always delivered.
 //
 // Callers never wait for a hook.
 package notify
@@ -26,16 +26,16 @@ const (
 	PeerBack State = "peer_back" // another node could take over again
 
 	QuorumLost     State = "quorum_lost"     // a service has too few real servers
-	QuorumRegained State = "quorum_regained" // it has enough again
+	QuorumRegained State = "quorum_regained" // the service has enough real servers again
 	RealDown       State = "real_down"       // a real server left the pool of a service
-	RealUp         State = "real_up"         // it is back in the pool
+	RealUp         State = "real_up"         // the real server is back in the pool
 )
 
-// Subject is the object of an event.
+// Subject is what an event is about.
 type Subject struct {
 	Group bool
 	Name  string
-	// Peers is set for events about the other nodes. They have a queue of their own.
+	// Peers is set for events about the other nodes. These events have a separate queue.
 	Peers bool
 	// Service is set if Name is a service. Real is one of its real servers, or empty.
 	Service bool
@@ -58,7 +58,8 @@ func (s Subject) String() string {
 	return s.Name
 }
 
-// kind returns keepalived's word for the subject. It has none for services.
+// kind returns keepalived's word for the subject. The words for services and real servers are our own, because
+// keepalived has none.
 func (s Subject) kind() string {
 	switch {
 	case s.Group:
@@ -89,14 +90,14 @@ type Event struct {
 type Hook struct {
 	// Command is the absolute path of a program and its arguments, or empty.
 	Command []string
-	// Words appends the arguments that keepalived passes to its notify scripts: INSTANCE or GROUP, the
-	// name, the state in capitals, the priority.
+	// If Words is set, the program also gets the arguments that keepalived passes to its notify scripts: INSTANCE or
+	// GROUP, the name, the state in capitals, the priority.
 	Words bool
-	User  string // runs the program
+	User  string // the user that the program runs as
 	// URL receives the event as JSON. It may be empty.
 	URL string
-	// Timeout limits the program, which is then killed with all its children, and each request to the
-	// URL. Zero means that the program may run until the Notifier is closed.
+	// Timeout limits the run time of the program, and each request to the URL. A program that exceeds it is killed with
+	// all its children. Zero means that the program may run until the Notifier is closed.
 	Timeout time.Duration
 }
 
@@ -163,7 +164,7 @@ var meaning = map[State]string{
 	RealDown: "is down", RealUp: "is up",
 }
 
-// escapes keeps Slack from reading links and mentions into a text.
+// escapes keeps Slack from interpreting parts of a text as links or mentions.
 var escapes = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
 // text describes an event in one line: "web2: edge is master (master resigned)".

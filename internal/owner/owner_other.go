@@ -7,5 +7,5 @@ import (
 	"math"
 )
 
-// Of returns numbers that no user and no group has.
+// Of returns IDs that belong to no user and no group.
 func Of(fs.FileInfo) (user, group uint32) { return math.MaxUint32, math.MaxUint32 }

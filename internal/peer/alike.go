@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// Alike is a group of virtual routers of the sender that have the same state. A message contains such groups if
-// it has no room for all Routers. Only directors with the same configuration can read them.
+// Alike is a group of virtual routers of the sender that have the same state. A message contains such groups if it has
+// no room for all Routers. Only directors with the same configuration can decode the groups.
 type Alike struct {
 	State    string `json:"state"`
 	Priority uint8  `json:"priority"`
@@ -46,8 +46,8 @@ func groupAlike(routers []Router) []Alike {
 	})
 }
 
-// States returns the state of the sender's virtual routers by their names. names are all names in the
-// configuration, or nil if the sender has a different one.
+// States returns the state of the sender's virtual routers by name. The argument lists all router names in the
+// configuration. It must be nil if the sender has a different configuration.
 func (m *Message) States(names []string) map[string]Router {
 	states := make(map[string]Router, max(len(names), len(m.Routers)))
 	names = slices.Sorted(slices.Values(names))

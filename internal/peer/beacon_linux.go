@@ -12,8 +12,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/rawip"
 )
 
-// send sends a beacon through the default gateway of its interface. It does nothing if there is none, or if it
-// is cut off.
+// send sends a beacon through the default gateway of its interface. It does nothing if there is no gateway, or if the
+// gateway is cut off.
 func (d detour) send() error {
 	farAway := net.IPv4(1, 0, 0, 0) // only to look up the route
 	routes, err := netlink.RouteGetWithOptions(farAway, &netlink.RouteGetOptions{Oif: d.ifname})
@@ -30,14 +30,15 @@ func (d detour) send() error {
 	}
 	payload := d.Encode()
 	udp, _ := binary.Append(nil, binary.BigEndian, []uint16{Port, Port, uint16(8 + len(payload)), 0})
-	// The kernel fills in the source, and passes the packet to the address of Sendto, whatever its destination is.
+	// The kernel fills in the source, and uses the address given to Sendto as the next hop, whatever the packet's
+	// destination is.
 	packet := rawip.Packet{Source: netip.IPv4Unspecified(), Destination: d.to, Protocol: rawip.UDP, TTL: beaconTTL + 1, Payload: append(udp, payload...)}
 	return unix.Sendto(fd, packet.Encode(), 0, &unix.SockaddrInet4{Addr: [4]byte(routes[0].Gw.To4())})
 }
 
-// cutOff reports whether the link of a route has no carrier, or its gateway has stopped answering. Beacons would make the
-// kernel ask for that gateway without a pause. When the link returns, the answers to clients would then wait for the
-// kernel's next ARP request, up to a second.
+// cutOff reports whether the link of a route has no carrier, or its gateway has stopped answering. Beacons would make
+// the kernel try to resolve that gateway's address continuously. When the link returns, the answers to clients would
+// then wait for the kernel's next ARP request, up to a second.
 func cutOff(r netlink.Route) bool {
 	if link, err := netlink.LinkByIndex(r.LinkIndex); err == nil && link.Attrs().RawFlags&unix.IFF_RUNNING == 0 {
 		return true

@@ -10,7 +10,7 @@ import (
 const (
 	// Every is the time between two messages of a director.
 	Every = time.Second
-	// Silence is the time after its last message when a peer counts as silent. One message may be lost.
+	// Silence is how long a peer can go without a message before it counts as silent. This allows for one lost message.
 	Silence = 2900 * time.Millisecond
 	// forgetAfter is the time after which a silent peer is removed, unless it is expected.
 	forgetAfter = time.Hour
@@ -21,12 +21,12 @@ const (
 	maxRuns = 4
 )
 
-// Book has the latest messages of the other directors. It is pure, and not safe for concurrent use.
+// Book holds the latest messages of the other directors. It is pure, and not safe for concurrent use.
 type Book struct {
 	self  string // the run of this director, whose messages are ignored
 	peers map[string]*entry
-	// Expects reports whether a node with an address is known from the configuration or from VRRP. Expected nodes
-	// replace others if the book is full. It may be nil.
+	// Expects reports whether the node with the given name and address is known from the configuration or from VRRP. If
+	// the book is full, expected nodes replace unexpected ones. Expects may be nil.
 	Expects func(node string, from netip.Addr) bool
 }
 
@@ -34,7 +34,7 @@ type entry struct {
 	node     string
 	expected bool
 	since    time.Time // of the first datagram
-	peer     Peer      // its At is zero before the first complete message
+	peer     Peer      // peer.At is zero before the first complete message
 	heard    time.Time // of the last datagram
 	onLink   time.Time // of the last datagram on peer.Interface
 	seq      uint64    // of the incomplete message
@@ -55,7 +55,7 @@ type Peer struct {
 // Silent reports whether the director has stopped sending.
 func (p *Peer) Silent(now time.Time) bool { return now.Sub(p.Last) > Silence }
 
-// NewBook returns an empty book for the director with the run self.
+// NewBook returns an empty book for a director. The argument self is that director's run (see Message.Run).
 func NewBook(self string) *Book {
 	return &Book{self: self, peers: make(map[string]*entry)}
 }
@@ -91,7 +91,8 @@ func (e *entry) add(now time.Time, d Datagram, p page) bool {
 	if now.Sub(e.began) > Silence {
 		e.seq, e.pages = 0, nil // the other pages were lost
 	}
-	// If the last complete message is no longer repeated, it may have been forged. Then its number is ignored.
+	// If the last complete message is no longer repeated, it might have been forged. Its sequence number is then
+	// ignored.
 	known := !e.peer.At.IsZero() && !e.peer.Silent(now)
 	if known && p.Seq <= e.peer.Seq || p.Seq < e.seq {
 		return false // late, or a copy
@@ -118,8 +119,9 @@ func (e *entry) add(now time.Time, d Datagram, p page) bool {
 	return true
 }
 
-// makeRoom removes an entry if the book has no room for a new one. It removes the oldest run of the same node if
-// there are too many, or else the oldest unexpected entry. It returns false if there is none to remove.
+// makeRoom removes an entry if the book has no room for a new one. It removes the oldest run of the same node if that
+// node has too many runs, or else the oldest unexpected entry. It returns false if the book is full and no entry can be
+// removed.
 func (b *Book) makeRoom(now time.Time, e *entry) bool {
 	var oldest, namesake string // runs
 	runs := 0
@@ -162,7 +164,7 @@ func joined(pages []*Message) Message {
 }
 
 // forget removes directors that never sent a complete message, the previous runs of a restarted node, and directors
-// that have been silent for long. It keeps those that are expected, because their absence remains a problem.
+// that have been silent for long. It keeps silent directors that are expected, because their absence remains a problem.
 func (b *Book) forget(now time.Time) {
 	newest := make(map[string]time.Time)
 	for _, e := range b.peers {

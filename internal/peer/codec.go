@@ -23,19 +23,20 @@ const (
 	MaxUnserved = 3
 	// MaxKeys is the largest number of proofs in Message.Keys.
 	MaxKeys = 4
-	// maxAgo is the greatest age of a count of connections, in milliseconds.
+	// maxAgo is the maximum age of a connection count, in milliseconds.
 	maxAgo = 3_600_000
 	// MaxReason is the largest length of Message.Reason, in bytes.
 	MaxReason = 150
-	// MaxWants is the longest time for which events can be requested, in milliseconds, and MaxEvents
-	// the largest number of events in an answer.
+	// MaxWants is the longest time for which events can be requested, in milliseconds. MaxEvents is the largest number
+	// of events in an answer.
 	MaxWants  = 15 * 60_000
 	MaxEvents = 60
 	// maxText is the largest length of a text in a received message.
 	maxText = 256
 )
 
-// page is one datagram of a message. Each page has a part of the lists, and all other fields.
+// page is one datagram of a message. The lists are split across the pages, and all other fields are repeated on each
+// page.
 type page struct {
 	Version int `json:"v"`
 	Page    int `json:"page"`

@@ -26,37 +26,41 @@ type Message struct {
 	// Config is the digest of the running configuration.
 	Config  string   `json:"config"`
 	Routers []Router `json:"routers,omitempty"`
-	// Alike has groups of virtual routers with the same state. It replaces some of Routers if not all fit.
+	// Alike groups virtual routers with the same state. If Routers does not fit into the message, the groups stand in
+	// for some of its entries.
 	Alike []Alike `json:"alike,omitempty"`
 	Heard []Heard `json:"heard,omitempty"`
-	// Serves are the sender's own addresses that its configuration lists as real servers, at most MaxServes.
+	// Serves lists those of the sender's own addresses that are configured as real servers, at most MaxServes.
 	Serves []netip.Addr `json:"serves,omitempty"`
-	// Addresses are the virtual addresses in the sender's configuration, at most MaxAddresses. They are sent
-	// only while it hears a director with a different configuration.
+	// Addresses are the virtual addresses in the sender's configuration, at most MaxAddresses. They are sent only while
+	// the sender hears a director with a different configuration.
 	Addresses []netip.Addr `json:"addresses,omitempty"`
 	// Targets is the number of health checks. NotUp lists those that are not up.
 	Targets int     `json:"targets"`
 	NotUp   []NotUp `json:"not_up,omitempty"`
-	// Maintenance is true while an operator has put the sender in maintenance. Reason is the operator's.
+	// Maintenance is true while an operator has put the sender in maintenance. Reason is the reason that the operator
+	// gave.
 	Maintenance bool   `json:"maintenance,omitempty"`
 	Reason      string `json:"reason,omitempty"`
 	// DropsReceived and DropsSent are set if the firewall of the sender drops the adverts that it receives or
 	// sends.
 	DropsReceived bool `json:"drops_received,omitempty"`
 	DropsSent     bool `json:"drops_sent,omitempty"`
-	// Unserved are the names of services with too few real servers, at most MaxUnserved.
+	// Unserved lists the names of services with too few real servers, at most MaxUnserved.
 	Unserved []string `json:"unserved,omitempty"`
-	// Keys has a proof for each key in the sender's file of keys for signed adverts, at most MaxKeys. Signs is the proof
-	// of the key that it uses. Both are empty if it does not sign. Only a node that has the key can make its proof.
+	// Keys holds a proof for each advert-signing key in the sender's key file, at most MaxKeys. Signs is the proof of
+	// the key that the sender signs with. Both fields are empty if the sender does not sign adverts. Only a node that
+	// has the key can make its proof.
 	Keys  []string `json:"keys,omitempty"`
 	Signs string   `json:"signs,omitempty"`
 	// Orders are the overrides of real servers by operators.
 	Orders []Order `json:"orders,omitempty"`
-	// Connections counts the sender's connections. It is nil if they are not synchronised, or could not be
+	// Connections counts the sender's connections. It is nil if connections are not synchronised, or could not be
 	// counted lately.
 	Connections *Connections `json:"connections,omitempty"`
-	// Wants requests the events of the last Wants milliseconds from the other directors; 0 requests none.
-	// In their next messages, Events has the events of the last Tells milliseconds.
+	// Wants asks the other directors for their recent events. Its value is how far to go back, in milliseconds; 0
+	// requests none. The directors answer in their next messages: Events lists the events, and Tells is how many
+	// milliseconds the list covers.
 	Wants  int64   `json:"wants_ms,omitempty"`
 	Tells  int64   `json:"tells_ms,omitempty"`
 	Events []Event `json:"events,omitempty"`
@@ -84,8 +88,8 @@ type Event struct {
 
 // Connections counts the connections in the kernel's table.
 type Connections struct {
-	Own     uint32 `json:"own"`     // that passed through the sender
-	Learned uint32 `json:"learned"` // that other directors synchronised
+	Own     uint32 `json:"own"`     // connections that passed through the sender
+	Learned uint32 `json:"learned"` // connections that other directors synchronised
 	// More is true if the table is too large to count all of it.
 	More bool  `json:"more,omitempty"`
 	Ago  int64 `json:"ago_ms"` // how long before the message they were counted
@@ -98,37 +102,39 @@ const Nothing = "nothing"
 type Router struct {
 	Name  string `json:"name"`
 	State string `json:"state"`
-	// Priority is the effective one.
+	// Priority is the effective priority.
 	Priority uint8 `json:"priority"`
 	// Why is the reason why the sender cannot become master, if there is one.
 	Why string `json:"why,omitempty"`
-	// Lacks is what the sender's host lacks to serve the router, as in "eth1 does not exist". It is Nothing if
-	// the host has everything, and empty if that is unknown, as from versions without this field.
+	// Lacks is what the sender's host lacks to serve the router, as in "eth1 does not exist". The constant Nothing
+	// means that the host has everything. An empty string means unknown, as in messages from versions without this
+	// field.
 	Lacks string `json:"lacks,omitempty"`
-	// Without is the first virtual address that the host cannot have because of Lacks. It is zero if Lacks
-	// concerns only the services.
+	// Without is the first virtual address that the host cannot hold because of the problem in Lacks. It is zero if
+	// Lacks concerns only the services.
 	Without netip.Addr `json:"without,omitzero"`
 	// For is how long the router has been in State.
 	For int64 `json:"for_ms,omitempty"`
-	// Led is how long the router was master immediately before State; 0 if it was not, or if State began long ago.
+	// Led is how long the router was master immediately before it entered State. It is 0 if the router was not master
+	// then, or if State began long ago.
 	Led int64 `json:"led_ms,omitempty"`
-	// Move is the state of the addresses that a cloud moves. It is zero if there are none, and from versions without
-	// this field.
+	// Move is the state of the addresses that a cloud moves. It is zero if there are no such addresses, and in messages
+	// from versions without this field.
 	Move Move `json:"move,omitzero"`
-	// Units is the state of the units that run only on the master. It is Here while they run at the sender. Otherwise it is
-	// Wanted if the sender would replace the master now, or else Away. It is empty if there are no such units, and from
-	// versions without this field.
+	// Units is the state of the units that run only on the master. The value is the constant Here while the units run
+	// on the sender. Otherwise it is Wanted if the sender would replace the master now, and Away if not. It is empty if
+	// there are no such units, and in messages from versions without this field.
 	Units string `json:"units,omitempty"`
 }
 
-// Move is the state of the addresses of a virtual router that a cloud moves.
+// Move is the state of the addresses that a cloud moves for a virtual router.
 type Move struct {
 	// State is Here or Away.
 	State string `json:"state"`
 	// Asks is the node that the sender, a master, wants to hand over to. That node has to take the addresses first.
 	Asks string `json:"asks,omitempty"`
-	// Problem is why the sender could not take the addresses, if it has tried. Again is how long after the message it
-	// tries again, in milliseconds; 0 if it is trying.
+	// Problem is the reason why the sender could not take the addresses, if it has tried. Again is the time from this
+	// message to the next attempt, in milliseconds; 0 if an attempt is running.
 	Problem string `json:"problem,omitempty"`
 	Again   int64  `json:"again_ms,omitempty"`
 }
@@ -146,7 +152,7 @@ const (
 type Heard struct {
 	Address netip.Addr `json:"address"`
 	MAC     string     `json:"mac"`
-	// Ago is how long before the message it was received, in milliseconds.
+	// Ago is the age of the announcement at the time of the message, in milliseconds.
 	Ago int64 `json:"ago_ms"`
 }
 

@@ -19,13 +19,14 @@ import (
 //	 4 octets   the tag of the sender's run
 //	 4 octets   for each run that the sender has heard lately, its tag
 //
-// A datagram proves that its sender is alive if it has the receiver's tag and a new number. A recording from before the
-// receiver's start lacks the tag, and a later one has an old number. So this needs no clock and no file.
+// A datagram proves that its sender is alive if it contains the receiver's tag and a new number. A replayed datagram
+// lacks the tag if it was recorded before the receiver started, and has an old number if it was recorded later. So the
+// scheme needs no clock and no file.
 const (
 	signatureStart = `{"signature":"`
 	signatureEnd   = `",`
 	macSize        = 16
-	// maxSigners is how many runs are remembered. Those with the highest numbers stay, which are the live ones,
+	// maxSigners is how many runs are remembered. The runs with the highest numbers stay. They are the live runs,
 	// because each director continues from the highest number that it has heard.
 	maxSigners = 32
 	// maxSignature is how many bytes a signature adds to a datagram.
@@ -40,9 +41,9 @@ type Proof uint8
 
 // The proofs.
 const (
-	Unproven Proof = iota // it has no valid signature, or its sender has not heard this director
-	Replayed              // it was received before, or is this director's own
-	Live                  // a director with the key has sent it just now
+	Unproven Proof = iota // the datagram has no valid signature, or its sender has not heard this director
+	Replayed              // the datagram was received before, or is this director's own
+	Live                  // a director with the key has just sent the datagram
 )
 
 // Signer signs the datagrams of a director, and verifies those of the others. It is pure, and not safe for
@@ -53,7 +54,7 @@ type Signer struct {
 	heard  map[tag]sending
 }
 
-// sending is the latest sending of another director.
+// sending describes the latest batch of datagrams from another director.
 type sending struct {
 	number uint64
 	at     time.Time
@@ -65,7 +66,7 @@ func NewSigner(run string) *Signer {
 	return &Signer{self: tag(sum[:]), heard: make(map[tag]sending)}
 }
 
-// Sign returns the datagrams of one sending with signatures.
+// Sign returns signed copies of datagrams that are sent together.
 func (s *Signer) Sign(now time.Time, key []byte, datagrams [][]byte) (signed [][]byte) {
 	s.number++
 	head := append(binary.BigEndian.AppendUint64(nil, s.number), s.self[:]...)
@@ -81,8 +82,8 @@ func (s *Signer) Sign(now time.Time, key []byte, datagrams [][]byte) (signed [][
 	return signed
 }
 
-// Verify returns a datagram without its signature, and what that proves. answer is true if the sender and this director
-// have to hear each other again before the datagrams of both are Live.
+// Verify returns a datagram without its signature, and what the signature proves. The result answer is true if the
+// sender and this director must hear each other again before their datagrams count as Live in both directions.
 func (s *Signer) Verify(now time.Time, keys [][]byte, datagram []byte) (unsigned []byte, proof Proof, answer bool) {
 	signature, unsigned := cutSignature(datagram)
 	if len(signature) < macSize+8+len(tag{}) {
@@ -104,8 +105,8 @@ func (s *Signer) Verify(now time.Time, keys [][]byte, datagram []byte) (unsigned
 	return unsigned, Live, now.Sub(last.at) > Silence
 }
 
-// record reports whether a number is that of the latest sending of a run. The datagrams of a sending have the same
-// number, also on several links, so it is valid for a moment.
+// record stores the latest number of a run, and reports whether the given number is current. Datagrams that are sent
+// together share one number, even across links, so a number stays valid for a moment.
 func (s *Signer) record(now time.Time, run tag, number uint64) bool {
 	if last := s.heard[run]; number <= last.number {
 		return number == last.number && now.Sub(last.at) < Every

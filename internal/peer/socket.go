@@ -42,9 +42,9 @@ func open(ctx context.Context, ifi net.Interface, isIPv6 bool) (*socket, error) 
 	}
 	s := &socket{conn: conn, ifi: ifi}
 	if isIPv6 {
-		// This socket does not join the group, because the speaker has joined it for this host. If two sockets
-		// join, the kernel miscounts them when IPv6 is restarted on the interface, and closing one socket would
-		// end the reception of the other.
+		// This socket does not join the group, because the speaker has joined it for this host. If two sockets join,
+		// the kernel miscounts them when IPv6 is restarted on the interface. Closing one socket would then stop the
+		// other from receiving.
 		s.v6 = ipv6.NewPacketConn(conn)
 		err = errors.Join(s.v6.SetMulticastHopLimit(255), s.v6.SetHopLimit(255), s.v6.SetMulticastLoopback(false),
 			s.v6.SetControlMessage(ipv6.FlagHopLimit, true))
@@ -59,7 +59,7 @@ func open(ctx context.Context, ifi net.Interface, isIPv6 bool) (*socket, error) 
 	return s, nil
 }
 
-// send sends datagrams on a path with the socket's interface and family.
+// send sends datagrams on a path, which must have the same interface and family as the socket.
 func (s *socket) send(p Path, datagrams [][]byte) error {
 	switch {
 	case len(p.Peers) > 0:
@@ -87,7 +87,7 @@ func (s *socket) sendToPeers(p Path, datagrams [][]byte) error {
 	return errors.Join(errs...)
 }
 
-// listed returns the address of an interface that is in the list of peers, or the zero Addr.
+// listed returns the interface's own address from the list of peers, or the zero Addr if the list contains none.
 func listed(ifi *net.Interface, peers []netip.Addr) (netip.Addr, error) {
 	all, err := ifi.Addrs()
 	if err != nil {
@@ -143,7 +143,7 @@ type link struct {
 
 func (p Path) link() link { return link{p.Interface, p.IPv6} }
 
-// sockets has the open sockets. It belongs to one goroutine. Each socket has another goroutine that receives.
+// sockets holds the open sockets. It belongs to one goroutine. Each socket has another goroutine that receives.
 type sockets struct {
 	open      map[link]*socket
 	receive   func(*socket) // returns when the socket is closed

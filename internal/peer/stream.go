@@ -17,7 +17,7 @@ type Streams interface {
 	Dial(ctx context.Context, ifname string, to netip.Addr) (net.Conn, error)
 }
 
-// TCP is a Streams with the port number of the messages.
+// TCP implements Streams over TCP, on the same port number as the UDP messages.
 type TCP struct{}
 
 // Listen implements Streams.

@@ -17,7 +17,7 @@ type UDP struct {
 	log  *slog.Logger
 	wake chan struct{}
 	last atomic.Pointer[outgoing] // of the last Send
-	// beacons has those that wait to be sent.
+	// beacons holds the beacons that wait to be sent.
 	beacons chan detour
 }
 
@@ -135,11 +135,11 @@ type Link interface {
 	Send(paths []Path, datagrams [][]byte)
 	// SendBeacon sends a beacon to an IPv4 address, through the default gateway of an interface. It does not block.
 	SendBeacon(b Beacon, ifname string, to netip.Addr)
-	// Run sends, and receives on the paths of the last Send, until ctx ends. The sink must not block.
+	// Run sends and receives until ctx ends. It receives on the paths of the last Send call. The sink must not block.
 	Run(ctx context.Context, sink func(Datagram)) error
 }
 
-// accepts reports whether a datagram may come from another director. A beacon must have passed exactly one router. A
+// accepts reports whether a datagram could be from another director. A beacon must have passed exactly one router. A
 // message must come from a unicast peer or, for multicast, from the same link, which a TTL of 255 proves.
 func accepts(paths []Path, d Datagram, ttl int) bool {
 	if _, ok := ParseBeacon(d.Payload); ok {

@@ -6,8 +6,8 @@ import (
 	"unicode/utf16"
 )
 
-// Decode converts the text of a file as editors save it: it removes a byte-order mark, decodes
-// UTF-16 after one, and replaces carriage returns that end lines without a newline.
+// Decode converts the text of a file as editors save it. It removes a byte-order mark, and decodes UTF-16 if the mark
+// indicates that. If the lines end only in carriage returns, it replaces these with newlines.
 func Decode(text string) string {
 	var order binary.ByteOrder
 	switch {

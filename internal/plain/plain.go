@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 )
 
-// Line returns text as one printable line. If it is longer than most bytes, it is cut and ends with an
+// Line returns text as one printable line. The argument most is a limit in bytes. Longer text is cut and ends with an
 // ellipsis.
 func Line(text string, most int) string {
 	text = strings.TrimRight(text, "\r\n")
@@ -24,7 +24,7 @@ func Line(text string, most int) string {
 	return strings.Map(visible, text[:end]) + "…"
 }
 
-// Lines returns the first most bytes of text, with printable lines.
+// Lines cuts text to the given number of bytes, and makes each line printable.
 func Lines(text string, most int) string {
 	lines := strings.Split(strings.TrimRight(text[:min(len(text), most)], "\r\n"), "\n")
 	for i, line := range lines {
@@ -46,7 +46,7 @@ func visible(r rune) rune {
 	return r
 }
 
-// List returns the first twelve names, and the number of the others.
+// List returns the first twelve names, followed by the number of omitted names.
 func List(names []string) string {
 	const most = 12
 	if len(names) > most {

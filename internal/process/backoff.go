@@ -5,15 +5,15 @@ import "time"
 const (
 	// shortLife is how long a process must live so that its death does not delay the next start.
 	shortLife = 200 * time.Millisecond
-	// freeRestarts is the number of short lives in a row after which the restart is immediate.
+	// freeRestarts is how many short lives in a row are each followed by an immediate restart.
 	freeRestarts = 2
 	firstDelay   = 10 * time.Millisecond
 	longestDelay = time.Second
-	// crashLoop is the number of short lives in a row that make a crash loop. With the delays
-	// between them that takes about three seconds at most.
+	// crashLoop is the number of short lives in a row that make a crash loop. Including the restart delays, these lives
+	// take about three seconds at most.
 	crashLoop = 10
-	// slowCrashLoop is the number of lives in a row shorter than settledLife that make a slow crash
-	// loop. In such a loop, the process works for a moment before each death.
+	// A slow crash loop is a series of slowCrashLoop lives that are each shorter than settledLife. In such a loop, the
+	// process works for a moment before each death.
 	settledLife   = time.Second
 	slowCrashLoop = 100
 )

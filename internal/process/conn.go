@@ -24,7 +24,7 @@ type Conn struct {
 }
 
 // readAhead is the number of messages that are read before the receiver takes them. When a master dies, a thousand can
-// arrive at once. A receiver that takes all of them has to update the host only once.
+// arrive at once. If the receiver takes them all together, it needs to update the host only once.
 const readAhead = 1024
 
 // NewConn starts a link over file, a connected SOCK_SEQPACKET socket, and closes the file. Close
@@ -126,18 +126,18 @@ func (c *Conn) report(what string, err error) {
 	}
 }
 
-// Pipe returns the two ends of a link inside one process, so that a test can run several roles.
-// Messages are encoded as on a real link, but not read before the receiver takes them. When a
-// process dies, such messages are lost. In a test they would reach its successor, which uses the same
-// end.
+// Pipe returns the two ends of a link inside one process, so that a test can run several roles. Messages are encoded as
+// on a real link, but they are not read ahead. A real process loses the messages that it has read ahead when it dies.
+// In a test these messages would reach its successor, which uses the same end.
 func Pipe() (Link, Link) {
 	a, b := net.Pipe() // keeps records separate, like a SOCK_SEQPACKET socket
 	log := slog.New(slog.DiscardHandler)
 	return newConn(a, make(chan Message), log), newConn(b, make(chan Message), log)
 }
 
-// descriptor is a file that the supervisor holds for its children, such as one end of a link. Zero means none. It is not
-// an os.File, because the runtime polls those: each message between other processes would wake this one.
+// descriptor is a file that the supervisor holds for its children, such as one end of a link. Zero means none. It is
+// not an os.File, because the Go runtime polls such files, so each message between other processes would wake the
+// supervisor.
 type descriptor int
 
 // file returns a duplicate for a process that is about to start.

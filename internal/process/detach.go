@@ -11,13 +11,13 @@ import (
 
 // Detached is a program that keeps running when its parent exits, the terminal closes, or the user presses Ctrl-C.
 type Detached struct {
-	// Hold is the other end of its standard input. The program reads EOF when this process dies.
+	// Hold is the write end of the program's standard input. The program reads EOF when this process dies.
 	Hold io.Closer
 	// Output reads what the program writes to the file that Attach returned.
 	Output io.ReadCloser
 }
 
-// detachedOutput is the descriptor of the output in the program. The inherited files follow it.
+// detachedOutput is the descriptor to which the detached program writes its output. The inherited files follow it.
 const detachedOutput = 3
 
 // Attach is called by the program that Detach started, with the number of files that it was given.

@@ -9,21 +9,21 @@ const (
 	// startBound is how long a process may take from its start to its first heartbeat, which it
 	// sends when it is at work.
 	startBound = 10 * time.Second
-	// lookAgain is the time between two looks at a process whose heartbeat is late. If the whole
-	// machine was suspended, all heartbeats are late and come within that time.
+	// lookAgain is the time between two checks of a process whose heartbeat is late. If the whole machine was
+	// suspended, all heartbeats are late, but they arrive within this time after it resumes.
 	lookAgain = 10 * time.Millisecond
 	// busyBound is how late a heartbeat may be while the process computes, or waits for a CPU or a
 	// disk.
 	busyBound = 10 * time.Second
-	// tracedLook is the time between two looks at a process that a debugger has stopped.
+	// tracedLook is the time between two checks of a process that a debugger has stopped.
 	tracedLook = time.Second
-	// Hangs of one role are a series until none occurs for seriesCalm.
+	// seriesCalm is how long a role must run without a hang to end a series of hangs.
 	seriesCalm = 10 * time.Second
-	// seriesPause is how late a heartbeat must be to count as the second hang of a series. The
-	// time doubles with each further hang, until there were seriesMost.
+	// seriesPause is how late a heartbeat must be to count as the second hang of a series. The time doubles with each
+	// further hang, until the series has seriesMost hangs.
 	seriesPause = 250 * time.Millisecond
 	seriesMost  = 6
-	// longestLook is the longest time between two looks at the heartbeats.
+	// longestLook is the longest time between two checks of the heartbeats.
 	longestLook = time.Second
 )
 
@@ -38,15 +38,15 @@ const (
 
 // hang detects whether the process of a role hangs. All times are by the clock of the Pulse.
 type hang struct {
-	again  time.Duration // when to look at the process again; 0 if its heartbeat is not late
-	still  int           // the number of looks in a row in which it slept
-	spared time.Duration // until when the process does not count as hung, because this one was delayed as well
+	again  time.Duration // when to check the process again; 0 if its heartbeat is not late
+	still  int           // the number of checks in a row that found the process asleep
+	spared time.Duration // before this time the process does not count as hung, because the supervisor was delayed too
 	last   time.Duration // when the last hang was detected; 0 for never
 	series int           // the number of hangs in a row
 }
 
-// checkHang reports whether the process hangs. The argument late is how long its heartbeat has been
-// overdue, and doing returns its activity.
+// checkHang reports whether the process hangs. The argument late is how long its heartbeat has been overdue. The
+// function doing returns the activity of the process.
 func (h *hang) checkHang(now, late time.Duration, doing func() activity) bool {
 	planned := h.again
 	switch {
@@ -58,11 +58,11 @@ func (h *hang) checkHang(now, late time.Duration, doing func() activity) bool {
 	}
 	h.again = now + lookAgain
 	first := planned == 0
-	if first { // it was planned for the time when the heartbeat was due
+	if first { // the first check was planned for the time when the heartbeat was due
 		planned, h.still = now-late, 0
 	}
-	// If this look itself comes too late, the machine was suspended or has no free CPU. Then the process gets as much time
-	// again, because it may have been delayed for longer.
+	// If this check itself is late, the machine was suspended or has no free CPU. The process then gets extra time
+	// equal to the delay, because it might have been delayed for longer than the supervisor.
 	if delay := now - planned; delay > 2*lookAgain {
 		h.spared, h.still = now+min(delay, busyBound), 0
 	}
@@ -84,8 +84,7 @@ func (h *hang) checkHang(now, late time.Duration, doing func() activity) bool {
 			return false
 		}
 	default:
-		// The threads are read one after the other, so one look can miss a thread that wakes
-		// another and then sleeps.
+		// The threads are read one after the other, so one check can miss a thread that wakes another and then sleeps.
 		if h.still++; h.still < 2 {
 			return false
 		}
@@ -94,8 +93,8 @@ func (h *hang) checkHang(now, late time.Duration, doing func() activity) bool {
 	return true
 }
 
-// killHung kills the processes that hang, so that they are restarted like others that die. It
-// returns the time until the next look.
+// killHung kills the processes that hang, so that they are restarted like others that die. It returns the time until
+// the next check.
 func (s *supervisor) killHung() time.Duration {
 	if s.pulse == nil {
 		return longestLook

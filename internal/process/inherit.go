@@ -19,14 +19,14 @@ const execStateVariable = "HALDIR_HERITAGE"
 // ExecState is what a supervisor passes to the program that it executes in its own process.
 type ExecState struct {
 	Children []Child `json:"children"`
-	// Files are the descriptors of the lock, of both ends of the lifeline, and of both ends of
-	// the link between the director and each of its peers.
+	// Files lists these descriptors: the lock, both ends of the lifeline, and both ends of each link between the
+	// director and one of its peers.
 	Files []int `json:"files"`
 	// Pulse is the descriptor of the Pulse; 0 if there is none.
 	Pulse int `json:"pulse,omitempty"`
-	// Deposit is the descriptor of the deposit of the speaker; 0 if there is none.
+	// Deposit is the descriptor of the speaker's deposit (see Inherited.Deposit); 0 if there is none.
 	Deposit int `json:"deposit,omitempty"`
-	// Memory is the descriptor of the memory of the director; 0 if there is none.
+	// Memory is the descriptor of the director's memory file (see Inherited.Memory); 0 if there is none.
 	Memory int `json:"memory,omitempty"`
 }
 
@@ -39,8 +39,8 @@ func (e ExecState) descriptors() []int {
 // Call it before Run.
 func Upgraded() bool { return os.Getenv(execStateVariable) != "" }
 
-// withoutPulse is the value of child.program for processes that an older version of the supervisor
-// started without a Pulse. It matches no program, so they are replaced once more.
+// withoutPulse is the value of child.program for processes that an older version of the supervisor started without a
+// Pulse. The value matches no program, so these processes are replaced once more.
 const withoutPulse = -1
 
 // become executes the new program in this process. It returns only if that fails.
@@ -69,8 +69,8 @@ func (s *supervisor) become() error {
 	return fmt.Errorf("becoming the new program: %w", err)
 }
 
-// adopt takes over the children and descriptors of the previous program. It returns false if
-// there was none.
+// adopt takes over the children and descriptors of the previous program. It returns false if there was no previous
+// program.
 func (s *supervisor) adopt() (bool, error) {
 	text, upgraded := os.LookupEnv(execStateVariable)
 	if !upgraded {
@@ -119,7 +119,7 @@ func (s *supervisor) adopt() (bool, error) {
 			return err
 		})
 	}
-	// The previous program waited until these were true.
+	// The previous program waited until the following flags were true.
 	s.children[Director].knowsRoles, s.children[Speaker].knowsRoles = true, true
 	s.children[Director].listens = true
 	if err := s.connect(); err != nil {
@@ -129,22 +129,22 @@ func (s *supervisor) adopt() (bool, error) {
 	return true, nil
 }
 
-// A process with packet sockets ends only when the kernel has closed them, which takes 10 to 20 ms
-// for each. So the speaker deposits them with the supervisor, which closes them after it has started
-// the next speaker. Until then they wait in a socket that nobody reads.
+// A process with packet sockets ends only when the kernel has closed them, which takes 10 to 20 ms for each. So the
+// speaker deposits its packet sockets with the supervisor, which closes them after it has started the next speaker.
+// Until then their descriptors are queued in a Unix socket that is never read.
 
-// depositVariable holds the descriptor of that socket.
+// depositVariable names the environment variable that holds the descriptor of that Unix socket.
 const depositVariable = "HALDIR_DEPOSIT"
 
-// Deposit keeps a descriptor open until the successor of this process has started. This process can
-// still close it before. Without a deposit, only the end of this process takes longer.
+// Deposit keeps a descriptor open until the successor of this process has started. This process can still close its own
+// copy earlier. If there is no deposit, the only effect is that this process takes longer to exit.
 func (in *Inherited) Deposit(fd int) {
 	if in.deposit != 0 {
 		_ = syscall.Sendmsg(in.deposit, []byte{0}, syscall.UnixRights(fd), nil, syscall.MSG_DONTWAIT)
 	}
 }
 
-// replaceDeposit closes the deposit of the previous process, and keeps the one of the next.
+// replaceDeposit closes the deposit of the previous process, and keeps the deposit of the next process.
 func (s *supervisor) replaceDeposit(next descriptor) {
 	go s.deposit.close()
 	s.deposit = next

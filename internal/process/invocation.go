@@ -21,7 +21,7 @@ type Invocation struct {
 	Output string `json:"output,omitempty"`
 }
 
-// InvocationOf reads how a process was started from /proc.
+// InvocationOf reads from /proc how a process was started.
 func InvocationOf(pid int) (Invocation, error) {
 	folder := fmt.Sprintf("/proc/%d", pid)
 	args, noArgs := os.ReadFile(folder + "/cmdline")
@@ -66,8 +66,8 @@ func (i Invocation) Again() error {
 	return cmd.Process.Release()
 }
 
-// StateOf reads the state of a process or thread, as a letter of proc(5), and the ID of its parent from its file stat.
-// Both are empty if it has just ended.
+// StateOf reads the stat file of a process or thread. It returns the state, as a letter from proc(5), and the parent's
+// ID. Both are empty if the process or thread has just ended.
 func StateOf(stat string) (state, parent string) {
 	text, _ := os.ReadFile(stat)
 	// The name, in parentheses, can contain any character.

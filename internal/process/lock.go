@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// ErrLocked is wrapped by the errors of a run directory that another node uses.
+// ErrLocked means that another node uses the run directory. It is wrapped in other errors.
 var ErrLocked = errors.New("another haldir uses it")
 
 // lockName is the file in a run directory that a node locks.
@@ -19,8 +19,8 @@ const lockName = "lock"
 // process ends. The error wraps ErrLocked if another node uses the directory.
 func Lock(dir string) (*os.File, error) { return LockAs(dir, lockName) }
 
-// relock returns a new lock of a run directory if another program has removed the file of the present one. Without
-// that file a second node could start beside this one.
+// relock locks a run directory again if another program has removed the lock file, and returns the lock to keep.
+// Without the lock file, a second node could start while this one runs.
 func relock(lock *os.File, dir string) *os.File {
 	if _, err := os.Lstat(filepath.Join(dir, lockName)); !errors.Is(err, fs.ErrNotExist) {
 		return lock
@@ -36,8 +36,8 @@ func relock(lock *os.File, dir string) *os.File {
 // Running reports whether a run directory is locked.
 func Running(dir string) (bool, error) { return Locked(dir, lockName) }
 
-// Wanted returns when another node last failed to lock a run directory that was in use. If that
-// never happened, it returns when the directory was first used.
+// Wanted returns the time at which another node last failed to lock a run directory that was in use. If that never
+// happened, it returns the time at which the directory was first used.
 func Wanted(dir string) (time.Time, error) {
 	info, err := os.Stat(filepath.Join(dir, lockName))
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/statefile"
 )
 
-// LockAs is like Lock for a part of a node with its own lock: a file of that name in the directory.
+// LockAs is like Lock, but uses the lock file with the given name. It is for parts of a node that need a separate lock.
 func LockAs(dir, name string) (*os.File, error) {
 	path := filepath.Join(dir, name)
 	if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() { // not made by haldir

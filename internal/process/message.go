@@ -108,7 +108,7 @@ const KindChildren = "children"
 type Children struct {
 	Supervisor int       `json:"supervisor"` // process id
 	Since      time.Time `json:"since"`      // when it started, or last switched to another program
-	// Problem is the reason why the last upgrade was undone, if it was.
+	// Problem is the reason why the last upgrade was undone. It is empty if the upgrade was not undone.
 	Problem  string  `json:"problem,omitempty"`
 	Children []Child `json:"children"`
 }

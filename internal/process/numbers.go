@@ -10,14 +10,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// mostNumbers is how many sequence numbers fit into the file, and probed how many places one can have.
+// mostNumbers is how many sequence numbers fit into the file. The constant probed is how many entries are tried when a
+// number is looked up.
 const (
 	mostNumbers = 8192
 	probed      = 16
 )
 
-// Numbers has the sequence numbers of signed adverts, see vrrp.Speaker.Remember. The speaker and the director map the
-// same file into memory. It should be on a tmpfs, so that no write waits for a disk.
+// Numbers holds the sequence numbers of signed adverts; see vrrp.Speaker.Remember. The speaker and the director map the
+// same file into memory. The file should be on a tmpfs, so that no write waits for a disk.
 type Numbers []entry
 
 type entry struct {
@@ -40,7 +41,7 @@ func OpenNumbers(path string) (Numbers, error) {
 		return failed(err)
 	}
 	// Writing reserves the memory. If the tmpfs were full at a later write, the kernel would end this process. Two
-	// processes may do this at the same time, and then the file is longer than necessary.
+	// processes might write at the same time, and then the file is longer than necessary.
 	const size = mostNumbers * int(unsafe.Sizeof(entry{}))
 	if _, err := f.Write(make([]byte, max(0, size-int(info.Size())))); err != nil {
 		return failed(err)
@@ -52,14 +53,15 @@ func OpenNumbers(path string) (Numbers, error) {
 	return unsafe.Slice((*entry)(unsafe.Pointer(unsafe.SliceData(memory))), mostNumbers), nil
 }
 
-// Place returns the number with a name, which is zero at first.
+// Place returns the sequence number that is stored under a name. A new number starts at zero.
 func (n Numbers) Place(name string) *atomic.Uint64 {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(name))
 	return n.place(max(h.Sum64(), 1))
 }
 
-// place returns the number with a hash. If there is no space for it, it is not in the file.
+// place returns the sequence number that is stored under a hash. If the file has no room for it, place returns a number
+// that is not backed by the file.
 func (n Numbers) place(name uint64) *atomic.Uint64 {
 	for i := range uint64(min(probed, len(n))) {
 		if e := &n[(name+i)%mostNumbers]; e.name.Load() == name || e.name.CompareAndSwap(0, name) {
@@ -80,7 +82,7 @@ func (n Numbers) All() map[uint64]uint64 {
 	return all
 }
 
-// Restore adds saved numbers. Those that the file already has are newer.
+// Restore adds saved numbers. It keeps numbers that are already in the file, because they are newer.
 func (n Numbers) Restore(saved map[uint64]uint64) {
 	for name, number := range saved {
 		n.place(name).CompareAndSwap(0, number)

@@ -36,8 +36,8 @@ func sharePulse(fd int) (*Pulse, error) {
 	return &Pulse{beats: (*beats)(unsafe.Pointer(unsafe.SliceData(memory))), clock: Monotonic}, nil
 }
 
-// activityOf reads the states of all threads of a process. One that has ended counts as busy, because
-// its end will be noticed.
+// activityOf reads the states of all threads of a process. A process that has ended counts as busy, because the
+// supervisor will notice its exit anyway.
 func activityOf(pid int) activity {
 	states := threadStates(pid)
 	has := func(state string) bool { return slices.Contains(states, state) }

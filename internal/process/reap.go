@@ -17,9 +17,9 @@ import (
 // waits for the children that it has started.
 const reapAfter = 100 * time.Millisecond
 
-// reapOrphans collects the processes that this one inherits until ctx ends. Process 1 of a container
-// inherits all orphans, for example the programs that a check had started when it was killed. As
-// zombies they would fill the container's table of processes.
+// reapOrphans runs until ctx ends, and reaps the orphans that this process inherits. Process 1 of a container inherits
+// all orphans, for example the programs that a killed check had started. As zombies they would fill the container's
+// process table.
 func reapOrphans(ctx context.Context) {
 	died := make(chan os.Signal, 1)
 	signal.Notify(died, unix.SIGCHLD)

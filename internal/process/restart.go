@@ -16,8 +16,8 @@ type child struct {
 	process    *os.Process
 	program    int  // see upgrade.program
 	replaced   bool // killed, so that its successor runs a different program
-	knowsRoles bool // the director and the speaker: has the roles of the virtual routers
-	listens    bool // the director: handles SIGHUP
+	knowsRoles bool // only for director and speaker: the process knows the roles of the virtual routers
+	listens    bool // only for the director: the process handles SIGHUP
 	hang       hang
 	hung       bool // killed because it hung
 	backoff    backoff
@@ -32,8 +32,8 @@ type exit struct {
 	at   time.Time
 }
 
-// launch starts a process for a role. refused is the error if the kernel denied it real-time
-// scheduling.
+// launch starts a process for a role. If the kernel denies the process real-time scheduling, the result refused holds
+// that error.
 func (s *supervisor) launch(role Role, environment []string) (cmd *exec.Cmd, refused, err error) {
 	cmd = s.Command(role, s.program != 0)
 	cmd.ExtraFiles = []*os.File{s.lifeline}
@@ -42,8 +42,8 @@ func (s *supervisor) launch(role Role, environment []string) (cmd *exec.Cmd, ref
 	for _, peer := range peers[role] {
 		passed = append(passed, s.ends[role][peer])
 	}
-	// These descriptors come last, so that an older program, which does not know them, finds all
-	// others where it expects them.
+	// These descriptors come last, so that an older program, which does not know them, finds all other descriptors
+	// where it expects them.
 	pass := func(variable string, d descriptor) {
 		if d != 0 {
 			passed = append(passed, d)
@@ -121,7 +121,7 @@ func (s *supervisor) start(role Role) error {
 	return nil
 }
 
-// await sends the end of a process to s.exits.
+// await waits for a process in the background, and sends its exit to s.exits.
 func (s *supervisor) await(role Role, wait func() error) {
 	go func() {
 		err := wait()
@@ -163,8 +163,8 @@ func (s *supervisor) recordExit(e exit) time.Duration {
 	return life
 }
 
-// restart starts a role again after a life of the given length, at once or, if it keeps dying,
-// after a delay.
+// restart starts a role again after a life of the given length. The restart is immediate unless the process keeps
+// dying.
 func (s *supervisor) restart(c *child, life time.Duration) error {
 	delay, looping := c.backoff.died(life)
 	if looping && c.Role != Checker {
@@ -179,8 +179,8 @@ func (s *supervisor) restart(c *child, life time.Duration) error {
 	return s.startAgain(c.Role)
 }
 
-// startAgain starts a role now. A failure counts as a life of zero length, so that it is tried
-// again: the missing descriptors, memory or file may be available in a moment.
+// startAgain starts a role now. A failure counts as a life of zero length, so that the start is retried. The missing
+// descriptors, memory or file might be available in a moment.
 func (s *supervisor) startAgain(role Role) error {
 	err := s.start(role)
 	if err == nil {

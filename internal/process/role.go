@@ -23,8 +23,8 @@ const (
 // childRoles are the roles that the supervisor starts.
 var childRoles = []Role{Speaker, Director, Checker}
 
-// firstDescriptor is the first descriptor that a child inherits: the lifeline. Its links follow,
-// in the order of peers.
+// firstDescriptor is the first descriptor that a child inherits: the lifeline. The child's links follow, in the order
+// that the variable peers defines.
 const firstDescriptor = 3
 
 // peers lists the roles that each role has a link to.
@@ -34,8 +34,7 @@ var peers = map[Role][]Role{
 	Checker:  {Director},
 }
 
-// roleVariable holds the role of a child. A child checks it, so that it never takes unrelated
-// descriptors for links.
+// roleVariable holds the role of a child. A child checks it, so that it never mistakes unrelated descriptors for links.
 const roleVariable = "HALDIR_ROLE"
 
 // pulseVariable holds the descriptor of the Pulse, if there is one.
@@ -51,12 +50,12 @@ var ErrNotInherited = errors.New("this command is started by haldir run, not by 
 type Inherited struct {
 	// Orphaned is closed when the supervisor is gone.
 	Orphaned <-chan struct{}
-	// Links has a link for each peer of the role.
+	// Links maps each peer of the role to the link to that peer.
 	Links map[Role]*Conn
 	// Pulse records the heartbeats of the process; nil if the supervisor does not check them.
 	Pulse *Pulse
-	// Memory is an unnamed file in memory that the next director inherits as well. It is nil for the
-	// other roles, and if the supervisor has none.
+	// Memory is an unnamed file in memory that the next director inherits as well. It is nil for the other roles, and
+	// if the supervisor has no such file.
 	Memory *os.File
 
 	deposit int // see Deposit
@@ -90,7 +89,7 @@ func Inherit(role Role, log *slog.Logger) (*Inherited, error) {
 	}
 	lifeline := os.NewFile(firstDescriptor, "lifeline")
 	go func() {
-		// Nothing is ever written to it: the read returns when the supervisor is gone.
+		// Nothing is ever written to the lifeline, so the read returns when the supervisor is gone.
 		_, _ = lifeline.Read(make([]byte, 1))
 		close(orphaned)
 	}()

@@ -18,9 +18,9 @@ const (
 	stoppedLook  = time.Millisecond
 )
 
-// Silence kills all processes of the node that uses a run directory. It stops all of them first, so
-// that none can react to the death of another. The supervisor is the first in the list and dies last,
-// because the kernel continues the stopped children of a dead parent.
+// Silence kills all processes of the node that uses a run directory. It stops all of them first, so that none can react
+// to the death of another. The supervisor must be first in the list. It is killed last, because the kernel resumes the
+// stopped children of a dead parent.
 //
 // The directory stays locked until the returned file is closed or this process dies. Until then the
 // node is not started again or cleaned up.

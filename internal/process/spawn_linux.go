@@ -23,9 +23,9 @@ func socketPair() (a, b descriptor, err error) {
 	return descriptor(fds[0]), descriptor(fds[1]), nil
 }
 
-// startSpeaker starts cmd with few capabilities and under SCHED_RR. If the kernel refuses SCHED_RR, cmd starts without it, and
-// refused is the kernel's error. Both are set on the thread that forks, so the child has them from
-// its first instruction. The thread ends with this function.
+// startSpeaker starts cmd with few capabilities and under SCHED_RR. If the kernel refuses SCHED_RR, cmd starts without
+// it, and the result refused holds the kernel's error. The capabilities and the scheduling policy are set on the thread
+// that forks, so they apply to the child from its first instruction. The thread ends with this function.
 func startSpeaker(cmd *exec.Cmd) (refused, err error) {
 	thread.Do(func() {
 		refused = unix.SchedSetAttr(0, &unix.SchedAttr{
@@ -51,10 +51,10 @@ func scheduling(pid int) string {
 	return fmt.Sprintf("ordinary, nice %d", attr.Nice)
 }
 
-// confine restricts this thread and the processes that it starts, because the speaker parses
-// packets from anyone on the network. It keeps the capabilities to open raw sockets, to join
-// groups and to use real-time scheduling. No program that these processes execute can regain the
-// others. Errors are ignored, because dropping capabilities fails only in a process that has no privileges.
+// confine restricts this thread and the processes that it starts, because the speaker parses packets from anyone on the
+// network. It keeps the capabilities to open raw sockets, to join multicast groups and to use real-time scheduling. No
+// program that these processes execute can regain the dropped capabilities. Errors are ignored, because dropping
+// capabilities fails only in a process that has no privileges.
 func confine() {
 	for capability := uintptr(0); capability <= unix.CAP_LAST_CAP; capability++ {
 		switch capability {
@@ -66,7 +66,7 @@ func confine() {
 	_ = unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
 }
 
-// newMemory returns the descriptor of an empty file that exists only in memory. name is for /proc.
+// newMemory returns the descriptor of an empty file that exists only in memory. The name appears in /proc.
 func newMemory(name string) (fd int, err error) {
 	fd, err = unix.MemfdCreate(name, unix.MFD_CLOEXEC)
 	return fd, os.NewSyscallError("memfd_create", err)

@@ -9,8 +9,8 @@ import (
 
 // Time limits of a planned stop.
 const (
-	// directorStop leaves time for a handover at the longest interval, which takes three times
-	// 40.95 s and a second, and for the director's cleanup after it.
+	// directorStop leaves time for a handover and for the director's cleanup after it. At the longest advert interval,
+	// a handover takes three times 40.95 s plus one second.
 	directorStop = 140 * time.Second
 	othersStop   = 5 * time.Second
 )
@@ -30,9 +30,9 @@ func (s *supervisor) stop() error {
 	return nil
 }
 
-// endDirector stops the director and reports whether it stopped properly. Without a speaker nothing
-// can hand over. The director would wait for one and keep the addresses after the peer has taken
-// over. So it is killed, and the cleanup resigns instead.
+// endDirector stops the director and reports whether it stopped properly. Without a speaker nothing can hand over. The
+// director would wait for a speaker and keep the addresses after the peer has taken over. So in that case the director
+// is killed, and the cleanup resigns instead.
 func (s *supervisor) endDirector() bool {
 	director, speaker := s.children[Director], s.children[Speaker]
 	if director.PID == 0 {

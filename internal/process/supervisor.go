@@ -28,27 +28,27 @@ const Refused = 78 // EX_CONFIG of sysexits.h
 type Config struct {
 	// RunDir is the run directory, which must exist. Only one node can use it at a time.
 	RunDir string
-	// Command returns the command that starts the process of a role. It uses this program or, if
-	// next is true, the one that is now installed in its place. Run adds the links.
+	// Command returns the command that starts the process of a role. The command runs this program or, if the argument
+	// next is true, the program that is now installed in its place. Run adds the links.
 	Command func(role Role, next bool) *exec.Cmd
-	// Become executes the new program in this process, with one more environment variable. It
-	// returns only if that fails, or with ErrAsked.
+	// Become executes the new program in this process, with one more environment variable. It returns only on failure.
+	// The error is ErrAsked if a signal must be handled first.
 	Become func(variable string) error
 	// Cleanup removes from the host what a director left there. It is called after all processes
 	// have ended, and only if the director did not stop properly.
 	Cleanup func(context.Context) error
-	// Alive is called every AliveEvery while the supervisor works; never if that is 0.
+	// Alive is called at the interval AliveEvery while the supervisor works. It is never called if AliveEvery is 0.
 	Alive      func()
 	AliveEvery time.Duration
-	// Stop delivers a value to request a planned stop, and Reload one for each reload.
+	// Stop delivers a value to request a planned stop, and Reload delivers a value for each reload request.
 	Stop, Reload <-chan os.Signal
 	Log          *slog.Logger
 }
 
 // Run starts the three processes and keeps them running until a planned stop. Then the director hands over and removes
-// its addresses, and the others end. Run returns ErrCrashLoop if it could not keep the node running, ErrRefused if the
-// director refuses to start, and ErrLocked if another node uses the run directory. After an upgrade of the supervisor,
-// Run adopts the existing children.
+// its addresses, and the other processes end. Run returns ErrCrashLoop if it could not keep the node running,
+// ErrRefused if the director refuses to start, and ErrLocked if another node uses the run directory. After an upgrade
+// of the supervisor, Run adopts the existing children.
 func Run(cfg Config) error { return newSupervisor(cfg).run() }
 
 type supervisor struct {
@@ -147,8 +147,8 @@ func (s *supervisor) openPulse() {
 	}
 }
 
-// openMemory returns the memory of the director, and creates it unless it exists. If the kernel refuses it, a new
-// director only reads files with secrets again.
+// openMemory returns the director's memory file, and creates it if necessary. If the kernel refuses to create it, the
+// only effect is that a new director reads the secrets from their files again.
 func (s *supervisor) openMemory() descriptor {
 	if s.memory == 0 {
 		fd, err := newMemory("haldir-director")
@@ -295,9 +295,9 @@ func (s Signals) Close() {
 
 // Exec executes another program in this process. It returns only if that fails.
 //
-// No request to stop is lost. If a signal has already arrived, Exec returns ErrAsked and this program
-// handles it. A signal to stop that arrives before the new program listens ends the process, and its
-// children then hand over. A request to reload in these milliseconds is ignored.
+// No request to stop is lost. If a signal has already arrived, Exec returns ErrAsked and this program handles the
+// signal. If a stop signal arrives before the new program listens, it ends the process, and the children then hand
+// over. A reload request during these milliseconds is ignored.
 func (s Signals) Exec(path string, args, env []string) error {
 	signal.Ignore(syscall.SIGHUP)
 	signal.Stop(s.Stop)

@@ -12,8 +12,8 @@ import (
 // that the other program needs is removed. Additions need no new version.
 const Protocol = 1
 
-// KindUpgrade is the kind of the message by which the director asks the supervisor to replace
-// every process, and itself, by the program that is installed now. It has no body.
+// KindUpgrade is the kind of the message by which the director asks the supervisor to switch all processes, including
+// the supervisor, to the program that is installed now. It has no body.
 const KindUpgrade = "upgrade"
 
 // KindReady is the kind of the message by which the director reports that it and the speaker
@@ -33,21 +33,19 @@ const (
 	// upgradeBound limits the duration of an upgrade, and of undoing it. A director is ready
 	// within seconds, even with thousands of services.
 	upgradeBound = time.Minute
-	// silentBound is how long a new speaker may take until it works. The node sends no adverts
-	// until then. At an interval of one second, the old program is back before the backup takes
-	// over.
+	// silentBound is how long a new speaker may take to start working. The node sends no adverts until then. At an
+	// advert interval of one second, this leaves enough time: the old program is back before the backup takes over.
 	silentBound = 2 * time.Second
 )
 
-// upgrade replaces the processes one by one. Each is restarted as if it had died, and gets its state
-// from the others. The supervisor comes last. While it still runs the old program, it can undo the
-// upgrade in the same way.
+// upgrade replaces the processes one by one. Each is restarted as if it had died, and gets its state from the others.
+// The supervisor comes last. While the supervisor still runs the old program, it can undo the upgrade in the same way.
 type upgrade struct {
 	// program is the program that all processes should run: 0 for the program of the supervisor,
 	// otherwise the number of the upgrade.
 	program int
 	begun   int              // number of upgrades so far
-	proven  <-chan time.Time // when the supervisor switches too; nil unless all others have
+	proven  <-chan time.Time // when the supervisor switches too; nil until all other processes have switched
 	late    <-chan time.Time // when the upgrade has taken too long; nil unless one is in progress
 	silent  <-chan time.Time // when a new speaker has taken too long; nil unless one is starting
 	problem string           // why the last upgrade was undone
@@ -94,9 +92,9 @@ func (s *supervisor) advanceUpgrade() {
 	}
 }
 
-// replaceable reports whether a process may be killed now. The director and the speaker each send the
-// roles of the virtual routers to the successor of the other. If only one of them knows the roles, it
-// must stay.
+// replaceable reports whether a process may be killed now. A new director gets the roles of the virtual routers from
+// the speaker, and a new speaker gets them from the director. If only one of the two knows the roles, that process must
+// stay.
 func (s *supervisor) replaceable(role Role) bool {
 	director, speaker := s.children[Director].knowsRoles, s.children[Speaker].knowsRoles
 	switch role {
@@ -112,7 +110,7 @@ func (s *supervisor) replaceable(role Role) bool {
 func (s *supervisor) handleReady(m Message) {
 	director, speaker := s.children[Director], s.children[Speaker]
 	var ready Ready
-	// The message may come from, or name, a process that has died since.
+	// The message might come from, or name, a process that has died since.
 	if m.Decode(&ready) == nil && ready.Director == director.PID && ready.Speaker == speaker.PID {
 		director.knowsRoles, speaker.knowsRoles = true, true
 		s.silent = nil

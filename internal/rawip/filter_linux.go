@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Filter makes the kernel pass only those messages to a socket that the program accepts.
+// Filter attaches a BPF program to a socket, so that the socket receives only messages that the program accepts.
 func Filter(fd int, program []bpf.Instruction) error {
 	raw, err := bpf.Assemble(program)
 	if err != nil {
@@ -24,7 +24,8 @@ func Filter(fd int, program []bpf.Instruction) error {
 		unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}))
 }
 
-// Listen opens a packet socket for the frames of one type on an interface that the program accepts.
+// Listen opens a packet socket on an interface. The socket receives the frames of one Ethernet type that the BPF
+// program accepts.
 func Listen(ifi *net.Interface, kind packet.Type, etherType int, program []bpf.Instruction) (*packet.Conn, error) {
 	filter, err := bpf.Assemble(program)
 	if err != nil {

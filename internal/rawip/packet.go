@@ -56,7 +56,8 @@ func (p Packet) Encode() []byte {
 	return slices.Concat(b, p.Source.AsSlice(), p.Destination.AsSlice(), p.Payload)
 }
 
-// Parse decodes a packet, and ignores any padding after it. The payload may be incomplete, but not the header.
+// Parse decodes a packet, and ignores any padding after it. The payload may be incomplete, but the header must be
+// complete.
 func Parse(b []byte) (p Packet, ok bool) {
 	switch {
 	case len(b) >= Header4 && b[0]>>4 == 4:

@@ -28,9 +28,9 @@ const (
 	snap       = 128
 )
 
-// probeServer sends a real server SYNs for its own address and for a virtual address, and waits for the
-// replies. It reads them with a packet socket, because the kernel of a director that has the
-// virtual address drops packets with that source.
+// probeServer sends SYNs to a real server, addressed to the server's own address and to a virtual address, and waits
+// for the replies. It reads the replies with a packet socket, because the kernel of a director that has the virtual
+// address drops packets with that source.
 func probeServer(ctx context.Context, way Way, virtual, real netip.AddrPort, now time.Time) (replies, error) {
 	if virtual.Addr().Is6() != real.Addr().Is6() {
 		return replies{}, errNotApplicable
@@ -161,7 +161,7 @@ func (p *probe) forward(s segment) (err error) {
 	return err
 }
 
-// listen receives replies until a time. It returns true when it has all of them.
+// listen receives replies until the given time. It returns true once all expected replies have arrived.
 func (p *probe) listen(until time.Time) (done bool, err error) {
 	if err := p.tap.SetReadDeadline(until); err != nil {
 		return false, err

@@ -15,8 +15,8 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 )
 
-// Type is the type of these checks. The Address of a target is the virtual address, and Real the
-// server's own address.
+// Type is the type of these checks. The Address of a target is the virtual address, and its Real field is the server's
+// own address.
 const Type = "reach"
 
 // Way is how packets reach a real server. The zero value means DR.
@@ -71,16 +71,15 @@ type replies struct {
 	fromOther bool
 	// incomplete means that there was not enough time to wait for a reply from the virtual address.
 	incomplete bool
-	// routed means that there is a router between this host and the server. It may drop replies
-	// from the virtual address to this host, but not those to clients.
+	// routed means that there is a router between this host and the server. The router might drop replies from the
+	// virtual address to this host, and still pass replies to clients.
 	routed bool
 }
 
 // errNotApplicable means that this host cannot check the server.
 var errNotApplicable = errors.New("this host cannot check the server")
 
-// judge returns the result of a check. It is a failure only if the virtual address must be the
-// cause.
+// judge returns the result of a check. It is a failure only if the cause is certain to be the virtual address.
 func judge(a replies, err error, virtual, real netip.Addr) healthcheck.Result {
 	switch {
 	case err != nil && !errors.Is(err, errNotApplicable) && !errors.Is(err, context.Canceled):

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// outputWait is how long Run waits for a process that left the group and keeps the output open.
+// outputWait is how long Run waits for a process that left the process group and keeps the output open.
 const outputWait = 100 * time.Millisecond
 
 // start starts a program with the environment and the user of c.
@@ -30,13 +30,13 @@ func start(args []string, c Command, as account, output *head) (*exec.Cmd, error
 	}
 	if err := cmd.Start(); err != nil {
 		if errors.Is(err, unix.EPERM) && cmd.SysProcAttr.Credential != nil && !canChangeUser() {
-			// The names come first, because a status shows only the beginning of an error.
+			// The capability names come first, because a status shows only the beginning of an error.
 			err = fmt.Errorf("requires CAP_SETUID and CAP_SETGID: %w", err)
 		}
 		return nil, err
 	}
-	// The program must not inherit our protection from the out-of-memory killer, because it may be
-	// what uses the memory. If this fails, the program runs anyway.
+	// The program must not inherit our protection from the out-of-memory killer, because the program might be the one
+	// that uses up the memory. If this fails, the program runs anyway.
 	if own, err := os.ReadFile("/proc/self/oom_score_adj"); err == nil && own[0] == '-' {
 		_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", cmd.Process.Pid), []byte("0"), 0)
 	}
@@ -93,7 +93,7 @@ func Run(ctx context.Context, c Command) (Result, error) {
 		<-killed
 	}
 	_ = unix.Kill(-group, unix.SIGKILL)
-	// The state has the exit status. An error would repeat it, or be about the output.
+	// ProcessState holds the exit status. An error from Wait would only repeat it, or be about the output.
 	_ = cmd.Wait()
 	result := Result{Exit: cmd.ProcessState.ExitCode(), Output: output.kept}
 	if status, ok := cmd.ProcessState.Sys().(syscall.WaitStatus); ok && status.Signaled() {

@@ -12,16 +12,16 @@ import (
 	"github.com/haldir-lb/haldir/internal/owner"
 )
 
-// ErrUnsafe is wrapped by the errors of programs that users other than root could replace.
+// ErrUnsafe means that users other than root could replace a program. It is wrapped in other errors.
 var ErrUnsafe = errors.New("users other than root can modify it")
 
 // maxLinks is how many symbolic links a path may contain.
 const maxLinks = 40
 
-// Safe returns nil if only root can change or replace a program: it is an executable regular file,
-// and the file, every folder on its path and every symbolic link there belong to root and are
-// writable only by root. Otherwise the error names the first unsafe component. A sticky folder such
-// as /tmp is not safe, because all users can create files there.
+// Safe returns nil if only root can change or replace a program. The program must be an executable regular file. That
+// file, and every folder and symbolic link on its path, must belong to root and be writable only by root. Otherwise the
+// error names the first unsafe component. A sticky folder such as /tmp is not safe, because all users can create files
+// there.
 func Safe(path string) error {
 	at, info, err := resolve(path)
 	switch {
@@ -35,11 +35,11 @@ func Safe(path string) error {
 	return nil
 }
 
-// interpreters run the first file among their arguments.
+// interpreters lists programs that run the first file among their arguments.
 var interpreters = []string{"ash", "bash", "dash", "env", "ksh", "lua", "node", "perl", "php", "python", "ruby", "sh", "tclsh", "zsh"}
 
-// SafeCommand is Safe for a whole command. If an interpreter runs as root, its script must be as
-// safe, but need not be executable. Other arguments name data, which any user may own.
+// SafeCommand is Safe for a whole command. If an interpreter runs as root, its script must be as safe as a program, but
+// need not be executable. Other arguments name data, which any user may own.
 func SafeCommand(args []string, user string) error {
 	if len(args) == 0 {
 		return nil

@@ -21,7 +21,7 @@ const OutputLimit = 4 << 10
 type Command struct {
 	// Args is the absolute path of the program, followed by its arguments.
 	Args []string
-	// Env is added to the environment of a login of the user, as "NAME=value".
+	// Env lists variables, as "NAME=value", that are added to the user's login environment.
 	Env []string
 	// User is the name of the user to run as. The program has all groups of that user.
 	User string
@@ -48,7 +48,7 @@ func FirstLine(output []byte) string {
 	return plain.Line(line, LineLimit)
 }
 
-// ErrNotStarted is wrapped by the errors of programs that did not run at all.
+// ErrNotStarted means that a program did not run at all. It is wrapped in other errors.
 var ErrNotStarted = errors.New("the program was not started")
 
 // RunSafe runs a command if SafeCommand accepts it.
@@ -69,7 +69,7 @@ const path = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 type account struct {
 	uid, gid uint32
 	groups   []uint32
-	env      []string // of a login
+	env      []string // the login environment
 }
 
 func lookUp(name string) (account, error) {

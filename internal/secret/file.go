@@ -16,17 +16,18 @@ import (
 // maxFile is the largest size of a file with secrets, in bytes.
 const maxFile = 64 << 10
 
-// credentials is the variable of systemd with the folder of a unit's credentials.
+// credentials is the environment variable in which systemd passes the folder of a unit's credentials.
 const credentials = "CREDENTIALS_DIRECTORY"
 
-// credentialsFolder returns the folder of haldir.service's credentials. While the service runs, commands of operators
-// find it too.
+// credentialsFolder returns the folder of haldir.service's credentials. While the service runs, commands that an
+// operator starts can find the folder too.
 func credentialsFolder() string {
 	return cmp.Or(os.Getenv(credentials), "/run/credentials/haldir.service")
 }
 
-// ReadFile returns the text of a file that no other user can read, however an editor has encoded it. If others can, the
-// error names the command that corrects that. systemd protects its credentials itself.
+// ReadFile returns the text of a private file, decoded from the encoding that an editor saved it in. If other users can
+// read the file, ReadFile returns an error that names the command to correct this. The check is skipped for systemd
+// credentials, because systemd protects them.
 func ReadFile(path string) (Text, error) { return readFile(path, true) }
 
 func readFile(path string, private bool) (Text, error) {

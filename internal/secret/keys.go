@@ -15,7 +15,7 @@ import (
 	"strings"
 )
 
-// Key is one of the keys that two directors share. Anyone who has it can control both.
+// Key is one of the keys that two directors share. Anyone who has the key can control both directors.
 type Key struct {
 	ID     uint8 // never 0
 	Secret Text  // 32 to 64 octets
@@ -23,7 +23,7 @@ type Key struct {
 	Advert bool
 }
 
-// PairKey is the name of the file with the keys, and of systemd's credential that replaces it.
+// PairKey is the name of the file with the keys, and of the systemd credential that replaces the file.
 const PairKey = "pair.key"
 
 // The length of a key in octets. HMAC-SHA256 hashes longer ones first.
@@ -41,7 +41,7 @@ func (k Key) Derive(purpose string) []byte {
 	return key
 }
 
-// NewKey returns the line of a new key for the file.
+// NewKey generates a key and returns it as a line for the key file.
 func NewKey() string {
 	random := make([]byte, minKey+1)
 	_, _ = rand.Read(random) // never fails
@@ -49,13 +49,14 @@ func NewKey() string {
 }
 
 // ReadKeys returns the keys for connections between the directors, without those for adverts. It returns none if there
-// is no file. The first key is for sending, and all are accepted, so that a key can be replaced.
+// is no file. The first key is used for sending. All keys are accepted from a peer, so that a key can be replaced.
 func ReadKeys(dir string) ([]Key, error) {
 	keys, err := readKeys(dir)
 	return slices.DeleteFunc(keys, func(k Key) bool { return k.Advert }), err
 }
 
-// ReadAdvertKeys returns the keys that sign VRRP adverts. If the file has none, they are derived from the other keys.
+// ReadAdvertKeys returns the keys that sign VRRP adverts. If the file contains no such keys, they are derived from its
+// other keys.
 func ReadAdvertKeys(dir string) ([]Key, error) {
 	keys, err := readKeys(dir)
 	if slices.ContainsFunc(keys, func(k Key) bool { return k.Advert }) {
@@ -97,8 +98,8 @@ func readKeys(dir string) ([]Key, error) {
 	return keys, err
 }
 
-// parseKeys reads one key from each line: its ID and its octets in hexadecimal, after "vrrp" if it is only for adverts.
-// A line may be a comment.
+// parseKeys reads one key from each line: its ID and its octets in hexadecimal. The line begins with "vrrp" if the key
+// is only for adverts. Comment lines are skipped.
 func parseKeys(text string) (keys []Key, err error) {
 	for i, line := range strings.Split(text, "\n") {
 		fields := strings.Fields(line)

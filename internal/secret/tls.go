@@ -15,9 +15,9 @@ import (
 // ErrOtherKey is the reason to refuse the other side of a connection.
 var ErrOtherKey = errors.New("it has a different pair key (remedy: copy pair.key from one node to the other)")
 
-// TLS returns the configuration for both sides of a connection for one purpose. Each key derives a key pair, and both
-// sides prove that they have one of them. The first key is the one of this node. Names and dates in the certificates do
-// not count.
+// TLS returns the configuration for both sides of a connection for one purpose. A key pair is derived from each key,
+// and each side proves that it holds one of these pairs. This node uses the first key. Names and dates in the
+// certificates are ignored.
 func TLS(purpose string, keys ...Key) (*tls.Config, error) {
 	private := func(k Key) ed25519.PrivateKey { return ed25519.NewKeyFromSeed(k.Derive(purpose)) }
 	var accepted []ed25519.PublicKey

@@ -17,8 +17,8 @@ import (
 // ErrNoCredential means that systemd does not pass a credential to haldir.service, or that the service is not running.
 var ErrNoCredential = errors.New("haldir.service is not running with this credential")
 
-// Path returns the path of a secret whose place is "file PATH", or "credential NAME" for one that systemd passes to
-// haldir.service.
+// Path returns the path of a secret's file. The argument is the secret's place: either "file PATH", or "credential
+// NAME" for a secret that systemd passes to haldir.service.
 func Path(where string) string {
 	kind, name, _ := strings.Cut(where, " ")
 	if kind == "credential" {
@@ -27,11 +27,12 @@ func Path(where string) string {
 	return name
 }
 
-// Values has secrets from files by their placeholders. A configuration contains the placeholders. So a
-// digest, a saved file or an ID that is made from it reveals nothing about the secrets.
+// Values maps placeholders to the secrets that were read from files. A configuration contains only the placeholders. So
+// a digest, a saved file or an ID that is made from the configuration reveals nothing about the secrets.
 type Values map[string]Text
 
-// Placeholder returns the text that stands for a secret, given its place (see Path). It has the same form in JSON.
+// Placeholder returns the text that stands for a secret, given its place (see Path). JSON encoding does not change the
+// placeholder.
 func Placeholder(where string) string { return "\uf8ff" + hex.EncodeToString([]byte(where)) + "\uf8ff" }
 
 // Hidden reports whether a text is a placeholder.
@@ -43,10 +44,11 @@ func Where(placeholder string) string {
 	return string(where)
 }
 
-// Resolve returns text, or reads the secret if text is a placeholder. A newline at its end does not belong to it.
+// Resolve reads and returns the secret if its argument is a placeholder, and returns other text unchanged. A final
+// newline in the file is not part of the secret.
 func Resolve(text string) (string, error) { return resolve(text, true) }
 
-// ResolveValue is Resolve for a value that is no secret, so other users may read its file.
+// ResolveValue is Resolve for a value that is not secret, so other users may read its file.
 func ResolveValue(text string) (string, error) { return resolve(text, false) }
 
 func resolve(text string, private bool) (string, error) {
@@ -81,7 +83,8 @@ func (v Values) Hide(text string) string {
 	return text
 }
 
-// Reveal returns text, or the secret if text is a placeholder. The secret is empty if it could not be read.
+// Reveal returns the secret if its argument is a placeholder, and returns other text unchanged. The secret is empty if
+// it could not be read.
 func (v Values) Reveal(text string) string {
 	if Hidden(text) {
 		return string(v[text])
@@ -99,8 +102,8 @@ func (v Values) RevealJSON(text string) string {
 	return text
 }
 
-// Save writes the secrets of the running and the previous configuration to a file, which must exist only in memory. All other
-// ways to write them print a mask.
+// Save writes the secrets of the running and the previous configuration to a file, which must exist only in memory. All
+// other ways to write the secrets print a mask.
 func Save(memory *os.File, running, previous Values) error {
 	var plain [2]map[string]string
 	for i, v := range []Values{running, previous} {

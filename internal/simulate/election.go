@@ -36,12 +36,12 @@ type Node struct {
 	// node as backup.
 	Skew       time.Duration `json:"skew_ns"`
 	MasterDown time.Duration `json:"master_down_ns"`
-	// Takes is true if another node takes over when this one is master and fails. Taker is that
-	// node; it is empty if several have the same priority, so that the higher address decides.
+	// Takes is true if another node takes over when this one is master and fails. Taker names the node that takes over.
+	// It is empty if several candidates have the same priority, so that the higher address decides.
 	Taker string `json:"taker,omitempty"`
 	Takes bool   `json:"takes"`
-	// Crash is the time from the last advert of this node to the first one of its successor.
-	// Planned is the same after a handover, during which this node still answers.
+	// Crash is the time from the last advert of this node to the first advert of its successor. Planned is the
+	// corresponding time for a handover, during which this node still answers.
 	Crash   time.Duration `json:"crash_ns"`
 	Planned time.Duration `json:"planned_ns"`
 	// PriorityRange holds the priorities that trackers can cause.
@@ -53,14 +53,13 @@ type Problem struct {
 	VRRP    string
 	Message string
 	Legal   string
-	// Unsure is true if the file may be correct, but only for this node.
+	// Unsure is true if the file might be correct, provided that only this node uses it.
 	Unsure bool
 }
 
-// Elections simulates every virtual router of a configuration: the start, crash, return and
-// handover of each node, and the failure of its trackers. own are the addresses of this host if
-// it is one of the nodes. routers returns the virtual routers of a node from the configuration
-// as that node reads it.
+// Elections simulates every virtual router of a configuration: the start, crash, return and handover of each node, and
+// the failure of its trackers. The argument own lists the addresses of this host if it is one of the nodes. The
+// function routers returns a node's virtual routers, given the configuration as that node reads it.
 func Elections(cfg *config.Config, own []netip.Addr, routers func(*config.Config) []vrrp.RouterConfig) ([]Outcome, []Problem) {
 	var outcomes []Outcome
 	var problems []Problem
@@ -104,7 +103,7 @@ func (p *plan) elect(s *segment, nodes ...*node) {
 	s.run(p.settled())
 }
 
-// masters returns the indices of the nodes that are master of a router of a block.
+// masters returns the indices of the nodes that are master of any router in a block.
 func (s *segment) masters(block string) []int {
 	var all []int
 	for i, n := range s.nodes {
@@ -157,9 +156,8 @@ func (p *plan) findProblems() []Problem {
 	return append(found, p.trackers()...)
 }
 
-// members checks each member of a group as if it had no group. As long as the other members
-// work, they can hide that this one does not hear the other nodes. Problems that are already
-// known are omitted.
+// members checks each member of a group as if it had no group. As long as the other members work, they can hide the
+// fact that one member does not hear the other nodes. Problems that are already known are omitted.
 func (p *plan) members(own []netip.Addr, known []Problem) []Problem {
 	alone := *p.cfg
 	alone.VRRP, alone.SyncGroups = p.blocks, nil
@@ -276,7 +274,7 @@ func (p *plan) timers(v config.VRRP, i int) Node {
 	}
 }
 
-// master returns a segment on which node i is master and the others do not preempt.
+// master returns a segment on which node i is master and the other nodes do not preempt.
 func (p *plan) master(i int) *segment {
 	s := p.build()
 	for j, n := range s.nodes {
@@ -291,8 +289,8 @@ func (p *plan) master(i int) *segment {
 	return s
 }
 
-// taker returns a master other than the node with the index but, and since when it is master. It
-// returns -1 if there is none.
+// taker returns the index of a master and the time at which it became master, or -1 if there is none. The argument
+// "but" is the index of a node to ignore.
 func (s *segment) taker(block string, but int) (int, time.Time) {
 	for i, n := range s.nodes {
 		if r := n.masterOf(block); r != nil && i != but {
@@ -305,8 +303,8 @@ func (s *segment) taker(block string, but int) (int, time.Time) {
 // priority returns the priority of a node while all trackers are up.
 func (p *plan) priority(v config.VRRP, i int) uint8 { return p.effective(v, p.names[i], "").Priority }
 
-// equals reports whether another node has the same priority as taker. It ignores the node with the
-// index but.
+// equals reports whether another node has the same priority as the node with the index taker. The argument "but" is the
+// index of a node to ignore.
 func (p *plan) equals(v config.VRRP, but, taker int) bool {
 	for i := range p.names {
 		if i != but && i != taker && p.priority(v, i) == p.priority(v, taker) {

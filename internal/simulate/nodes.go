@@ -14,10 +14,9 @@ type plan struct {
 	cfg    *config.Config
 	blocks []config.VRRP // one, or the members of a sync group
 	names  []string      // of the nodes
-	// sources has the addresses that the nodes send from, by the router's name.
+	// sources maps each router's name to the addresses that the nodes send from.
 	sources map[string][]netip.Addr
-	// single is true if each node seems to have a file of its own, which lists only the others
-	// as peers.
+	// single is true if each node seems to have a file of its own, which lists only the other nodes as peers.
 	single  bool
 	routers func(*config.Config) []vrrp.RouterConfig
 }
@@ -40,8 +39,8 @@ func plans(cfg *config.Config, own []netip.Addr, routers func(*config.Config) []
 	return all
 }
 
-// findNodes determines the nodes and their source addresses. If the file does not name the nodes
-// because all have the same priority, it assumes two without names.
+// findNodes determines the nodes and their source addresses. If the file does not name the nodes because all have the
+// same priority, findNodes assumes two unnamed nodes.
 func (p *plan) findNodes(own []netip.Addr) {
 	p.names = slices.DeleteFunc(p.cfg.Nodes(), func(name string) bool {
 		return !slices.ContainsFunc(p.blocks, func(v config.VRRP) bool { return v.Priorities.For(name) != 0 })
@@ -112,7 +111,8 @@ func (p *plan) routersOf(i int) []vrrp.RouterConfig {
 	return routers
 }
 
-// effective returns the priority of a node that results from the trackers if only the named one is down.
+// effective returns a node's effective priority while one tracker is down and all others are up. The argument down
+// names that tracker.
 func (p *plan) effective(v config.VRRP, node, down string) track.EffectivePriority {
 	var factors []track.Factor
 	for _, t := range p.cfg.Trackers(v) {

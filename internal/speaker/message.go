@@ -6,10 +6,10 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Kinds of messages between director and speaker, with their bodies.
+// Kinds of messages between director and speaker. The name after the colon is the type of the message body.
 const (
-	// KindState answers a hello: State. Like all kinds without a direction, it goes from the speaker
-	// to the director.
+	// KindState answers a hello: State. Like all kinds whose comment names no direction, it goes from the speaker to
+	// the director.
 	KindState = "state"
 	// KindConfigure sets all routers: Configure. Director to speaker.
 	KindConfigure = "configure"
@@ -41,7 +41,7 @@ const (
 // Configure is the complete set of routers for the speaker to run.
 type Configure struct {
 	Routers []vrrp.RouterConfig `json:"routers"`
-	// Resume has the last states of a speaker that died, by router name.
+	// Resume holds the last states of a speaker that died, by router name.
 	Resume map[string]vrrp.Resume `json:"resume,omitempty"`
 	// Down lists interfaces that have no carrier.
 	Down []string `json:"down,omitempty"`
@@ -67,7 +67,7 @@ type Standing struct {
 	Ineligible vrrp.Reason `json:"ineligible,omitempty"`
 }
 
-// Blocked tells which adverts of a router the firewall of this host drops.
+// Blocked reports which of a router's adverts this host's firewall drops.
 type Blocked struct {
 	Router string `json:"router"`
 	vrrp.Blocked

@@ -20,11 +20,11 @@ import (
 // order.
 const orphanGrace = 5 * time.Second
 
-// Run speaks VRRP until ctx ends, and then hands over all routers that are master. If orphaned is
-// closed, the supervisor is gone and the director has to stop the node. If the director does not, or
-// is gone too, the speaker hands over by itself. If the host has just booted, its links may have come
-// up a moment ago, and the switch may not forward yet. The pulse records the heartbeats of the
-// speaker, and shows whether the director is able to apply a takeover.
+// Run speaks VRRP until ctx ends, and then hands over all routers that are master. If the channel orphaned is closed,
+// the supervisor is gone and the director has to stop the node. If the director fails to stop it, or is gone too, the
+// speaker hands over by itself. The flag booted means that the host has just booted: its links might have come up a
+// moment ago, and the switch might not forward yet. The pulse records the heartbeats of the speaker, and shows whether
+// the director is able to apply a takeover.
 func Run(ctx context.Context, director process.Link, network vrrp.Network, booted bool, orphaned <-chan struct{}, pulse *process.Pulse, log *slog.Logger) error {
 	s := &server{director: director, log: log, every: slowestBeat}
 	s.speaker = vrrp.NewSpeaker(network, s.transition, log)

@@ -14,7 +14,7 @@ import (
 const (
 	// ReadBound is how long a disk may take to answer.
 	ReadBound = 2 * time.Second
-	// maxSize bounds a file, in octets. The largest has the texts of a configuration.
+	// maxSize bounds a file, in octets. The largest file holds the texts of a configuration.
 	maxSize = 64 << 20
 )
 
@@ -31,7 +31,7 @@ type Damaged struct {
 func (d *Damaged) Error() string { return fmt.Sprintf("reading %s: %v", d.Path, d.Err) }
 func (d *Damaged) Unwrap() error { return d.Err }
 
-// SetAside renames the file, so that a new one can take its place. It returns the error with the
+// SetAside renames the file, so that a new one can take its place. It returns d, wrapped in an error that mentions the
 // new name.
 func (d *Damaged) SetAside() error {
 	kept, err := Within(ReadBound, func() (string, error) { return SetAside(d.Path) })
@@ -41,8 +41,8 @@ func (d *Damaged) SetAside() error {
 	return fmt.Errorf("%w; the file is kept as %s", d, kept)
 }
 
-// mostKept bounds how many damaged files of one name are kept if a later one cannot replace an
-// earlier one.
+// mostKept bounds how many names SetAside tries for a damaged file. It needs a further name if the file cannot replace
+// one that was set aside earlier.
 const mostKept = 9
 
 // SetAside renames the file or folder at path and returns the new name. It replaces an older damaged
@@ -102,7 +102,7 @@ func cause(err error) error {
 	return err
 }
 
-// Within runs fn and waits for it, at most until bound. A system call on a stuck disk cannot be
+// Within runs fn and waits for it, but no longer than the duration bound. A system call on a stuck disk cannot be
 // cancelled, so its goroutine stays behind.
 func Within[T any](bound time.Duration, fn func() (T, error)) (T, error) {
 	type answer struct {
@@ -123,8 +123,8 @@ func Within[T any](bound time.Duration, fn func() (T, error)) (T, error) {
 	}
 }
 
-// Load fills v from a JSON file. v stays unchanged if the file is missing, which is not an error, or
-// Damaged.
+// Load fills v from a JSON file. It leaves v unchanged if the file is missing or Damaged. A missing file is not an
+// error.
 func Load[T any](path string, v *T) error { return LoadWithin(ReadBound, path, v) }
 
 // LoadWithin is Load with a different bound than ReadBound.

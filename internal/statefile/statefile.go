@@ -2,8 +2,8 @@
 // replaced as a whole or not at all, is on disk when the call returns, and can be read only by its
 // owner. Callers choose the directory: the state directory survives a reboot, the run directory does not.
 //
-// The disk of the state directory may be slow or stuck. Goroutines that adverts or addresses depend on
-// must not use it; the goroutine of a request may.
+// The disk of the state directory may be slow or stuck. Goroutines that adverts or addresses depend on must not use
+// that disk. A goroutine that serves a request may use it.
 package statefile
 
 import (
@@ -111,7 +111,7 @@ func Overwrite(path string, data []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-// Remove removes a file, if it exists, and an unfinished successor that a crash left.
+// Remove removes a file, if it exists, and any unfinished replacement that a crash left behind.
 func Remove(path string) error {
 	removed := false
 	for _, p := range []string{unfinished(path), path} {

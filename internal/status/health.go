@@ -10,7 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/desired"
 )
 
-// addChecks fills in the results of a real server's checks. Without checks it stays unchecked.
+// addChecks fills in the results of a real server's checks. A server without checks keeps the status "unchecked".
 func (v *View) addChecks(out *control.RealStatus, s config.Service, targets []healthcheck.Target) {
 	if len(targets) == 0 {
 		return
@@ -25,7 +25,7 @@ func (v *View) addChecks(out *control.RealStatus, s config.Service, targets []he
 	}
 }
 
-// Check converts the verdict on a target.
+// Check converts a target's verdict to its status entry.
 func Check(t healthcheck.Target, verdict healthcheck.Verdict, now time.Time) control.CheckStatus {
 	out := control.CheckStatus{
 		Target: t.ID, Health: string(cmp.Or(verdict.Status, healthcheck.Unknown)), Since: verdict.Since,
@@ -50,7 +50,7 @@ func staleAfter(t healthcheck.Target) time.Duration {
 	return 2*max(t.Every, t.EveryDoubt, t.EveryDown, t.EverySteady) + t.Timeout + 2*time.Second
 }
 
-// addReach fills in that a real server does not answer at the virtual address.
+// addReach updates a real server's status if the server does not answer at the virtual address.
 func (v *View) addReach(out *control.RealStatus, id string, blamed bool) {
 	reach := v.Health[id]
 	if id == "" || desired.Answers(reach) != healthcheck.Down || out.Health != string(healthcheck.Up) {
@@ -58,14 +58,14 @@ func (v *View) addReach(out *control.RealStatus, id string, blamed bool) {
 	}
 	out.Reason, out.Detail = string(cmp.Or(reach.Reason, healthcheck.ReasonVIP)), reach.Detail
 	if !blamed {
-		out.Warning = true // it stays in the pool
+		out.Warning = true // the server stays in the pool
 		return
 	}
 	out.Health, out.HealthSince = string(healthcheck.Down), reach.Since
 }
 
-// whyDown returns the reason why a real server is down. If it does not answer at the virtual address,
-// the detail has the remedy.
+// whyDown returns the reason why a real server is down. If the server does not answer at the virtual address, the
+// result includes the detail, which contains the remedy.
 func whyDown(r control.RealStatus) string {
 	if r.Reason == string(healthcheck.ReasonVIP) && r.Detail != "" {
 		return r.Reason + ": " + r.Detail

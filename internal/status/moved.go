@@ -13,12 +13,13 @@ import (
 
 // Moved is the state of the addresses that a cloud moves to the master of a block.
 type Moved struct {
-	Here  bool // the cloud sends them to this node, as far as is known
+	Here  bool // the cloud routes the addresses to this node, as far as is known
 	Since time.Time
-	// Problem is why the last program failed, or empty. Again is when the next one runs; zero if one is running.
+	// Problem is the reason why the last program failed, or empty. Again is the time of the next attempt; zero if a
+	// program is running.
 	Problem string
 	Again   time.Time
-	// Asks is the node that has to take them before this one hands over, or empty.
+	// Asks is the node that has to take the addresses before this node hands over, or empty.
 	Asks string
 }
 
@@ -33,8 +34,9 @@ func (m Moved) Message(now time.Time) peer.Move {
 	return out
 }
 
-// untaken returns the rest of a sentence that begins with the name of a master without its addresses. It is empty if
-// the master has them, or if that is unknown. ago is the age of the report.
+// untaken describes a master that does not have its addresses yet. The text is meant to follow the master's name in a
+// sentence. It is empty if the master has the addresses, or if that is unknown. The argument ago is the age of the
+// report.
 func untaken(m peer.Move, ago time.Duration) string {
 	again := time.Duration(m.Again)*time.Millisecond - ago
 	switch {

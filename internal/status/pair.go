@@ -22,14 +22,14 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// SteadyIntervals is how many advertisement intervals a state has to last before it is reported. An
-// election takes some intervals, so a shorter state is normal.
+// SteadyIntervals is how many advertisement intervals a state has to last before it is reported. An election takes a
+// few intervals, so it is normal for a state to last less than that.
 const SteadyIntervals = 5
 
 // reportDelay is how outdated the role in a message from another director may be.
 const reportDelay = peer.Every + peer.Every/2
 
-// Pair has everything that the verdict on the directors depends on.
+// Pair holds everything that the verdict on the directors depends on.
 type Pair struct {
 	Now, Since   time.Time
 	Config       *config.Config
@@ -40,28 +40,28 @@ type Pair struct {
 	Masters      []netip.Addr // senders of adverts
 	Pools        map[ipvsctl.ServiceKey]desired.Pool
 	OtherMasters map[string]OtherMaster
-	// heard has the sender of recent adverts for each router. It is nil for the periodic verdict, which
-	// does not query the speaker.
+	// heard maps each router to the sender of its recent adverts. It is nil for the periodic verdict, which does not
+	// query the speaker.
 	heard map[string]netip.Addr
-	// advertised has the addresses in these adverts, if they differ from the addresses that the router
+	// advertised maps each router to the addresses in these adverts, if they differ from the addresses that the router
 	// has on this node.
 	advertised map[string][]netip.Addr
-	// nodes are the directors that the configuration names. If it names none, unnamed is set, and nodes has
-	// this node and the directors that were heard. Facts computes them once, not for each of a thousand
-	// routers.
+	// nodes are the directors that the configuration names. If it names none, the flag unnamed is set, and the list
+	// contains this node and the directors that were heard. The method Facts computes both fields once, not for each of
+	// a thousand routers.
 	nodes   []string
 	unnamed bool
 	// reported caches what the other directors report, by node and router.
 	reported map[string]map[string]peer.Router
-	// Lacks returns an address of a router that is missing on this node, or the zero address.
+	// Lacks returns one of a router's addresses that is missing on this node, or the zero address if none is missing.
 	Lacks func(router config.VRRP) netip.Addr
 	// Firewall is what the firewall of this node drops.
 	Firewall vrrp.Blocked
-	// Moves has the state of the addresses that clouds move, by the name of the block.
+	// Moves maps block names to the state of the addresses that a cloud moves.
 	Moves map[string]Moved
-	// Interfaces are those of this host, if it lacks the interface of a router.
+	// Interfaces lists the interfaces of this host. It is set only if a router's interface is missing.
 	Interfaces []string
-	// Lacking has what this node lacks to serve a router, by the name of its block.
+	// Lacking maps block names to what this node lacks to serve the block's routers.
 	Lacking map[string]track.Lack
 }
 
@@ -71,7 +71,7 @@ func (v Pair) Believing() Pair {
 	return v
 }
 
-// Facts combines the state of this node with the reports of the others.
+// Facts combines the state of this node with the reports of the other nodes.
 func (v *Pair) Facts() verdict.Facts {
 	believing := v.Believing()
 	v = &believing
@@ -193,7 +193,7 @@ func (v *Pair) unreportedMaster(block config.VRRP, name string, role desired.Rol
 	return v.directorAt(block, r.With)
 }
 
-// isForeign reports whether a second master is a device that is no director, such as a printer with the same address.
+// isForeign reports whether a second master is a device other than a director, such as a printer with the same address.
 // That is certain only if all other directors report their roles.
 func (v *Pair) isForeign(second OtherMaster) bool {
 	if second.Since.IsZero() || second.Evidence != ByARP || second.Director.IsValid() || v.Now.Sub(second.Since) <= reportDelay {
@@ -210,9 +210,8 @@ func (v *Pair) isForeign(second OtherMaster) bool {
 	return !slices.ContainsFunc(named, func(name string) bool { return name != v.Config.Node && v.alive(name) == nil })
 }
 
-// directorAt returns the name of the director with an address, or the address if the name is unknown. If
-// a router has only one other node, and that node has sent no message, the address is assumed to belong
-// to it.
+// directorAt returns the name of the director with an address, or the address if the name is unknown. If a router has
+// only one other node, and that node has sent no message, the address is assumed to belong to that node.
 func (v *Pair) directorAt(block config.VRRP, address string) string {
 	if p, found := lists.Find(v.Peers, func(p peer.Peer) bool { return p.From.String() == address }); found {
 		return p.Node
@@ -228,9 +227,9 @@ func (v *Pair) others(block config.VRRP) []string {
 	return lists.Filter(v.nodes, func(n string) bool { return n != v.Config.Node && block.Priorities.For(n) != 0 })
 }
 
-// masterHeard returns the name of the master that this backup hears, and an empty string if there is
-// none. from is the sender of recent adverts, if any. A backup that does not take over for longer than its
-// timer allows must hear a master, even if the speaker has not reported which one.
+// masterHeard returns the name of the master that this backup hears, and an empty string if there is none. The argument
+// "from" is the sender of recent adverts, if any. If a backup has waited longer than its timer allows and has not taken
+// over, it must be hearing a master, even if the speaker has not reported which one.
 func (v *Pair) masterHeard(block config.VRRP, role desired.Role, from netip.Addr) string {
 	if from.IsValid() && !role.Holds() {
 		role.State, role.Master = vrrp.Backup, from // a router that is not eligible hears the master, too
@@ -357,8 +356,8 @@ func (v *Pair) remoteState(node, name string, role desired.Role, master string) 
 	return on
 }
 
-// silentSince returns since when a node has been silent. According to its last message it is master, but another node is.
-// The time is zero if the node may still be about to report its new state.
+// silentSince returns the time at which a node fell silent. It is for a node whose last message claims the master role,
+// although another node is master now. The time is zero if the silent node might still report its new state.
 func (v *Pair) silentSince(p *peer.Peer, role desired.Role) time.Time {
 	since := p.Last
 	if role.State == vrrp.Master && role.Reason == vrrp.ReasonMasterDown && !since.After(role.MasterSince) {
@@ -371,7 +370,7 @@ func (v *Pair) silentSince(p *peer.Peer, role desired.Role) time.Time {
 }
 
 // starting returns the value of verdict.On.Passing for a router that only waits for the first results of its trackers.
-// For any other one it returns an empty string.
+// For any other router it returns an empty string.
 func starting(state, why string) string {
 	if state != vrrp.Init.String() {
 		return ""
@@ -387,8 +386,8 @@ func starting(state, why string) string {
 	return "is still starting (" + why + ")"
 }
 
-// compareAddresses records for each node an address of the block that its configuration lacks, although
-// the configuration of another node has it.
+// compareAddresses compares the nodes' addresses for a block. If a node's configuration lacks an address that another
+// node has configured, compareAddresses records that address for the node that lacks it.
 func (v *Pair) compareAddresses(block config.VRRP, nodes []verdict.On) {
 	for i := range nodes {
 		on := &nodes[i]
@@ -411,9 +410,9 @@ func (v *Pair) compareAddresses(block config.VRRP, nodes []verdict.On) {
 	}
 }
 
-// movedAway returns an address of a block that the master of the block does not advertise for any router. That happens
-// while an address moves between routers with different masters. The result is the zero address if there is none, if that
-// is uncertain, or if this node is the master.
+// movedAway returns one of a block's addresses that the block's master does not advertise for any router. That happens
+// while an address moves between routers with different masters. The result is the zero address if there is no such
+// address, if that is uncertain, or if this node is the master.
 func (v *Pair) movedAway(block config.VRRP, master string) netip.Addr {
 	p := v.alive(master)
 	if p == nil || p.Partial {
@@ -443,7 +442,7 @@ func (v *Pair) configuredIn(block config.VRRP, node string) []netip.Addr {
 	})
 }
 
-// configured returns the virtual addresses in the configuration of another node, if it differs from
+// configured returns the virtual addresses in the configuration of another node, if that configuration differs from
 // this node's. It returns none if the configuration is the same, or unknown.
 func (v *Pair) configured(node string) []netip.Addr {
 	if p := v.alive(node); p != nil && !p.Partial && p.Config != v.Config.Digest() {
@@ -452,8 +451,8 @@ func (v *Pair) configured(node string) []netip.Addr {
 	return nil
 }
 
-// firstMissing returns the first wanted address that is not among the known ones. If none are known, it
-// returns the zero address.
+// firstMissing returns the first wanted address that is not among the known ones. If the list of known addresses is
+// empty, it returns the zero address.
 func firstMissing(wanted, known []netip.Addr) netip.Addr {
 	missing, _ := lists.Find(wanted, func(a netip.Addr) bool { return len(known) > 0 && !slices.Contains(known, a) })
 	return missing
@@ -508,13 +507,14 @@ func (v *View) pairStatus() control.PairStatus {
 	}
 }
 
-// FirewallMatters reports whether the status should tell how to open the firewall of this node: it drops
-// adverts, or perhaps the messages of a director that has not been heard.
+// FirewallMatters reports whether the status should explain how to open the firewall of this node. That is the case if
+// the firewall drops adverts. It is also the case if a director has not been heard, because the firewall might drop its
+// messages.
 func (v *Pair) FirewallMatters() bool {
 	return v.Firewall != (vrrp.Blocked{}) || slices.ContainsFunc(v.Config.Nodes(), func(name string) bool { return name != v.Config.Node && v.peer(name) == nil })
 }
 
-// openFirewall returns how to open the firewall of this node, if that may improve the verdict.
+// openFirewall returns how to open the firewall of this node, if that might improve the verdict.
 func (v *View) openFirewall(state verdict.State) string {
 	command := v.OpenFirewall.Value
 	switch {
@@ -534,10 +534,11 @@ func (v *View) openFirewall(state verdict.State) string {
 type OtherMaster struct {
 	Since, Seen    time.Time // Since is zero if there is no second master now
 	With, Evidence string
-	// Director is the address of the director whose MAC address is With. It is zero if there is none, or if
-	// With is the address.
+	// Director is the IP address of the director whose MAC address is in the field With. It is zero if there is no such
+	// director, or if With already holds the IP address.
 	Director netip.Addr
-	// Address is the virtual address for which With answered. It is zero if With sends adverts.
+	// Address is the virtual address for which the second master answered. It is zero if the second master sends
+	// adverts.
 	Address  netip.Addr
 	Episodes uint64
 }

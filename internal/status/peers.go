@@ -21,7 +21,8 @@ const (
 	// convergeTime is how long two directors may differ before that is reported: each runs its own
 	// checks, and messages take time.
 	convergeTime = 5 * time.Second
-	// startTime is how long a director that has started may take to share orders. The others try every five seconds.
+	// startTime is how long a newly started director may take to share orders. The other directors try to reach it
+	// every five seconds.
 	startTime = 10 * time.Second
 	// reportTime is how long it may take until a peer reports that it heard an announcement.
 	reportTime = 3 * time.Second
@@ -29,7 +30,7 @@ const (
 	maxDifferences = 10
 )
 
-// director returns the last report of another director, and where it differs from this one.
+// director returns the last report of another director, and how that director differs from this node.
 func (v *View) director(p peer.Peer) control.DirectorStatus {
 	out := control.DirectorStatus{
 		Node: p.Node, Address: AddressText(p.From), Interface: p.Interface, Age: control.Since(p.Last, v.Now), Silent: p.Silent(v.Now), Known: control.Since(p.Since, v.Now),
@@ -63,8 +64,8 @@ func (v *View) director(p peer.Peer) control.DirectorStatus {
 	return out
 }
 
-// runsHaldir reports whether adverts from an address are those of a director. If its messages use IPv4, any IPv6
-// address may be its own.
+// runsHaldir reports whether adverts from an address are those of a director. If a director sends its messages over
+// IPv4, any IPv6 address might belong to it.
 func (v *View) runsHaldir(from netip.Addr) bool {
 	return slices.ContainsFunc(v.Peers, func(p peer.Peer) bool {
 		return !p.Silent(v.Now) && (p.From.WithZone("") == from || p.From.Is4() && from.Is6())
@@ -112,13 +113,13 @@ func (v *View) otherOrders(p peer.Peer) []control.OtherOrder {
 	return out
 }
 
-// peerProblems adds the differences between the directors that matter at a takeover. Of a sender that only uses the name
-// of a director, it reports no more than the address.
+// peerProblems adds the differences between the directors that matter at a takeover. If a sender merely uses the name
+// of another director, peerProblems reports only the sender's address.
 func (v *View) peerProblems(addf func(string, ...any), directors []control.DirectorStatus) {
 	trusted := Trusted(v.Config, v.Masters, v.Peers)
 	for i, d := range directors {
 		if d.Silent {
-			// Without a key this is no problem, because keepalived may have taken the place of haldir there.
+			// Without a key this is no problem, because keepalived might have replaced haldir on that node.
 			if d.Sharing != nil && d.Age.Duration() > startTime && slices.ContainsFunc(slices.Collect(maps.Values(v.heard)), func(a netip.Addr) bool { return AddressText(a) == d.Address }) {
 				addf("the adverts of %s arrive, but its messages do not, so orders are not shared (remedy: open UDP port %d; haldir check --director shows how)", d.Node, peer.Port)
 			}
@@ -163,7 +164,7 @@ func (v *View) peerProblems(addf func(string, ...any), directors []control.Direc
 	}
 }
 
-// waitingOrders lists the orders that other nodes follow only when they can be reached.
+// waitingOrders lists the orders that wait until the node they concern can be reached.
 func (v *View) waitingOrders(addf func(string, ...any)) {
 	for _, o := range v.Records {
 		reached := slices.Contains(v.Partners, control.Partnership{Node: o.Real})
@@ -179,8 +180,8 @@ func (v *View) waitingOrders(addf func(string, ...any)) {
 	}
 }
 
-// namesake returns the address of a different director with the same name as d. It is empty if there is none, or if the
-// other one may be an earlier process of d.
+// namesake returns the address of a different director with the same name as d. It is empty if there is none, or if
+// that director might be an earlier process of d.
 func namesake(directors []control.DirectorStatus, d control.DirectorStatus) string {
 	other, _ := lists.Find(directors, func(o control.DirectorStatus) bool {
 		return o.Node == d.Node && !o.Silent && o.Address != d.Address && min(o.Known.Duration(), d.Known.Duration()) > peer.Silence
@@ -229,9 +230,9 @@ func Concerns(c *config.Config, masters []netip.Addr, p peer.Peer) bool {
 	return Proven(c, masters, p.From) || related(c, p)
 }
 
-// related reports whether a director belongs to the same cluster according to its message. If the configuration
-// names no nodes, they have a virtual address in common. Version 32a9bfe does not send its addresses, and others may
-// have too many. Then the names of the virtual routers decide.
+// related reports whether a director belongs to the same cluster according to its message. If the configuration names
+// no nodes, the two directors must have a virtual address in common. Version 32a9bfe does not send its addresses, and
+// other directors might have too many to send them all. In these cases the names of the virtual routers decide.
 func related(c *config.Config, p peer.Peer) bool {
 	if named := c.Nodes(); len(named) > 0 {
 		return p.Node == c.Node || slices.Contains(named, p.Node)
@@ -247,10 +248,10 @@ func related(c *config.Config, p peer.Peer) bool {
 	})
 }
 
-// Trusted returns the directors whose messages may influence this node. Unless they must be
-// signed, any host on the link can send one. A Proven sender is trusted. A backup sends no
-// adverts, so for each other node that is not proven, the first sender that used its name is trusted.
-// If the configuration names no nodes, only the first one of all related senders is trusted.
+// Trusted returns the directors whose messages may influence this node. Unless messages must be signed, any host on the
+// link can send one. A Proven sender is trusted. A backup sends no adverts, so it might not be proven. For each other
+// node without a proven sender, the first sender that used the node's name is therefore trusted. If the configuration
+// names no nodes, only the earliest related sender is trusted.
 func Trusted(c *config.Config, masters []netip.Addr, all []peer.Peer) []peer.Peer {
 	named := c.Nodes()
 	holders := map[string]netip.Addr{c.Node: {}} // by node name; no other sender may use the name of this node
