@@ -21,12 +21,12 @@ const (
 	batchLimit = 1024
 )
 
-// schedule is when the loop has to act even if nothing happens; zero for never.
+// schedule holds the times at which the loop must act even if nothing happens. A zero time means never.
 type schedule struct {
 	heartbeat time.Time
 	tick      time.Time // each second, see Director.tick
-	update    time.Time // the desired state changes with time, as in a slow start
-	giveUp    time.Time // a stop does not wait longer for the speaker's handover
+	update    time.Time // when the desired state changes by itself, as in a slow start
+	giveUp    time.Time // when a stop gives up waiting for the speaker's handover
 	follow    time.Time // see followRoles
 }
 
@@ -99,7 +99,7 @@ func (d *Director) advance(now time.Time) {
 	}
 }
 
-// reached reports whether a time of a schedule has come.
+// reached reports whether a scheduled time has come.
 func reached(at, now time.Time) bool { return !at.IsZero() && !now.Before(at) }
 
 // tick runs once a second.
@@ -168,8 +168,8 @@ func (d *Director) receive(ctx context.Context, orphaned <-chan struct{}, reload
 	forward(d, d.peers.received, func(datagram peer.Datagram) { d.verifyDatagram(time.Now(), datagram) }, nil)
 }
 
-// forward starts to call handle on the loop for each value of a channel, and closed after the channel is closed. Either
-// may be nil if it is never needed.
+// forward starts a goroutine that reads a channel. It runs the function handle on the loop for each value, and the
+// function closed once the channel is closed. Either function may be nil if it is never needed.
 func forward[T any](d *Director, from <-chan T, handle func(T), closed func()) {
 	d.parts.Go(func() {
 		for {

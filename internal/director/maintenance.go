@@ -147,8 +147,8 @@ func (d *Director) maintenanceOn(ctx context.Context, request control.Maintenanc
 	return d.enterMaintenance(ctx, next, result, request.Force)
 }
 
-// enterMaintenance takes this node out of the election. If it has just become master and no other node takes
-// over, the maintenance ends again, unless it is forced.
+// enterMaintenance takes this node out of the election. If this node has just become master and no other node takes over,
+// the maintenance ends again, unless force is set.
 func (d *Director) enterMaintenance(ctx context.Context, m *control.Maintenance, result control.MaintenanceResult, force bool) (control.MaintenanceResult, error) {
 	if err := d.setMaintenance(ctx, m); err != nil {
 		return result, err
@@ -207,7 +207,7 @@ const (
 	shortFailure = 3 * time.Second
 )
 
-// electing reports whether this node may still become master of a virtual router in a current election.
+// electing reports whether this node might still win an ongoing election of a virtual router.
 func (d *Director) electing(now time.Time) bool {
 	return d.maintenance == nil && slices.ContainsFunc(d.index().own, func(r vrrp.RouterConfig) bool {
 		role := d.roles.of[r.Name]
@@ -267,7 +267,7 @@ func (d *Director) awaitMaintenance(ctx context.Context, result *control.Mainten
 
 func (d *Director) maintenanceOff(ctx context.Context) (control.MaintenanceResult, error) {
 	var result control.MaintenanceResult
-	// If the file could not be read, it may exist, so maintenance may be on.
+	// A file that could not be read might exist, so maintenance might be on.
 	err := d.doUnlessStopping(ctx, func() error { result.WasOff = d.maintenance == nil && d.maintenanceProblem == ""; return nil })
 	if err != nil {
 		return result, err

@@ -15,7 +15,7 @@ import (
 )
 
 // orderMaintenance passes an order on to another node. That node decides whether it follows the order, because only it
-// knows whether another node can take over. If it cannot be reached, it gets the last order later.
+// knows whether another node can take over. If that node cannot be reached, it gets the most recent order later.
 func (d *Director) orderMaintenance(ctx context.Context, request control.MaintenanceRequest) (control.MaintenanceResult, error) {
 	var result control.MaintenanceResult
 	var stamp int64
@@ -66,7 +66,7 @@ func (d *Director) orderMaintenance(ctx context.Context, request control.Mainten
 }
 
 // dropWaiting removes orders that still wait for another node but are no longer valid: their time is over, or the pair
-// key with which they were given has been removed. keys has the IDs of the present keys.
+// key with which they were given has been removed. The parameter keys lists the IDs of the current keys.
 func (d *Director) dropWaiting(keys []string) {
 	d.sharing.ids = keys
 	now := time.Now()
@@ -115,7 +115,7 @@ func (d *Director) recordMaintenance(node string, on bool, o control.Override) i
 func (d *Director) followMaintenance() {
 	o, now := d.orders.maintenanceOf(d.config.Node), time.Now()
 	if !o.Waits() {
-		if o.Followed() != (d.maintenance != nil) { // an operator has created or removed its file while haldir was not running
+		if o.Followed() != (d.maintenance != nil) { // an operator created or removed the maintenance file while haldir was down
 			d.recordMaintenance(d.config.Node, d.maintenance != nil, control.Override{At: now, Ended: now})
 		}
 		return

@@ -28,9 +28,9 @@ import (
 type mover struct {
 	follower
 	epoch time.Time // the Role.Epoch after which the addresses were last taken or checked
-	// successor is the node that takes the addresses during a handover by this one; empty if there is no handover.
+	// successor is the node that takes the addresses while this node hands over; empty if there is no handover.
 	successor string
-	// missing is since when this node is master without the addresses; zero if it has them. See offerAddresses.
+	// missing is the time since which this node has been master without the addresses; zero otherwise. See offerRouters.
 	missing time.Time
 }
 
@@ -42,8 +42,8 @@ type taken struct {
 
 func (d *Director) takenPath() string { return filepath.Join(d.RunDir, "taken.json") }
 
-// configureMovers replaces the movers after a change of the configuration. A block with changed
-// addresses takes them again.
+// configureMovers replaces the movers after a change of the configuration. If the addresses of a block have changed, its
+// mover takes them again.
 func (d *Director) configureMovers(now time.Time) {
 	next := make(map[string]*mover)
 	for _, v := range d.config.VRRP {
@@ -139,8 +139,8 @@ func (d *Director) saveTaken(all map[string]taken) {
 	}
 }
 
-// runMove runs one of the programs of [vrrp.move]. It returns why that failed, or that the
-// addresses are no longer here.
+// runMove runs one of the programs of [vrrp.move]. If the program fails, the result problem holds the reason. The result
+// lost is true if a check finds that the addresses are no longer here.
 func (d *Director) runMove(ctx context.Context, v *config.VRRP, action follow.Action) (problem string, lost bool) {
 	ctx, cancel := context.WithTimeout(ctx, v.Move.Timeout)
 	defer cancel()
@@ -172,7 +172,7 @@ func addressList(all []netip.Addr, separator string) string {
 	return strings.Join(lists.Map(all, netip.Addr.String), separator)
 }
 
-// moverHappened reports the result of a program if it is new.
+// moverHappened reports the result of a program if that result is new.
 func (d *Director) moverHappened(m, before *follow.Task, addresses string, lost bool) {
 	e := journal.Event{Kind: journal.KindAddress, Subject: addresses, Reason: m.Problem}
 	switch {
@@ -204,7 +204,7 @@ func (d *Director) movedNow() map[string]status.Moved {
 	return all
 }
 
-// arrived reports whether this node has the addresses of all blocks of which it is master.
+// arrived reports whether this node has the cloud addresses of each given block of which it is master.
 func (d *Director) arrived(blocks ...string) bool {
 	return !slices.ContainsFunc(blocks, func(name string) bool {
 		m := d.movers[name]

@@ -20,10 +20,10 @@ import (
 
 // otherMove is what the other directors report about the cloud addresses and units of a block.
 type otherMove struct {
-	runs    bool   // the units run on another node, or may do so
+	runs    bool   // the units run, or might run, on another node
 	waits   bool   // this node does not preempt, because the master hands over once its units have stopped
-	master  uint8  // the priority of the master there; 0 if there is none
-	wanted  bool   // another node would replace this master, and waits until it has stopped its units
+	master  uint8  // the priority of the other node that is master; 0 if there is none
+	wanted  bool   // another node would replace this master, and waits for the units here to stop
 	reports bool   // another node reports where the addresses are
 	here    bool   // another node has the addresses
 	asks    bool   // the master asks this node to take the addresses
@@ -67,7 +67,7 @@ func (d *Director) readMoves(now time.Time) map[string]otherMove {
 			o = otherMove{runs: true}
 		}
 		if o.runs {
-			// A master of last resort that has not handed over for so long may not receive the messages of this node.
+			// If a master of last resort has not handed over within this time, it might not be receiving our messages.
 			o.waits = u.relieves.IsZero() || now.Sub(u.relieves) < 2*desired.MoveBound
 			all[name] = o
 		}
@@ -93,8 +93,8 @@ func (d *Director) hearMoves(now time.Time) {
 	d.roles.wake()
 }
 
-// successorOf returns the node that will take over a block if this one resigns. It is empty if there is none, or if
-// that node runs an old version, which does not take the addresses on request.
+// successorOf returns the node that will take over a block if this node resigns. The result is empty if there is no
+// successor, or if the successor runs an old version, which does not take the addresses on request.
 func (d *Director) successorOf(block string, now time.Time) string {
 	best, priority := "", uint8(0)
 	for _, p := range d.alive(now) {
@@ -110,8 +110,8 @@ func (d *Director) successorOf(block string, now time.Time) string {
 
 // prepareHandover asks the successors to take the addresses of a cloud, and then stops the units that run only on the
 // master. Until both are done, this node stays master, but it waits for MoveBound at most. prepareHandover returns the
-// routers that can be handed over now, and the problems of the others. A master of last resort hands over even if its
-// units have not stopped.
+// routers that can be handed over now, and a problem for each remaining router. A master of last resort hands over even
+// if its units have not stopped.
 func (d *Director) prepareHandover(ctx context.Context, routers []config.VRRP) (ready []config.VRRP, problems []control.Handover, err error) {
 	bounded, cancel := context.WithTimeout(ctx, desired.MoveBound)
 	defer cancel()
@@ -165,8 +165,9 @@ func (d *Director) prepareHandover(ctx context.Context, routers []config.VRRP) (
 // because a unit did not stop.
 const keptFor = 5 * time.Minute
 
-// offerRouters hands over a router if the cloud has refused its addresses to this master for MoveBound, or if its units
-// have not started for so long, and another node can take over. It also hands over a router that a better node would have preempted if it had no units.
+// offerRouters hands over a router that has been failing on this master for MoveBound, provided that another node can
+// take over. A router is failing if the cloud refuses to move its addresses here, or if its units do not start.
+// offerRouters also hands over a router if only its units keep a better node from preempting.
 func (d *Director) offerRouters(now time.Time) {
 	if d.stopping || len(d.operations) > 0 || len(d.movers)+len(d.units) == 0 {
 		return
@@ -218,7 +219,8 @@ func (d *Director) endHandover(routers []config.VRRP) {
 	})
 }
 
-// leaveUnits stops the units of some routers before this node hands over, or lets them follow the role again.
+// leaveUnits stops the units of the given routers before this node hands over. If leaving is false, it lets the units
+// follow the role again.
 func (d *Director) leaveUnits(routers []config.VRRP, leaving bool) {
 	changed := false
 	for _, u := range movingWith(d, d.units, routers...) {
@@ -230,7 +232,8 @@ func (d *Director) leaveUnits(routers []config.VRRP, leaving bool) {
 	}
 }
 
-// unitStillHere returns which units of some routers have to stop for a handover, but have not; empty if all have.
+// unitStillHere describes units of the given routers that must stop for a handover but have not stopped yet. It returns
+// "" if there are none.
 func (d *Director) unitStillHere(routers ...config.VRRP) string {
 	for _, u := range movingWith(d, d.units, routers...) {
 		if u.leaving && !u.stopped() {
@@ -240,7 +243,7 @@ func (d *Director) unitStillHere(routers ...config.VRRP) string {
 	return ""
 }
 
-// mastersWithMoves returns the routers of which this node is master and that have addresses of a cloud or units.
+// mastersWithMoves returns the routers with cloud addresses or units of which this node is master.
 func (d *Director) mastersWithMoves() []config.VRRP {
 	return lists.Filter(d.index().routers, func(v config.VRRP) bool {
 		block := config.Block(v.Name)
@@ -248,8 +251,8 @@ func (d *Director) mastersWithMoves() []config.VRRP {
 	})
 }
 
-// movingWith returns the values of a map for the blocks of some routers, and for the other blocks in their groups, because these
-// move together.
+// movingWith returns the values in byBlock for the blocks of the given routers. It includes the other blocks in their
+// sync groups, because a group moves as a whole.
 func movingWith[T any](d *Director, byBlock map[string]*T, routers ...config.VRRP) (all []*T) {
 	if len(byBlock) == 0 {
 		return nil

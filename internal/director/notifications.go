@@ -31,7 +31,7 @@ const (
 	stopBudget = 130 * time.Second
 )
 
-// notifications has the hooks, and the state of each subject that this director reported to them.
+// notifications holds the hooks and, for each subject, the state that this director last reported to them.
 type notifications struct {
 	*notify.Notifier // nil before Run
 	latest           map[notify.Subject]notify.State
@@ -83,8 +83,8 @@ func (d *Director) notifyRole(router string, reason vrrp.Reason) {
 	}
 }
 
-// repeatMasterHooks repeats the hooks of a master after a split brain. The hooks of the second master may have
-// moved a resource to it, such as a floating address of a cloud.
+// repeatMasterHooks repeats the hooks of a master after a split brain. The hooks of the second master might have moved a
+// resource to that node, such as a floating cloud address.
 func (d *Director) repeatMasterHooks(router string) {
 	for _, e := range d.eventsOf(router, d.roles.of[router].Reason) {
 		if e.State == notify.Master {
@@ -94,8 +94,8 @@ func (d *Director) repeatMasterHooks(router string) {
 	}
 }
 
-// eventsOf returns the events of a virtual router and its sync group. A state that is not final yet
-// has none.
+// eventsOf returns the events of a virtual router and its sync group. There is no event for a state that is not final
+// yet.
 func (d *Director) eventsOf(router string, reason vrrp.Reason) (events []notify.Event) {
 	role, effective, block := d.roles.of[router], d.tracking.priorities[router], config.Block(router)
 	role.Reason = reason // the role may have changed since
@@ -116,8 +116,8 @@ func (d *Director) eventsOf(router string, reason vrrp.Reason) (events []notify.
 	return events
 }
 
-// notifyRedundancy queues a notification that no other node could take over, or that one can again.
-// Hooks get the return only if they got the loss before.
+// notifyRedundancy queues a notification that no other node could take over, or that one can again. Hooks get PeerBack
+// only if they got PeerLost before.
 func (d *Director) notifyRedundancy(v verdict.Verdict) {
 	state := notify.PeerLost
 	if v.State == verdict.OK || v.State == verdict.Differs {
@@ -131,7 +131,7 @@ func (d *Director) notifyRedundancy(v verdict.Verdict) {
 }
 
 // notifiedRole returns the role of a virtual router for its hooks. While the node stops, every role is a shutdown. If
-// something keeps the virtual router out of the election after a handover, the role has that as its reason.
+// something keeps the virtual router out of the election after a handover, that cause becomes the reason of the role.
 func (d *Director) notifiedRole(router string, role desired.Role) desired.Role {
 	if d.stopping {
 		return desired.Role{State: vrrp.Init, Reason: vrrp.ReasonShutdown, Since: time.Now()}
@@ -177,7 +177,7 @@ func (d *Director) notifyServices(services []config.Service) {
 }
 
 // lacking returns what this host lacks now, by the name of the block. If a block has no addresses and routes, only its
-// hooks do something for clients, such as moving an address. So their failure is a lack too.
+// hooks do something for clients, such as moving an address. So a failed hook of such a block also counts as a lack.
 func (d *Director) lacking() map[string]track.Lack {
 	all := make(map[string]track.Lack)
 	for name, record := range d.lacks {
@@ -214,8 +214,8 @@ func (d *Director) blocksOf(s notify.Subject) []string {
 	return []string{s.Name}
 }
 
-// notify queues an event. A master or backup event is delivered once the host has its present desired state, and a cloud
-// sends the addresses to their master.
+// notify queues an event. A master or backup event is delivered once the host has reached the current desired state and,
+// on a master, the cloud addresses have arrived.
 func (d *Director) notify(e notify.Event) {
 	e.Node = d.config.Node
 	var ready func(context.Context)

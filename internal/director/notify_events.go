@@ -14,7 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// hookState returns the state of a role for hooks, or "" if they are not notified of it.
+// hookState returns the state that hooks see for a role, or "" if hooks are not notified of that role.
 func hookState(role desired.Role) notify.State {
 	switch role.State {
 	case vrrp.Master:
@@ -25,7 +25,7 @@ func hookState(role desired.Role) notify.State {
 	switch role.Reason {
 	case vrrp.ReasonShutdown, vrrp.ReasonRemoved, vrrp.ReasonMaintenance:
 		return notify.Stop
-	// A start, which has no state yet, or the end of a handover, whose start was already reported.
+	// A router that is starting has no state yet. A handover that ends was already reported when it began.
 	case "", vrrp.ReasonStart, vrrp.ReasonWaiting, vrrp.ReasonHandover, vrrp.ReasonResumed, vrrp.ReasonReplaced, vrrp.ReasonSuccessor, vrrp.ReasonHandoverTimeout:
 		return ""
 	}
@@ -103,7 +103,7 @@ func realEvents(s *config.Service, pools map[ipvsctl.ServiceKey]desired.Pool, pr
 	return slices.Collect(maps.Values(events))
 }
 
-// hooksFor returns the hooks of some states. withAny adds those of the key "any".
+// hooksFor returns the hooks of some states. If withAny is set, it adds the hooks under the key "any".
 func hooksFor(c *config.Config, n *config.Notify, withAny bool, states ...notify.State) notify.Hooks {
 	hooks := make(notify.Hooks)
 	for _, state := range states {

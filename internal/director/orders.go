@@ -20,12 +20,12 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// orders has the orders of operators for real servers.
+// orders holds the operators' orders for real servers.
 type orders struct {
 	overrides desired.Overrides
-	records   desired.Overrides // other orders that concern the other directors; see desired.Overrides.Split
+	records   desired.Overrides // revoked overrides and maintenance orders, kept for the other directors
 	saves     rounds[error]
-	unsaved   wake.LastError // why the last save failed; belongs to saves
+	unsaved   wake.LastError // why the last save failed; used only by the function that saves runs
 }
 
 // set replaces the overrides. It moves revoked ones to records.
@@ -154,8 +154,8 @@ func (d *Director) saveAll() error {
 	return err
 }
 
-// dropOverrides removes the overrides of services and real servers that are not configured any more.
-// It returns a line for each.
+// dropOverrides removes the overrides of services and real servers that are not configured any more. It returns a line of
+// text for each removed override.
 func (d *Director) dropOverrides() []string {
 	kept, dropped := d.orders.overrides.DropUnconfigured(d.config)
 	if len(dropped) == 0 {

@@ -14,23 +14,23 @@ import (
 )
 
 const (
-	// minSteady is how long a verdict has to last at least before it is reported: roles change in
-	// steps, and an election takes several intervals.
+	// minSteady is the minimum time that a verdict must last before it is reported: roles change in steps, and an
+	// election takes several intervals.
 	minSteady = 2 * peer.Every
 	// idleCheckEvery is how often the verdict is computed while nothing changes.
 	idleCheckEvery = 5 * time.Second
 )
 
-// pairWatch reports each change of the pair verdict that lasts.
+// pairWatch reports each lasting change of the pair verdict.
 type pairWatch struct {
 	since    time.Time // when this director began to listen to the others
 	reported verdict.State
 	latest   verdict.State
-	changed  time.Time // when latest became the verdict
+	changed  time.Time // when the field latest last changed
 	checked  time.Time // when the verdict was last computed
 
 	generation uint64    // of the latest desired state
-	open       time.Time // until then the verdict is computed every second, as that state may still change it
+	open       time.Time // until then, the verdict is computed every second: the new state might change it
 }
 
 // record records the present verdict. It returns an event if a new verdict has lasted long enough.

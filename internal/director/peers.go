@@ -29,28 +29,29 @@ const (
 	maxReplies = 4
 	// maxMasters is how many source addresses of adverts are remembered.
 	maxMasters = 8
-	// silentBound is how long a director that has become silent still affects the IPVS table if it has sent no advert.
-	// The bound limits the effect of a forged message. A director that has crashed restarts sooner than that.
+	// silentBound is how long a silent director still affects the IPVS table, unless it has sent adverts or is a
+	// configured peer. The bound limits the effect of a forged message. A director that has crashed restarts sooner than
+	// that.
 	silentBound = 30 * time.Second
-	// ledTime is how long after a mastership its duration is reported to the others.
+	// ledTime is how long a former master keeps reporting the duration of its mastership to the other directors.
 	ledTime = 10 * time.Second
 )
 
-// peers owns what this director knows of the others, and what it has sent to them.
+// peers owns what this director knows of the other directors, and what it has sent to them.
 type peers struct {
 	run     string // identifies this process
 	seq     uint64
-	problem wake.LastError // of Encode
+	problem wake.LastError // the last error of peer.Encode
 
 	sent      peer.Message
 	sentAt    time.Time     // zero if another director lacks the message
-	valid     time.Duration // after sentAt, until the whole message is repeated
-	datagrams [][]byte      // of sent
+	valid     time.Duration // how long after sentAt the whole message is repeated
+	datagrams [][]byte      // the encoded form of the field sent
 
 	received chan peer.Datagram
 	signer   *peer.Signer
-	book     *peer.Book   // of the messages that count
-	unproven *peer.Book   // of the others; see verifyDatagram
+	book     *peer.Book   // holds the messages that count
+	unproven *peer.Book   // holds the messages that do not count; see verifyDatagram
 	masters  []netip.Addr // the source addresses of adverts, the latest last
 	changed  bool         // the book has changed since the last exchange
 	// directors is the last result of otherDirectors.
@@ -58,7 +59,7 @@ type peers struct {
 	// replies is the number of immediate replies since repliesFrom.
 	replies     int
 	repliesFrom time.Time
-	wants       time.Time // since when this node requests the events of the others; zero if it does not
+	wants       time.Time // when this node began to request the peers' events; zero if it does not want them
 }
 
 func newPeers() *peers {
@@ -99,8 +100,9 @@ func (d *Director) sendToPeers(now time.Time) {
 }
 
 // handleDatagram handles a datagram of another director. If that director has just started, was silent or has changed its
-// addresses, this director replies and updates the IPVS table at once: during a handover, two directors that do not know
-// each other may forward the same request back and forth. It also replies to changed keys, because each waits for the other.
+// addresses, this director replies and updates the IPVS table at once. Otherwise, during a handover, two directors that
+// do not know each other might forward the same request back and forth. This director also replies if the sender's keys
+// have changed, because each director waits for the other during a key change.
 func (d *Director) handleDatagram(now time.Time, datagram peer.Datagram) {
 	before := d.peers.book.Peers(now)
 	if !d.peers.book.Hear(now, datagram) {
@@ -131,7 +133,7 @@ func (d *Director) reply(now time.Time) {
 	}
 }
 
-// exchange sends the state of this director to the others, and updates the host if theirs has changed.
+// exchange sends the state of this director to its peers, and updates the host if their state has changed.
 func (d *Director) exchange(now time.Time) {
 	changed := d.peers.changed
 	if changed {
@@ -222,8 +224,8 @@ func (d *Director) message(now time.Time) peer.Message {
 // statusText returns a health status as text. A target without a verdict is unknown.
 func statusText(s healthcheck.Status) string { return string(cmp.Or(s, healthcheck.Unknown)) }
 
-// peerPaths returns the paths to the other directors: those of the adverts, without duplicates. IPv6 is
-// used only on interfaces without a path over IPv4.
+// peerPaths returns the paths to the other directors. These are the paths that the adverts take, without duplicates. IPv6
+// is used only on interfaces without a path over IPv4.
 func peerPaths(c *config.Config) []peer.Path {
 	var paths []peer.Path
 	for _, six := range []bool{false, true} {
@@ -265,8 +267,8 @@ func (d *Director) alive(now time.Time) []peer.Peer {
 	return slices.DeleteFunc(d.trusted(now), func(p peer.Peer) bool { return p.Silent(now) })
 }
 
-// otherDirectors returns the addresses of the other directors, including those at which they are real
-// servers. They get no new connections while they may have the IPVS services too.
+// otherDirectors returns the addresses of the other directors, including the addresses at which they are real servers.
+// These addresses get no new connections while their director might have the IPVS services too.
 func (d *Director) otherDirectors(now time.Time) []netip.Addr {
 	var all []netip.Addr
 	for _, other := range d.trusted(now) {

@@ -12,10 +12,10 @@ import (
 )
 
 // The keys of the adverts also sign the messages between directors. With hmac = "enforce", a message counts only if it
-// proves that a director with the key has just sent it. The others are kept in a book of their own, so that they cannot
-// displace those that count. They only show who has which key.
+// proves that a director with the key has just sent it. Messages without this proof are kept in a separate book, so that
+// they cannot displace the messages that count. They serve only to show which director has which key.
 
-// messageKey returns the key for messages that belongs to a key for adverts.
+// messageKey derives the key that signs messages from an advert key.
 func messageKey(k vrrp.HMACKey) []byte { return derive(k, "messages") }
 
 // sendDatagrams sends datagrams to the other directors, signed if there is a key.
@@ -26,7 +26,7 @@ func (d *Director) sendDatagrams(now time.Time, datagrams [][]byte) {
 	d.Peers.Send(d.index().paths, datagrams)
 }
 
-// verifyDatagram passes a beacon on to hearBeacon, and another datagram to handleDatagram if it counts.
+// verifyDatagram passes a beacon to hearBeacon. It passes any other datagram to handleDatagram if that datagram counts.
 func (d *Director) verifyDatagram(now time.Time, datagram peer.Datagram) {
 	if beacon, ok := peer.ParseBeacon(datagram.Payload); ok {
 		d.hearBeacon(now, beacon, location{datagram.Interface, datagram.From})

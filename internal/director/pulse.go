@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	// maxHeartbeat and minHeartbeat limit the time between two heartbeats. A missing heartbeat is noticed
-	// after two and a half times that time.
+	// maxHeartbeat and minHeartbeat limit the time between two heartbeats. A missing heartbeat is noticed after two and a
+	// half such intervals.
 	maxHeartbeat = 250 * time.Millisecond
 	minHeartbeat = 40 * time.Millisecond
 	// endBound is how long the director may take to end after the handover.
 	endBound = 30 * time.Second
-	// stuckAfter is how long the applier may take for one application. It gives up a call of the kernel
-	// after apply.Bound.
+	// stuckAfter is how long the applier may take for one application. The applier abandons a kernel call after
+	// apply.Bound.
 	stuckAfter = apply.Bound + 5*time.Second
 	// maxDelay is how late an announcement may be before Sure has to verify the role of this node.
 	maxDelay = 100 * time.Millisecond
@@ -39,7 +39,7 @@ func (d *Director) heartbeat() time.Duration {
 	return every
 }
 
-// Sure returns once it is certain that this node may announce its addresses. The announcer calls it before each
+// Sure blocks until this node is certain that it may announce its addresses. The announcer calls it before each
 // announcement, with the delay of that announcement. After a long delay, another node may be master.
 func (d *Director) Sure(ctx context.Context, late time.Duration) {
 	if late < maxDelay && d.Pulse.Late(process.Speaker) == 0 {

@@ -9,13 +9,14 @@ import (
 	"github.com/haldir-lb/haldir/internal/wake"
 )
 
-// refusals keeps clients from failing while units move to another node: as long as the units of a block do not run
-// here, this host does not refuse connections to its addresses. That begins before they stop, and a backup is
-// prepared before it gets the addresses. It ends when they have started, or have failed to.
+// refusals keeps clients from failing while units move to another node. As long as the units of a block do not run here,
+// this host drops the packets that would refuse connections to the block's addresses. A master begins to drop them before
+// its units stop, and a backup before it gets the addresses. The dropping ends when the units have started, or have
+// failed to start.
 type refusals struct {
 	dropped []netip.Addr // replaced, never changed
 	changes rounds[error]
-	problem wake.LastError // belongs to changes
+	problem wake.LastError // used only by applyRefusals
 }
 
 // followWithRefusals updates the addresses whose refusals are dropped.

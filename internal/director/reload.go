@@ -64,8 +64,8 @@ func (d *Director) reconfigureInTurn(ctx context.Context, request control.Reconf
 	return d.reconfigure(ctx, request, alone)
 }
 
-// takeTurn waits until no other reload or operation runs. The next one can start after the call of done. The channel turn
-// has a capacity of one, and is full while one runs.
+// takeTurn waits until no other reload or operation runs. The caller calls the function done to let the next one start.
+// The channel turn has a capacity of one, and is full while a reload or operation runs.
 func takeTurn(ctx context.Context, turn chan struct{}, what string) (done func(), err error) {
 	select {
 	case turn <- struct{}{}:
@@ -88,10 +88,10 @@ func (d *Director) betweenReloads(f func()) {
 	}
 }
 
-// reconfigure replaces the running configuration in four steps: load the next one, activate it,
-// save it for the director that follows a crash, and wait for the kernel. A dry run ends after
-// the first step. Only the second step runs on the loop, because disks and the kernel may be slow.
-// If the other nodes do not get the same change (alone), it must not make a second master.
+// reconfigure replaces the running configuration in four steps: load the next one, activate it, save it for the director
+// that follows a crash, and wait for the kernel. A dry run ends after the first step. Only the second step runs on the
+// loop, because disks and the kernel may be slow. If alone is set, the other nodes do not get the same change, so a
+// change that would create a second master is refused.
 func (d *Director) reconfigure(ctx context.Context, request control.ReconfigureRequest, alone bool) (control.ReloadResult, error) {
 	d.Reloading()
 	defer d.Ready()
@@ -123,10 +123,10 @@ func (d *Director) reconfigure(ctx context.Context, request control.ReconfigureR
 type candidate struct {
 	config  *config.Config
 	changes []string                  // compared with the running one
-	before  *config.Config            // to return to, or nil if nothing has to be undone
+	before  *config.Config            // what a rollback returns to; nil if nothing has to be undone
 	losses  []string                  // what clients lose by these changes
 	keys    []vrrp.HMACKey            // for its adverts
-	first   []string                  // directors that must apply them first
+	first   []string                  // directors that must apply these changes first
 	splits  config.Diagnostics        // virtual routers with a second master while only this node has the changes
 	others  map[string]desired.Others // see Director.others
 	live    ipvsctl.LiveTable         // the changed services in the kernel, or nil if all real servers have a verdict
@@ -186,8 +186,8 @@ func (d *Director) load(ctx context.Context, request control.ReconfigureRequest)
 	return next, err
 }
 
-// refuse reports why nothing was changed: as an error if the request is wrong, and in the result if
-// the configuration is.
+// refuse reports why nothing was changed: as an error if the request is wrong, and in the result if the configuration is
+// wrong.
 func (d *Director) refuse(ctx context.Context, request control.ReconfigureRequest, cause error) (control.ReloadResult, error) {
 	if errors.Is(cause, control.ErrInvalid) || ctx.Err() != nil {
 		return control.ReloadResult{}, cause
@@ -201,7 +201,7 @@ func (d *Director) refuse(ctx context.Context, request control.ReconfigureReques
 	return result, d.do(ctx, func() { d.lastReload = &result })
 }
 
-// activate replaces the running configuration, and keeps it for a rollback.
+// activate replaces the running configuration, and keeps the previous one for a rollback.
 func (d *Director) activate(ctx context.Context, request control.ReconfigureRequest, next candidate) (result control.ReloadResult, generation uint64, err error) {
 	err = d.doUnlessStopping(ctx, func() error {
 		if err := d.changeSysctls(next.config); err != nil {
@@ -227,8 +227,8 @@ func (d *Director) activate(ctx context.Context, request control.ReconfigureRequ
 	return result, generation, err
 }
 
-// replaceConfig replaces the running configuration, and everything that depends on it. It runs on the
-// loop. It returns all changes, which include the overrides that end.
+// replaceConfig replaces the running configuration, and everything that depends on it. It runs on the loop. It returns
+// all changes, including the overrides that were dropped.
 func (d *Director) replaceConfig(next candidate, now time.Time) (changes []string, generation uint64) {
 	before, old := d.config, d.roles.effective(d.config)
 	d.roles.keepRemoved(before, next.config)
@@ -250,7 +250,8 @@ func (d *Director) replaceConfig(next candidate, now time.Time) (changes []strin
 		_, changed := config.Different(before, d.config)
 		desired.NewProbes(d.config).AdoptPool(changed, next.live, d.health.verdicts, now)
 	}
-	// The speaker gets a new configuration only if its part has changed. The priorities are in it.
+	// The speaker gets a new configuration only if the speaker's part has changed. That configuration includes the
+	// priorities, so update them first.
 	if renewed || !desired.SameRouters(before, d.config) || len(d.roles.removed) > 0 {
 		d.tracking.sent = nil
 		d.updatePriorities(now)
@@ -259,15 +260,15 @@ func (d *Director) replaceConfig(next candidate, now time.Time) (changes []strin
 	// The kernel comes first, then the checker and the hooks.
 	d.updateProbes()
 	generation = d.update()
-	d.sendToPeers(now) // otherwise their status would still show the old difference
+	d.sendToPeers(now) // otherwise the peers' status would still show the old difference
 	d.sendTargets()
 	d.configureNotifier(old)
 	d.Log.Info("configuration reloaded", "changes", summary(changes))
 	return changes, generation
 }
 
-// changeSysctls sets the kernel parameters of the next configuration. No other change to the host can
-// make a reload fail. If the kernel refuses one, changeSysctls restores the previous parameters.
+// changeSysctls sets the kernel parameters of the next configuration. No other change to the host can make a reload fail.
+// If the kernel refuses a parameter, changeSysctls restores the previous parameters.
 func (d *Director) changeSysctls(next *config.Config) error {
 	before, now := d.index().sysctls, desired.Sysctls(next)
 	if slices.Equal(before, now) {
@@ -280,8 +281,8 @@ func (d *Director) changeSysctls(next *config.Config) error {
 	return err
 }
 
-// readUnjudged reads the changed services from the kernel, because their real servers may have no verdict yet.
-// This also refuses the first service on a kernel without ip_vs.
+// readUnjudged reads the changed services from the kernel, because their real servers may have no verdict yet. On a
+// kernel without ip_vs the read fails, so a reload that adds the first service is refused.
 func (d *Director) readUnjudged(ctx context.Context, running, next *config.Config) (ipvsctl.LiveTable, error) {
 	_, changed := config.Different(running, next)
 	if len(changed) == 0 {
@@ -298,9 +299,9 @@ func errorLines(err error) []string {
 	return []string{err.Error()}
 }
 
-// others returns, by virtual router, the other directors that can be master, and those of them that run a configuration
-// with a different digest. A director that was never heard counts as both, because it may be running, but it is no
-// rival. The function runs on the loop.
+// others returns, by virtual router, the other directors that can be master (Able), and those of them that run a
+// configuration with a different digest (Behind). A director that was never heard is in both lists, because it might be
+// running. It is not listed in Rivals. The function runs on the loop.
 func (d *Director) others(digest string) map[string]desired.Others {
 	pair := d.pairNow(time.Now()).Believing()
 	facts := pair.Facts()

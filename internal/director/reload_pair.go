@@ -33,7 +33,8 @@ type pairStep struct {
 	apply func(context.Context, control.ReconfigureRequest) (control.ReloadResult, error)
 }
 
-// run makes the step. It returns its errors with the name of the node, and err if the node has not answered.
+// run performs the step. The result wrong lists all errors, each prefixed with the node name. The result err is set if
+// the node has not answered.
 func (s *pairStep) run(ctx context.Context, request control.ReconfigureRequest) (wrong []string, err error) {
 	if s.ReloadResult, err = s.apply(ctx, request); err != nil {
 		s.Errors = []string{err.Error()}
@@ -41,9 +42,9 @@ func (s *pairStep) run(ctx context.Context, request control.ReconfigureRequest) 
 	return lists.Map(s.Errors, func(line string) string { return s.Node + ": " + line }), err
 }
 
-// reloadPair applies the files of this node on all directors with the same key: first it checks them everywhere, then
-// it applies them on one node after the other. Each node returns to its previous configuration by itself unless an
-// operator confirms the change, so a failure of one node cannot prevent that on the others.
+// reloadPair applies the files of this node on all directors with the same key. First it checks the files everywhere,
+// then it applies them on one node after the other. Each node returns to its previous configuration by itself unless an
+// operator confirms the change, so the failure of one node cannot prevent the rollback on the other nodes.
 func (d *Director) reloadPair(ctx context.Context, request control.ReconfigureRequest) (control.ReloadResult, error) {
 	others, by := d.exchangeAll(ctx), d.signature(ctx)
 	next, err := d.load(ctx, control.ReconfigureRequest{DryRun: true})
@@ -94,7 +95,7 @@ func (d *Director) reloadPair(ctx context.Context, request control.ReconfigureRe
 		request.Pair, request.Confirm, request.Change = false, cmp.Or(request.Confirm, control.Of(pairConfirm)), change
 		result.Errors = applyAll(ctx, steps, request)
 		result.Applied = len(result.Errors) == 0
-		wake.Up(d.sharing.wake) // to learn that the change waits on the others
+		wake.Up(d.sharing.wake) // to learn that the other nodes wait for the confirmation
 	}
 	for _, s := range steps {
 		result.Nodes = append(result.Nodes, s.NodeReload)
@@ -113,8 +114,9 @@ func (s pairStep) rank() int {
 	return min(len(s.First), 1)
 }
 
-// replacedBy returns the files that a change replaces. They are those of this node, whose step is the first. If this
-// node already has the change, they are those of another node without it. If all nodes have the change, there are none.
+// replacedBy returns the files that a change replaces. Normally these are the files of this node, which is steps[0]. If
+// this node already has the change, they are the files of a node that lacks it. If all nodes have the change, replacedBy
+// returns nil.
 func (d *Director) replacedBy(ctx context.Context, steps []pairStep) (before []config.Text) {
 	i := slices.IndexFunc(steps, func(s pairStep) bool { return len(s.Changes) > 0 })
 	if i < 0 {
@@ -128,8 +130,8 @@ func (d *Director) replacedBy(ctx context.Context, steps []pairStep) (before []c
 	return before
 }
 
-// applyAll applies a change on one node after the other. If one fails, all return to their previous configuration, and
-// applyAll returns the reasons.
+// applyAll applies a change on one node after the other. If one node fails, all nodes return to their previous
+// configuration, and applyAll returns the reasons.
 func applyAll(ctx context.Context, steps []pairStep, request control.ReconfigureRequest) []string {
 	for i := range steps {
 		s := &steps[i]
@@ -142,7 +144,7 @@ func applyAll(ctx context.Context, steps []pairStep, request control.Reconfigure
 		undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoBound)
 		defer cancel()
 		if err != nil && !errors.Is(err, control.ErrInvalid) {
-			i++ // it may have applied the change
+			i++ // the failed node might have applied the change
 		}
 		for _, s := range steps[:i] {
 			if _, err := s.apply(undo, control.ReconfigureRequest{Previous: true}); err != nil && !errors.Is(err, control.ErrInvalid) {
@@ -167,8 +169,9 @@ func (d *Director) Apply(ctx context.Context, request control.ReconfigureRequest
 	return d.reconfigureInTurn(ctx, request, false)
 }
 
-// rollBack returns to the previous configuration. While a change of the pair waits to be confirmed, all nodes return.
-// If the change waits only on other nodes, because this node was away or has restarted, only those return.
+// rollBack returns to the previous configuration. While a change of the pair waits to be confirmed, all nodes roll back.
+// If the change is unconfirmed only on other nodes, because this node was away or has restarted, only those nodes roll
+// back.
 func (d *Director) rollBack(ctx context.Context, request control.ReconfigureRequest) (control.ReloadResult, error) {
 	var others []peer.Peer
 	waits := false
@@ -192,7 +195,8 @@ func (d *Director) rollBack(ctx context.Context, request control.ReconfigureRequ
 	return result, err
 }
 
-// undoOn undoes a change of the pair on other directors. It returns those that had one, and those that did not answer.
+// undoOn undoes a change of the pair on other directors. It returns the directors that had such a change, and the
+// directors that did not answer.
 func (d *Director) undoOn(ctx context.Context, others []peer.Peer) (asked []control.Partnership) {
 	for _, p := range others {
 		_, err := d.partner(p, d.signature(ctx)).Apply(ctx, control.ReconfigureRequest{Previous: true})
@@ -247,13 +251,13 @@ func (d *Director) Confirm(ctx context.Context) (control.ConfirmResult, error) {
 	return result, err
 }
 
-// signature returns the operator of a request, for the other directors.
+// signature returns the text that tells the other directors which operator made a request, and on which node.
 func (d *Director) signature(ctx context.Context) string {
 	return control.CallerOf(ctx).String() + " on " + d.ownName(ctx)
 }
 
-// splits returns an error for each [[vrrp]] block that would have two masters while only some nodes have a change. An absent node
-// would return with the previous configuration.
+// splits returns an error for each [[vrrp]] block that would have two masters while only some nodes have a change. The
+// parameter absent is true if a node is away. That node would come back with the previous configuration.
 func (d *Director) splits(next candidate, absent bool) (wrong []string) {
 	for _, deaf := range desired.Deaf(d.config, next.config) {
 		elects := slices.ContainsFunc(d.index().byBlock[deaf.Block], func(name string) bool { return d.roles.of[name].State != vrrp.Init })

@@ -19,8 +19,8 @@ type removedRouter struct {
 	services []config.Service // at its addresses
 }
 
-// keepRemoved keeps the routers that hold their addresses and that the speaker has to
-// stop or replace because of the new configuration.
+// keepRemoved remembers the routers that the speaker must stop or replace because of the new configuration, if they still
+// hold their addresses.
 func (r *roles) keepRemoved(old, next *config.Config) {
 	wanted := make(map[string]config.VRRP)
 	for _, v := range next.Routers() {
@@ -73,7 +73,7 @@ func (r *roles) dropAllRemoved(now time.Time) {
 	r.removed = nil
 }
 
-// effective returns a configuration with the removed routers that have not handed over yet.
+// effective returns the given configuration, extended by the removed routers that have not handed over yet.
 func (r *roles) effective(now *config.Config) *config.Config {
 	r.removed = slices.DeleteFunc(r.removed, func(l removedRouter) bool { return !r.of[l.router.Name].Holds() })
 	if len(r.removed) == 0 {

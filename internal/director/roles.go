@@ -14,15 +14,15 @@ import (
 // roles owns the roles of all virtual routers of this node, including those that a reload has removed.
 type roles struct {
 	index   func() *index               // of the current configuration
-	units   func(block string) bool     // reports whether units that run only on the master have not stopped here
+	units   func(block string) bool     // reports whether the block's master-only units might still run here
 	of      map[string]desired.Role     // by the name of the virtual router
 	due     time.Time                   // see next
-	removed []removedRouter             // that have not handed over yet
+	removed []removedRouter             // the removed routers that have not handed over yet
 	claims  map[netip.Addr]status.Claim // the last announcement of each of our addresses by another station
 	moves   map[string]otherMove        // what other directors report, by block
 
-	// stale is true if the host has to follow a change; see Director.update. transitions has the transitions of the speaker that
-	// change a state, until applyTransitions reports them.
+	// stale is true if the host has to follow a change; see Director.update. The field transitions holds the speaker's
+	// state changes until applyTransitions reports them.
 	stale       bool
 	transitions []vrrp.Transition
 	changed     chan struct{} // closed and replaced by wake
@@ -64,8 +64,9 @@ func (r *roles) change(name string, e desired.RoleEvent, now time.Time) {
 		v.VMAC && role.Release.Announced != before.Release.Announced
 }
 
-// lackMaster reports whether a backup may follow a master that is unknown here. No transition reports a master that a backup
-// hears after its start, but the next speaker has to know it.
+// lackMaster reports whether a backup might be following a master that this director does not know. If a backup hears a
+// master after its start, no transition reports that. The director must still learn of that master, to pass it on to the
+// next speaker.
 func (r *roles) lackMaster() bool {
 	return anyRole(r.of, func(role desired.Role) bool { return role.State == vrrp.Backup && !role.Master.IsValid() })
 }
@@ -81,8 +82,8 @@ func (r *roles) recordMasters(routers []vrrp.RouterStatus) {
 	}
 }
 
-// announced returns since when another station has announced all addresses of a router; zero if
-// it has not. For addresses that a cloud moves, the report of another director counts instead.
+// announced returns the time since which every address of a router has been announced by another station. It returns zero
+// if an address has not been announced. For addresses that a cloud moves, the report of another director counts instead.
 func (r *roles) announced(v *config.VRRP, now time.Time) time.Time {
 	if other := r.moves[config.Block(v.Name)]; other.here {
 		return now

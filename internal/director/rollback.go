@@ -13,13 +13,13 @@ import (
 	"github.com/haldir-lb/haldir/internal/secret"
 )
 
-// rollback has the previous configuration, and when it returns.
+// rollback holds the previous configuration, and the time at which it is restored.
 type rollback struct {
 	// previous is the configuration that the last change replaced, or nil if there is none.
 	previous []config.Text
-	secrets  secret.Values // of previous, from files
-	// Until is when the previous configuration returns unless an operator confirms the running
-	// one. It is zero if no change waits to be confirmed.
+	secrets  secret.Values // the secrets that the previous configuration read from files
+	// Until is when the previous configuration is restored unless an operator confirms the running one. It is zero if no
+	// change waits to be confirmed.
 	Until time.Time `json:"until"`
 	// RolledBack is when a rollback made the running configuration older than the files. It is zero
 	// if the node runs the configuration of the files.
@@ -36,8 +36,8 @@ const retryRollback = 30 * time.Second
 // waitsOnPair reports whether a change of the pair waits to be confirmed.
 func (r *rollback) waitsOnPair() bool { return r.From != "" && !r.Until.IsZero() }
 
-// changed records a reload or a rollback. replaced is the configuration before it, or nil if
-// nothing was different.
+// changed records a reload or a rollback. The parameter replaced is the configuration that ran before, or nil if nothing
+// was different.
 func (r *rollback) changed(now time.Time, request control.ReconfigureRequest, replaced *config.Config) {
 	var next rollback
 	switch {
@@ -55,7 +55,7 @@ func (r *rollback) changed(now time.Time, request control.ReconfigureRequest, re
 	*r = next
 }
 
-// confirm makes the last change permanent, or only a change of the pair.
+// confirm makes the last change permanent. If pair is set, it confirms only a change that was made for the whole pair.
 func (d *Director) confirm(ctx context.Context, pair bool) (result control.ConfirmResult, err error) {
 	free, err := takeTurn(ctx, d.reloads, "reload")
 	if err != nil {
@@ -78,7 +78,7 @@ func (d *Director) confirm(ctx context.Context, pair bool) (result control.Confi
 	_ = d.remember()
 	d.keepChange()
 	d.happened(journal.Event{Kind: journal.KindReload, To: "confirmed", By: control.CallerOf(ctx).String()})
-	err = d.do(ctx, func() { // the status shows the same, and both are retried
+	err = d.do(ctx, func() { // the status also shows these problems, and the failed steps are retried
 		if problem := cmp.Or(d.sharing.uninstalled, string(d.unsaved)); problem != "" {
 			result.Unstored = []control.Unstored{{Node: d.config.Node, Problem: problem}}
 		}
@@ -86,8 +86,8 @@ func (d *Director) confirm(ctx context.Context, pair bool) (result control.Confi
 	return result, err
 }
 
-// rereadFiles ends the report that the files have a different configuration after an operator has corrected them. The loop calls
-// it once a second.
+// rereadFiles checks whether the files match the running configuration again, because an operator has corrected them. If
+// so, the status stops reporting a difference. The loop calls rereadFiles once a second.
 func (d *Director) rereadFiles() {
 	if d.rollback.RolledBack.IsZero() || d.stopping || d.rereading {
 		return

@@ -22,7 +22,7 @@ type round[T any] struct {
 	result T
 }
 
-// join returns the next run, and starts it if none is running.
+// join returns the next run, and starts it unless another run is in progress.
 func (r *rounds[T]) join() *round[T] {
 	r.mu.Lock()
 	defer r.mu.Unlock()

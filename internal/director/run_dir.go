@@ -9,11 +9,11 @@ import (
 	"github.com/haldir-lb/haldir/internal/control"
 )
 
-// socketRemoved is the problem of a node whose run directory another program may have emptied.
+// socketRemoved is the problem that the status shows if another program might have emptied the run directory.
 const socketRemoved = "another program has removed the socket of the API: if it has emptied the run directory, the next stop will not restore kernel parameters (haldir upgrade ends this report)"
 
-// restoreRunDir opens the API's socket and saves the running configuration again if they are gone, or could not be
-// saved. Without the socket, commands would report that haldir is not running.
+// restoreRunDir opens the API socket again if it is gone. It also saves the running configuration again if its file is
+// gone or could not be saved. Without the socket, commands would report that haldir is not running.
 func (d *Director) restoreRunDir() {
 	missing := func(path string) bool {
 		_, err := os.Lstat(path)

@@ -11,12 +11,12 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// settledAfter is how long a router has to be backup before this node hands over to it. After its link came up, the switch
-// and the kernel may lose packets for about that time.
+// settledAfter is how long a peer must have been backup before this node hands over to it. After the peer's link comes
+// up, the switch and the kernel might lose packets for about that long.
 const settledAfter = time.Second
 
-// awaitSettled waits until another node has been backup of each router for long enough. If the role of all others keeps
-// changing, it gives up after a while, and the handover itself shows whether they can take over.
+// awaitSettled waits until another node has been backup of each router for long enough. If the roles of all other nodes
+// keep changing, awaitSettled gives up after a while, and the handover itself shows whether they can take over.
 func (d *Director) awaitSettled(ctx context.Context, routers []config.VRRP) error {
 	for until := time.Now().Add(3 * settledAfter); ; {
 		now, left := time.Now(), time.Duration(0)
@@ -33,8 +33,8 @@ func (d *Director) awaitSettled(ctx context.Context, routers []config.VRRP) erro
 	}
 }
 
-// untilSettled returns how long it takes until one of the other directors has been backup of a router for long enough. It is
-// zero if none reports that it is backup.
+// untilSettled returns how long it takes until one of the other directors has been backup of a router for long enough.
+// The result is zero if no director reports that it is backup.
 func untilSettled(now time.Time, router string, others []peer.Peer) (left time.Duration) {
 	found := false
 	for _, p := range others {

@@ -28,7 +28,8 @@ const (
 	shareEvery = 5 * time.Second
 	// exchangeBound is how long the other directors may take to answer.
 	exchangeBound = 3 * time.Second
-	// exchangesBound is how long an operator waits for an exchange. Another one may be running.
+	// exchangesBound is how long an operator waits for an exchange. It allows for an earlier exchange that is still
+	// running.
 	exchangesBound = 2*exchangeBound + time.Second
 )
 
@@ -39,16 +40,16 @@ const silent, notAsked = "it is silent", "it has not been asked yet"
 type sharing struct {
 	wake      chan struct{} // starts an exchange
 	exchanges rounds[[]control.Partnership]
-	keys      []secret.Key // belongs to the running exchange, like close
+	keys      []secret.Key // used only by the running exchange, like the field close
 	close     func()       // closes the port for other directors
 	tls       atomic.Pointer[tls.Config]
 	// serving is true while other directors can connect.
 	serving atomic.Bool
 
-	ids     []string              // of the keys, which they do not reveal
+	ids     []string              // identify the keys without revealing them
 	problem wake.LastError        // why the keys are not used
 	results []control.Partnership // of the last exchange; replaced, never changed
-	reached []peer.Peer           // the directors that answered it
+	reached []peer.Peer           // the directors that answered in the last exchange
 
 	confirmed   control.Confirmed      // the last change of the pair that was confirmed
 	followed    int64                  // the stamp of the last such change that this node tried to apply
@@ -83,8 +84,8 @@ func (d *Director) share(ctx context.Context) {
 	}
 }
 
-// exchangeAll exchanges orders with all other directors, and returns the result for each. There is none without a
-// key. It must not run on the loop.
+// exchangeAll exchanges orders with all other directors, and returns the result for each. Without a key there are no
+// results. exchangeAll must not run on the loop.
 func (d *Director) exchangeAll(ctx context.Context) []control.Partnership {
 	if d.Streams == nil {
 		return nil
@@ -171,7 +172,7 @@ func (d *Director) useKeys() error {
 // exchangeWith exchanges orders with every director that may have the same key.
 func (d *Director) exchangeWith(ctx context.Context) (results []control.Partnership, reached []peer.Peer) {
 	var others []peer.Peer
-	var ours []control.Exchange         // one for each of others
+	var ours []control.Exchange         // ours[i] is sent to others[i]
 	problems := make(map[string]string) // by node
 	err := d.do(ctx, func() {
 		now, named := time.Now(), d.index().nodes

@@ -17,25 +17,27 @@ import (
 	"github.com/haldir-lb/haldir/internal/wake"
 )
 
-// maxReplaced is how many earlier configurations this node remembers, to recognise that of a director that was away.
+// maxReplaced is how many earlier configurations this node remembers, so that it recognises the configuration of a
+// director that was away.
 const maxReplaced = 16
 
 // retryFollow is the pause before a director tries again to apply a change that it has missed.
 const retryFollow = 30 * time.Second
 
-// otherConfig is the configuration of another director with the same key. If both directors have the same
-// configuration, only waits is set.
+// otherConfig is the configuration of another director with the same key. If both directors have the same configuration,
+// only the field waits is set.
 type otherConfig struct {
 	digest      string
 	files       []config.Text
-	differences []string // compared with the configuration whose digest is here
+	differences []string // compared with our configuration, whose digest is in the field here
 	here        string
 	waits       bool // the last change waits to be confirmed
 }
 
 func (d *Director) confirmedPath() string { return filepath.Join(d.StateDir, "confirmed.json") }
 
-// learnConfig compares the configurations. If this node missed a change that was confirmed for the pair, it applies it.
+// learnConfig compares the configurations. If this node missed a change that was confirmed for the pair, learnConfig
+// applies that change.
 func (d *Director) learnConfig(ctx context.Context, theirs control.Exchange) error {
 	var running *config.Config
 	var known otherConfig
@@ -49,7 +51,7 @@ func (d *Director) learnConfig(ctx context.Context, theirs control.Exchange) err
 		known.digest, known.files, known.here = theirs.Digest, theirs.Files, ""
 	}
 	known.waits = theirs.Waits
-	// If this node has reloaded since its request, the other one did not know that it has to send its files.
+	// If this node has reloaded since its request, the other node did not know that it had to send its files.
 	if !same && known.digest == theirs.Digest && known.here != running.Digest() {
 		known.here = running.Digest()
 		if other, err := d.LoadTexts(known.files, config.HostValues{Node: running.Node}); err != nil {
@@ -74,8 +76,8 @@ func (d *Director) learnConfig(ctx context.Context, theirs control.Exchange) err
 	})
 }
 
-// follow applies a change that was confirmed on another node while this one was away. If again is true, it has failed before,
-// and another failure is not reported.
+// follow applies a change that was confirmed on another node while this node was away. If again is true, an earlier
+// attempt has failed, and another failure is not reported.
 func (d *Director) follow(from string, change control.Confirmed, files []config.Text, again bool) {
 	ctx := control.WithCaller(d.background, func() control.Caller { return control.Caller{User: "haldir, as on " + from} })
 	d.parts.Go(func() {
@@ -115,14 +117,14 @@ func (d *Director) loadChange(running *config.Config, change *control.Change) (*
 	}
 	if err == nil && change.From != running.Node {
 		if err = d.wouldLose(change.From, running, next.Texts); err == nil && len(config.Changes(running, next)) == 0 {
-			return running, nil // it has the texts of the files here, which may have other comments
+			return running, nil // running holds the texts of the local files, whose comments might differ
 		}
 	}
 	return next, err
 }
 
-// loadBefore loads the files that a change of the pair replaces on another node, if this node already has the change.
-// It returns nil if there are none, or if they are not valid here.
+// loadBefore loads the files that a change of the pair replaces on another node. It is used if this node already has the
+// change. It returns nil if there are no such files, or if they are not valid here.
 func (d *Director) loadBefore(running *config.Config, files []config.Text) *config.Config {
 	if len(files) == 0 {
 		return nil
@@ -139,9 +141,9 @@ func (d *Director) loadBefore(running *config.Config, files []config.Text) *conf
 	return before
 }
 
-// wouldLose returns an error if an operator has edited the files on this node without loading them, because the files
-// of another node would overwrite these edits. known is a configuration that the files may have besides the running
-// one.
+// wouldLose returns an error if an operator has edited the files on this node without loading them, because the files of
+// another node would overwrite these edits. The files count as unedited if they contain the running configuration or the
+// texts in the parameter known.
 func (d *Director) wouldLose(from string, running *config.Config, known []config.Text) error {
 	if err := config.Unloaded(d.Path, running.Texts, known); err != nil {
 		return fmt.Errorf("%w (remedy: run haldir reload on %s, or copy the file of %s there)", err, running.Node, from)
@@ -150,7 +152,7 @@ func (d *Director) wouldLose(from string, running *config.Config, known []config
 }
 
 // keepChange installs the files of another node once they are confirmed, and records the change for directors that are
-// away. If that fails, the status has the reason, and the next exchange tries again. Only the holder of the reload turn
+// away. If that fails, the status shows the reason, and the next exchange tries again. Only the holder of the reload turn
 // calls it.
 func (d *Director) keepChange() {
 	var change rollback

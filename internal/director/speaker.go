@@ -48,8 +48,8 @@ func (d *Director) resume(hello process.Hello) map[string]vrrp.Resume {
 	return resume
 }
 
-// configureSpeaker sends the speaker its virtual routers, and saves the cleanup plan. The
-// loop handles no new role before the plan is saved, so every address on the host is in it.
+// configureSpeaker sends the speaker its virtual routers, and saves the cleanup plan. The loop handles no new role before
+// the plan is saved, so the plan covers every address on the host.
 func (d *Director) configureSpeaker(resume map[string]vrrp.Resume) {
 	routers := d.routers()
 	c := speaker.Configure{Routers: routers, Resume: resume, Numbers: d.advertNumbers.open(d.RunDir, d.config.UsesHMAC())}
@@ -168,8 +168,9 @@ func (d *Director) applyTransitions() {
 	transitions := d.roles.transitions
 	d.update()
 	d.roles.transitions = nil
-	// If the new master was already master, this makes it announce its addresses again. After a failure of the link, it
-	// delays a handover to this node. After a backup has left the election, the master accepts a reload that only it has.
+	// The peers need these transitions at once. If our successor was already master, the message makes it announce its
+	// addresses again. After a link failure, the message delays a handover to this node. Once the master knows that its
+	// backup has left the election, it accepts a reload that the backup lacks.
 	if slices.ContainsFunc(transitions, func(t vrrp.Transition) bool {
 		return t.From.Holds() && !t.To.Holds() || t.To == vrrp.Init || t.Reason == vrrp.ReasonLinkUp
 	}) {
@@ -177,7 +178,7 @@ func (d *Director) applyTransitions() {
 	}
 	for _, t := range transitions {
 		d.transitionHappened(t)
-		if !d.stopping { // stop has already notified the hooks of the last state
+		if !d.stopping { // Director.stop has already notified the hooks of the last state
 			d.notifyRole(t.Router, t.Reason)
 		}
 	}
@@ -206,7 +207,7 @@ func (d *Director) recordTransition(t vrrp.Transition) {
 		d.peers.recordMaster(t.Master)
 	}
 	if t.Reason == vrrp.ReasonRival {
-		// A second master of one router is one of its whole group.
+		// A second master of one router is also a second master of every router in its sync group.
 		for _, name := range d.index().groups[d.roles.router(t.Router).Group] {
 			d.roles.change(name, desired.RoleEvent{Reannounce: true}, now)
 		}
@@ -218,11 +219,11 @@ func (d *Director) recordTransition(t vrrp.Transition) {
 	d.Log.Debug("vrrp", "router", t.Router, "from", t.From, "to", t.To, "reason", string(t.Reason), "master", t.Master)
 }
 
-// hostHas reports whether the host may have an address of a router. It has none if the
-// router was master for so short a time that the host did not follow.
+// hostHas reports whether the host might have an address of a router. The host has none if the router was master so
+// briefly that its addresses were never added.
 func (d *Director) hostHas(router string) bool {
 	if d.generation == 0 {
-		return true // from a previous director
+		return true // a previous director might have added the addresses
 	}
 	own := d.roles.router(router).Addresses
 	return slices.ContainsFunc(d.desired.Addresses, func(a netif.Address) bool { return slices.Contains(own, a.Prefix) })

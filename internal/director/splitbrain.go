@@ -14,14 +14,14 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// clockFormat is how the journal shows the begin and the end of a split brain.
+// clockFormat is how the journal shows the start and the end of a split brain.
 const clockFormat = "15:04:05.000"
 
 const (
 	// maxQueries is how many queries may run at the same time.
 	maxQueries = 4
-	// maxQueryAddresses is how many addresses one query has at most. Each costs a
-	// few frames that every host of the segment has to read.
+	// maxQueryAddresses is the maximum number of addresses in one query. Each address costs a few frames that every host
+	// of the segment has to read.
 	maxQueryAddresses = 32
 )
 
@@ -30,7 +30,7 @@ const (
 // beacons (hearBeacon), and the roles that other directors report (compareMasterships).
 type splitBrain struct {
 	others  map[string]*otherMaster // by the name of the virtual router
-	queries int                     // that run now
+	queries int                     // the number of running queries
 }
 
 // query asks which other hosts have the addresses of some routers on one interface.
@@ -72,10 +72,10 @@ func (s *splitBrain) suspect(routers []string, now time.Time) {
 	}
 }
 
-// next returns when a query is due, or a second master counts as gone; zero for never.
+// next returns the next time at which a query is due or a second master counts as gone. Zero means never.
 func (s *splitBrain) next() (next time.Time) {
 	if s.queries == maxQueries {
-		return next // the end of a query comes first
+		return next // a running query must end first
 	}
 	for _, r := range s.others {
 		next = desired.Earlier(next, r.next())
@@ -159,7 +159,7 @@ func (d *Director) findClaimants(q query) {
 					d.roles.change(name, desired.RoleEvent{Reannounce: true}, now)
 				}
 				if director := directors[claimant]; claimant != "" {
-					if director.IsValid() || claimant != r.With { // one lost answer does not make it unknown
+					if director.IsValid() || claimant != r.With { // keep the known director if one answer is lost
 						r.Director = director
 					}
 					r.Address = q.addresses[i]
@@ -208,14 +208,13 @@ func (d *Director) endSplitBrain(router string, r *otherMaster, now time.Time) {
 	})
 }
 
-// compareMasterships compares the roles of this node with those that another director has just reported.
-// If the other node was master at the same time and has resigned, this node announces its addresses
-// again, because hosts may have learned the other MAC address. If this node resigned at the first advert
-// of a master with a higher priority, only the report of that master shows whether both were master
-// before.
+// compareMasterships compares the roles of this node with those that another director has just reported. If the other
+// node was master at the same time and has resigned, this node announces its addresses again, because hosts may have
+// learned the other MAC address. If this node resigned at the first advert of a master with a higher priority, only the
+// report of that master shows whether both nodes were master before.
 //
-// The first message of a director that was silent before does not count, because it may be a repetition of an
-// earlier message, with outdated times. The next one follows at once.
+// The first message of a director that was silent before does not count, because it may be a repetition of an earlier
+// message, with outdated times. Its next message follows at once.
 func (d *Director) compareMasterships(now time.Time, before []peer.Peer) {
 	for _, p := range d.trusted(now) {
 		if !heardIn(before, p, now) || !p.At.Equal(now) {
@@ -237,7 +236,8 @@ func (d *Director) compareMasterships(now time.Time, before []peer.Peer) {
 	}
 }
 
-// reportOverlap reports for how long another node was master at the same time as this one; zero if it was not.
+// reportOverlap logs and journals how long another node was master at the same time as this node. It does nothing if
+// overlap is zero.
 func (d *Director) reportOverlap(router, node string, overlap time.Duration, now time.Time) {
 	if overlap == 0 {
 		return

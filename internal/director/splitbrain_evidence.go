@@ -11,23 +11,23 @@ import (
 const (
 	// queryEvery is how often a master queries whether another host has one of its addresses.
 	queryEvery = 30 * time.Second
-	// querySpacing is the average time between the queries of all routers: a node with a
-	// thousand of them queries each less often.
+	// querySpacing is the minimum average time between two queries, over all routers. So a node with a thousand routers
+	// queries each router less often.
 	querySpacing = 100 * time.Millisecond
 	// splitBrainQueryEvery replaces queryEvery during a split brain. Once the second master stops
 	// answering, the hosts that used it have to be corrected at once.
 	splitBrainQueryEvery = 200 * time.Millisecond
-	// forgetAfter is how long a second master may give no sign before it counts as gone. If two
-	// advertisement intervals are longer, they count instead.
+	// forgetAfter is how long a second master may give no sign before it counts as gone. The limit is never shorter than
+	// two advertisement intervals.
 	forgetAfter = 2 * time.Second
-	// endedForgetAfter replaces forgetAfter if the second master reports that it gave way. If it continues
+	// endedForgetAfter replaces forgetAfter if the second master reports that it gave way. If it stays master
 	// nevertheless, it is seen again within this time, because the speaker reports its adverts once a second.
 	endedForgetAfter = time.Second
 	// spareQueries is how many queries about the same address may get no answer before a second master counts as gone. On a
 	// busy machine an answer may come too late.
 	spareQueries = 2
-	// minWait is the shortest delay of a query after a claim, and its shortest timeout. The speaker may be
-	// about to report that this node is no longer master.
+	// minWait is the shortest delay between a claim and a query, and also the shortest timeout of a query. The delay is
+	// needed because the speaker might be about to report that this node is no longer master.
 	minWait = 20 * time.Millisecond
 	// maxQueryTimeout is how long a query waits for an answer at most.
 	maxQueryTimeout = 200 * time.Millisecond
@@ -39,12 +39,12 @@ type otherMaster struct {
 	interval time.Duration // between the adverts of the router
 	settled  time.Time     // until then, the previous master may still have the addresses
 	queryAt  time.Time     // when the next query is due; zero while one runs
-	queries  int           // so far; each is about the next address of the router
-	// addresses is the number of these addresses. unanswered counts the queries since the last answer.
+	queries  int           // the number of queries so far; they ask for the router's addresses in turn
+	// addresses is the number of the router's addresses. The field unanswered counts the queries since the last answer.
 	addresses, unanswered int
 
-	// ledFrom and ledUntil are the begin and end of the last mastership of this node, for the comparison with
-	// the report of its successor. They are zero after that, and if this node already saw a second master.
+	// ledFrom and ledUntil are the start and end of this node's last mastership. They are compared with the successor's
+	// report, and are zero after that comparison. They are also zero if this node already saw a second master.
 	ledFrom, ledUntil time.Time
 
 	status.OtherMaster
@@ -71,8 +71,8 @@ func (r *otherMaster) enter(role desired.Role, interval time.Duration) {
 	}
 }
 
-// grace returns how long after a takeover the previous master may still have the addresses: it keeps
-// them until the new one has announced them.
+// grace returns how long after a takeover the previous master might still have the addresses. It keeps them until the new
+// master has announced them.
 func (r *otherMaster) grace(reason vrrp.Reason) time.Duration {
 	if reason == vrrp.ReasonMasterResigned {
 		return max(2*r.interval, desired.ReleaseBound+100*time.Millisecond)
@@ -159,14 +159,14 @@ func (r *otherMaster) expiry() time.Time {
 	return last.Add(max(forgetAfter, 2*r.interval) + r.interval)
 }
 
-// gone reports whether a second master that was found by queries has not answered for any address since then.
+// gone reports whether a second master that was found by queries has stopped answering for all addresses.
 func (r *otherMaster) gone() bool {
 	return r.Evidence == status.ByARP && r.unanswered >= r.addresses+spareQueries
 }
 
-// released reports whether the second master seems to have released the addresses at a time, so that this node has to
-// announce them again. led is true if the second master reported that it was master until then. released returns true
-// only once for each release. It can be wrong, but an unnecessary announcement does no harm.
+// released reports whether the second master seems to have released the addresses at the given time, so that this node
+// must announce them again. The parameter led is true if the second master reported that it was master until then. The
+// method returns true only once for each release. It can be wrong, but an unnecessary announcement does no harm.
 func (r *otherMaster) released(at time.Time, led bool) bool {
 	since := r.settled
 	if !r.Since.IsZero() {
@@ -180,7 +180,7 @@ func (r *otherMaster) released(at time.Time, led bool) bool {
 }
 
 // stoppedAnswering records whether a query got an answer. At the first query that the second master no longer answers, it
-// returns the result of released.
+// returns the result of r.released.
 func (r *otherMaster) stoppedAnswering(now time.Time, claimant string) bool {
 	if r.unanswered++; claimant != "" {
 		r.unanswered = 0
@@ -188,9 +188,9 @@ func (r *otherMaster) stoppedAnswering(now time.Time, claimant string) bool {
 	return claimant == "" && r.Evidence == status.ByARP && !r.lastRelease.After(r.Seen) && r.released(now, false)
 }
 
-// overlap returns for how long the last mastership of this node overlapped with that of its successor, which became
-// master at since. It returns zero if the overlap was no longer than a normal takeover, and if it was called before for
-// the same mastership.
+// overlap returns how long this node and its successor were both master. The parameter since is when the successor became
+// master. The result is zero if the overlap was no longer than a normal takeover. Further calls for the same mastership
+// also return zero.
 func (r *otherMaster) overlap(since time.Time) time.Duration {
 	overlap := r.ledUntil.Sub(desired.Later(since, r.ledFrom))
 	unknown := r.ledUntil.IsZero()
@@ -202,8 +202,8 @@ func (r *otherMaster) overlap(since time.Time) time.Duration {
 	return overlap
 }
 
-// over ends a split brain if the second master is gone, or if this node is no longer master. It
-// reports whether it did.
+// over ends a split brain if the second master is gone, or if this node is no longer master. It reports whether the split
+// brain has ended.
 func (r *otherMaster) over(now time.Time) bool {
 	if r.Since.IsZero() || r.role.State == vrrp.Leaving || r.role.State.Holds() && now.Before(r.expiry()) && !r.gone() {
 		return false

@@ -23,7 +23,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/status"
 )
 
-// requests has the channels of requests that wait for an answer of another process, by the number of the request.
+// requests maps the number of each pending request to the channel that waits for the other process's answer.
 type requests struct {
 	speaker map[uint64]chan speaker.State
 	checker map[uint64]chan checker.History
@@ -85,7 +85,7 @@ func (d *Director) Status(ctx context.Context) (control.Status, error) {
 			v.SyncCounts = status.ResultOf(countLearned(kernel, d.Host))
 		}
 	}
-	systemd, stop := context.WithTimeout(kernel, time.Second) // it may be busy, and haldir status waits for only 2 s
+	systemd, stop := context.WithTimeout(kernel, time.Second) // systemd might be busy, and haldir status waits for only 2 s
 	v.Units = status.ResultOf(d.unitStates(systemd, unitNames(v.Config)))
 	stop()
 	if v.FirewallMatters() {
@@ -133,7 +133,7 @@ func (d *Director) fetchSpeakerState(ctx context.Context) (speaker.State, error)
 	return await(ctx, d, "speaker", d.requests.speaker, speakerBound, d.requestSpeakerState)
 }
 
-// requestSpeakerState requests the state of the speaker. The answer has the number id.
+// requestSpeakerState requests the state of the speaker. The answer carries the same id.
 func (d *Director) requestSpeakerState(id uint64) {
 	d.send(d.Speaker, speaker.KindStatusRequest, strconv.FormatUint(id, 10), speaker.StatusRequest{ID: id})
 }

@@ -19,10 +19,10 @@ import (
 // tracking owns the states of the trackers and the effective priorities that follow from them.
 type tracking struct {
 	priorities map[string]track.EffectivePriority // by the name of the virtual router
-	sent       map[string]speaker.Standing        // what the speaker knows of them; nil until it has its configuration
+	sent       map[string]speaker.Standing        // the priorities sent to the speaker; nil until it is configured
 	links      map[desired.InterfaceTracker]*track.Debounce
 	numbers    map[string]int // the last number that a check has read, by the ID of its target
-	// proven has the trackers that have been up on this node at least once since they were configured; see
+	// proven contains the trackers that have been up on this node at least once since they were configured; see
 	// TrackerStates.Factor. It is saved with the health of the real servers, because it has to outlive a crash and a
 	// reboot. It is replaced, never changed.
 	proven map[string]bool
@@ -31,8 +31,8 @@ type tracking struct {
 // firstCheckBound is how long a router that has just started waits for the first result of a tracker with a weight.
 const firstCheckBound = 10 * time.Second
 
-// updatePriorities computes the effective priorities and sends the changed ones to the speaker. It
-// returns when they change again even without an event; zero for never.
+// updatePriorities computes the effective priorities and sends the changed ones to the speaker. It returns the time at
+// which they change again even without an event. Zero means never.
 func (d *Director) updatePriorities(now time.Time) (next time.Time) {
 	r, next := d.trackerStates(now)
 	if proven, added := r.Prove(d.config, d.index().routers); added || len(proven) != len(r.Proven) {
@@ -69,7 +69,8 @@ func (d *Director) sendStanding(r *vrrp.RouterConfig) {
 	}
 }
 
-// trackerStates returns the states of the trackers, and when one changes even without an event; zero for never.
+// trackerStates returns the states of the trackers, and the next time at which a state changes even without an event.
+// Zero means never.
 func (d *Director) trackerStates(now time.Time) (r desired.TrackerStates, next time.Time) {
 	r = desired.TrackerStates{
 		Health: d.health.verdicts, Pools: d.desired.Pools, Numbers: d.tracking.numbers, Proven: d.tracking.proven, Late: now.Sub(d.loaded) >= firstCheckBound,
@@ -78,7 +79,8 @@ func (d *Director) trackerStates(now time.Time) (r desired.TrackerStates, next t
 	return r, next
 }
 
-// readLinks returns the states of the tracked interfaces, and when one changes even without an event; zero for never.
+// readLinks returns the states of the tracked interfaces, and the next time at which a state changes even without an
+// event. Zero means never.
 func (t *tracking) readLinks(now time.Time, c *config.Config, links *links) (states map[desired.InterfaceTracker]track.Status, next time.Time) {
 	states = make(map[desired.InterfaceTracker]track.Status)
 	used := make(map[desired.InterfaceTracker]*track.Debounce)
@@ -106,7 +108,7 @@ func (t *tracking) readLinks(now time.Time, c *config.Config, links *links) (sta
 	return states, next
 }
 
-// recordNumber stores the number that a check has read. It reports whether it has changed.
+// recordNumber stores the number that a check has read. It reports whether the number has changed.
 func (t *tracking) recordNumber(v healthcheck.Verdict) bool {
 	if v.Reason != track.ReasonNumber {
 		return false // the check failed: the last number remains valid
@@ -154,7 +156,8 @@ func (d *Director) routers() []vrrp.RouterConfig {
 	return routers
 }
 
-// ineligible returns why a router must not be master; empty if it may. A master stops its units first.
+// ineligible returns why a router must not be master, or "" if it may be master. A master stays eligible while it stops
+// its units.
 func (d *Director) ineligible(router string) vrrp.Reason {
 	why := d.barred(router)
 	if why != "" && d.stopsUnits(router) {
@@ -163,7 +166,7 @@ func (d *Director) ineligible(router string) vrrp.Reason {
 	return why
 }
 
-// barred returns why a router should not be master; empty if nothing is against it.
+// barred returns why a router should not be master; empty if there is no such reason.
 func (d *Director) barred(router string) vrrp.Reason {
 	s, known := d.tracking.priorities[router]
 	switch {

@@ -17,9 +17,9 @@ import (
 // unitsEvery is how often haldir asks systemd whether a unit has failed, or runs on a backup.
 const unitsEvery = 5 * time.Second
 
-// unitSet is the units of systemd that run only on the master of a [[vrrp]] block. They stop while the master has the
-// addresses: before a handover, and before a master resigns that is no longer eligible. So a better backup does not
-// preempt a master with units, but reports that it wants the role, and the master hands over.
+// unitSet is the set of systemd units that run only on the master of a [[vrrp]] block. The units stop while the master
+// still has the addresses: before a handover, and before an ineligible master resigns. So a better backup does not
+// preempt a master with units. Instead it reports that it wants the role, and the master hands over.
 type unitSet struct {
 	follower
 	// leaving is set during a planned handover.
@@ -29,16 +29,16 @@ type unitSet struct {
 	resigns time.Time
 	// offered is when this master last offered its role to a better node; zero if it did not.
 	offered time.Time
-	// outranks is since when this backup has had a higher priority than the master; zero if it has not.
+	// outranks is the time since which this backup has had a higher priority than the master; zero otherwise.
 	outranks time.Time
-	// relieves is since when another master has been a last resort that this node would replace; zero if there is none.
+	// relieves is the time since which this node has been ready to replace a master of last resort; zero otherwise.
 	relieves time.Time
 	// wanted is set on a backup that would preempt the master now.
 	wanted bool
-	// failing is since when the units have not started on this master; zero if they have.
+	// failing is the time since which the units have been failing to start on this master; zero otherwise.
 	failing time.Time
-	// gaveUp is set when this node has offered its role for that reason. It stays set until the units start here, so
-	// that the role does not move back and forth if they start nowhere.
+	// gaveUp is set when this node has offered its role because the units failed to start. It stays set until the units
+	// start here, so that the role does not move back and forth if they start nowhere.
 	gaveUp bool
 }
 
@@ -58,8 +58,8 @@ func (u *unitSet) state() string {
 	return peer.Away
 }
 
-// configureUnits replaces the unit sets after a change of the configuration. Units that are no
-// longer in it keep running or stay stopped.
+// configureUnits replaces the unit sets after a change of the configuration. Units that are no longer configured keep
+// running or stay stopped.
 func (d *Director) configureUnits() {
 	next := make(map[string]*unitSet)
 	for _, v := range d.config.VRRP {
@@ -82,7 +82,8 @@ func (d *Director) configureUnits() {
 	d.orderShutdown()
 }
 
-// orderShutdown makes a shutdown of this host hand over before systemd stops the units. Nothing waits for systemd.
+// orderShutdown ensures that, when this host shuts down, haldir hands over before systemd stops the units. It does not
+// wait for systemd to reload.
 func (d *Director) orderShutdown() {
 	changed, err := units.OrderShutdown(d.UnitDir, unitNames(d.config))
 	if !changed && err == nil {
@@ -110,7 +111,8 @@ func unitNames(c *config.Config) (all []string) {
 	return all
 }
 
-// followWithUnits starts the units of a master once it has the addresses, and stops those of any other node.
+// followWithUnits starts the units once this node is master and has the addresses. It stops them if this node is not
+// master.
 func (d *Director) followWithUnits(now time.Time) {
 	for name, u := range d.units {
 		role := d.roleOf(&u.block)
@@ -175,7 +177,7 @@ func (d *Director) stopsUnits(router string) bool {
 	})
 }
 
-// watchMaster finds out whether this node would preempt the master of a block if that had no units.
+// watchMaster finds out whether this node would preempt the master of a block if the block had no units.
 func (d *Director) watchMaster(u *unitSet, role desired.Role, now time.Time) {
 	if role.State != vrrp.Master {
 		u.offered = time.Time{}
@@ -222,7 +224,7 @@ func (d *Director) runUnits(ctx context.Context, names []string, action follow.A
 	return "", lost
 }
 
-// unitStates returns what systemd reports of units now.
+// unitStates returns the current states of the named units, according to systemd.
 func (d *Director) unitStates(ctx context.Context, names []string) (map[string]string, error) {
 	if len(names) == 0 {
 		return nil, nil

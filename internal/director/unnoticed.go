@@ -24,7 +24,7 @@ import (
 // unnoticedAfter is longer than the announcements after a takeover, so that clients change their master only once.
 const unnoticedAfter = 8 * time.Second
 
-// outlast announces the addresses of this master again after the silence of another director.
+// outlast announces the addresses of this master again once another director has been silent for unnoticedAfter.
 func (d *Director) outlast(now time.Time) {
 	for _, p := range d.trusted(now) {
 		if due := p.Last.Add(unnoticedAfter); !now.Before(due) {
@@ -33,8 +33,9 @@ func (d *Director) outlast(now time.Time) {
 	}
 }
 
-// welcome announces the addresses of this master again if a message ended the silence of another director, or shows
-// that it has got the addresses of this one. before has the directors that were known before that message.
+// welcome announces the addresses of this master again after a message from another director. It does so if that director
+// was silent until now, or if its configuration has just gained our addresses. The parameter before lists the directors
+// that were known before the message.
 func (d *Director) welcome(now time.Time, before []peer.Peer) {
 	back := func(p peer.Peer) bool { return p.At.Equal(now) && !heardIn(before, p, now) }
 	// A director that has just got an address did not listen for its announcement.
@@ -49,12 +50,13 @@ func (d *Director) welcome(now time.Time, before []peer.Peer) {
 	}
 }
 
-// heardIn reports whether a list has the same run of a director, and that was not silent.
+// heardIn reports whether the list contains the same director process as p, in an entry that is not silent.
 func heardIn(list []peer.Peer, p peer.Peer, now time.Time) bool {
 	return slices.ContainsFunc(list, func(q peer.Peer) bool { return q.Run == p.Run && !q.Silent(now) })
 }
 
-// reannounce announces the addresses of the routers of which this node is master, if their role needs that.
+// reannounce announces the addresses of the routers of which this node is master, if the function needed returns true for
+// their role.
 func (d *Director) reannounce(now time.Time, needed func(desired.Role) bool) {
 	for name, role := range d.roles.of {
 		if role.State == vrrp.Master && needed(role) {

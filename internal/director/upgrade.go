@@ -32,8 +32,8 @@ func (d *Director) Upgrade(ctx context.Context) (control.UpgradeResult, error) {
 		result.Refused = "the files do not have the secrets of the running configuration any more: run haldir reload first"
 		return result, err
 	}
-	// Messages to the speaker must not be lost with this director. When the speaker answers a
-	// request, it has received all earlier ones.
+	// Messages to the speaker must not be lost with this director. When the speaker answers a request, it has received
+	// all earlier messages.
 	if _, err := d.fetchSpeakerState(ctx); err != nil {
 		return result, err
 	}
@@ -44,15 +44,15 @@ func (d *Director) Upgrade(ctx context.Context) (control.UpgradeResult, error) {
 	return result, fmt.Errorf("waiting for the new program: %w", ctx.Err())
 }
 
-// leavesSecrets reports whether only the running configuration has secrets, and not its files. An earlier version would accept
-// these files, and pass Options.Memory on to its programs.
+// leavesSecrets reports whether the running configuration has secrets while the files on disk have none. An earlier
+// version of haldir would accept these files, and leak Options.Memory, which holds the secrets, to the programs it runs.
 func (d *Director) leavesSecrets(ctx context.Context) (bool, error) {
 	var running *config.Config
 	if err := d.doUnlessStopping(ctx, func() error { running = d.config; return nil }); err != nil || len(running.Secrets) == 0 {
 		return false, err
 	}
 	files, err := d.Load(running, nil)
-	return err == nil && len(files.Secrets) == 0, nil // after an error, the next program has decided
+	return err == nil && len(files.Secrets) == 0, nil // if loading fails, rely on the new program's check
 }
 
 // reportReady reports to the supervisor that the speaker has received the latest configuration of this director. Before
