@@ -56,7 +56,7 @@ func (p *examination) realServerAddresses() {
 	for _, vip := range p.sortedHidden() {
 		service, owned := p.hidden[vip], p.Host.Has(vip)
 		_, director := p.directs(vip)
-		// The role of a running director decides whether it has the address.
+		// On a running director, the VRRP role decides whether the host has the address.
 		if len(owned) == 0 && p.Host.Addresses != nil && !(director && p.Status != nil) {
 			p.found("vip-missing",
 				fmt.Sprintf("no interface has %s, and service %s forwards to this host by %s", vip, service.Name, service.Forward),

@@ -55,7 +55,7 @@ func (p *examination) ignore(link netif.Link, ignore int, hidden []facts.Address
 	}
 }
 
-// effective shows the two values of a parameter. The kernel uses the larger one.
+// effective shows the values of a kernel parameter for "all" and for one interface. The kernel uses the larger one.
 func (p *examination) effective(name, key string) string {
 	return fmt.Sprintf("%s = %s, %s = %s; the larger applies", conf("ipv4", "all", key), p.Host.Sysctls["net/ipv4/conf/all/"+key],
 		conf("ipv4", name, key), p.Host.Sysctls["net/ipv4/conf/"+name+"/"+key])

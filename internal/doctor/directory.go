@@ -14,7 +14,7 @@ import (
 // Directory maps Ethernet addresses to the names of machines.
 type Directory struct {
 	names map[string][]string // by MAC
-	// ask has the names of the machines with an unknown MAC, by IP address.
+	// ask maps the IP addresses of machines with an unknown MAC to their names.
 	ask map[netip.Addr]string
 }
 
@@ -61,8 +61,8 @@ func (d *Directory) add(p *examination, addr netip.Addr, name string) {
 	}
 }
 
-// Ask returns the names of the machines with an unknown MAC, by IP address. The caller
-// may resolve them and pass the results to Learn.
+// Ask returns the names of the machines with an unknown MAC, by IP address. The caller may resolve these addresses and
+// pass the results to Learn.
 func (d *Directory) Ask() map[netip.Addr]string { return d.ask }
 
 // Learn adds a name for a MAC.

@@ -100,8 +100,8 @@ func (p *examination) firewall() {
 	}
 }
 
-// passage returns the way of a test packet. If real packets of this kind between directors were seen, it returns the path of
-// one of them instead, preferably of a dropped one.
+// passage returns the path of a test packet through the firewall. If real packets of this kind were seen between
+// directors, it returns the path of a real packet instead, preferably a dropped one.
 func (p *examination) passage(t test, number int) (way firewall.Passage, seen bool) {
 	in, _ := p.Host.Link(t.packet.In)
 	out, _ := p.Host.Link(t.packet.Out)

@@ -22,10 +22,11 @@ type test struct {
 	packet   nftrace.Packet
 	// anySource is true if the real packets can have other sources.
 	anySource bool
-	// instead is true if the packet goes to the address of this host, because a backup lacks the virtual address.
+	// instead is true if the packet goes to this host's own address in place of the virtual address, which a backup
+	// lacks.
 	instead bool
 	router  uint8  // the VRID of adverts
-	mark    uint32 // expected before IPVS
+	mark    uint32 // the firewall mark that the packet must have when it reaches IPVS
 }
 
 type tester struct {
@@ -72,8 +73,8 @@ func (p *examination) families() []config.VRRP {
 
 const clientPort = 61000
 
-// packets returns two packets for each test. If the first one is Hidden, the second one is the same without
-// that. Otherwise the second one is empty.
+// packets returns two packets for each test. If the first packet has Hidden set, the second is a copy with Hidden
+// cleared. Otherwise the second packet is empty.
 func packets(tests []test) []nftrace.Packet {
 	var list []nftrace.Packet
 	for _, t := range tests[:min(len(tests), mostTests)] {
@@ -130,7 +131,8 @@ func (f *tester) directors(v config.VRRP) {
 	}
 }
 
-// own returns an address of the interface that is not virtual, and of the same kind as like: in its network, if possible.
+// own returns a non-virtual address of the interface, of the same kind as the parameter like. It prefers an address whose
+// network contains that parameter.
 func (p *examination) own(ifname string, like netip.Addr) (own netip.Prefix) {
 	for _, a := range p.Host.Addresses {
 		addr := a.Prefix.Addr()
@@ -145,8 +147,8 @@ func (p *examination) own(ifname string, like netip.Addr) (own netip.Prefix) {
 	return own
 }
 
-// neighbour returns an address in the network of the interface that no known host has. A firewall may block the source of
-// a dropped packet for a while, which must not hit the peer, a router or a client.
+// neighbour returns an address in the interface's network that no known host uses. A firewall might block the source of a
+// dropped packet for a while, and such a block must not hit the peer, a router or a client.
 func (p *examination) neighbour(ifname string, like netip.Addr) netip.Addr {
 	network := p.own(ifname, like).Masked()
 	host := network.Addr().AsSlice()
@@ -213,7 +215,8 @@ func (f *tester) balanced(s config.Service) {
 	}
 }
 
-// forwarded adds tests with the packets between the director and a real server, which it reaches by the interface back.
+// forwarded adds tests with the packets between the director and a real server. The parameter front names the interface
+// towards the client, and back names the interface towards the real server.
 func (f *tester) forwarded(s config.Service, real config.Real, listen netip.AddrPort, client netip.Addr, front, back string) {
 	protocol, to, own := protocolNumbers[s.Protocol], listen, f.own(back, real.Address).Addr()
 	request := test{id: "firewall-service", what: "packets that service " + s.Name + " forwards to " + real.Address.String(), packet: sent(back)}
@@ -284,8 +287,8 @@ func tunnel(s config.Service, real config.Real, vip netip.Addr) (uint8, netip.Ad
 	return rawip.IPIP, to
 }
 
-// marked adds tests with packets for the first and last address of each range of a firewall-mark service, if the kernel has a
-// service for its family.
+// marked adds tests with packets for the first and last address of each range of a firewall-mark service, if the kernel
+// has a service for the range's IP family.
 func (f *tester) marked(s config.Service) {
 	for _, r := range s.Marked {
 		loaded := slices.ContainsFunc(f.Host.Table, func(l ipvsctl.LiveService) bool {

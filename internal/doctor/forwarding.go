@@ -41,8 +41,8 @@ func (p *examination) routing() {
 	}
 }
 
-// routing6 checks IPv6 forwarding, which is one setting for all interfaces and, since Linux
-// 6.17, another one for each. The first also makes the host ignore Router Advertisements.
+// routing6 checks IPv6 forwarding. There is a global setting and, since Linux 6.17, also a setting for each interface.
+// The global setting also makes the host ignore Router Advertisements.
 func (p *examination) routing6() {
 	global, ok := p.Host.Conf("ipv6", "all", "forwarding")
 	if !ok || !p.active() || !p.balances(false) {
@@ -75,8 +75,8 @@ func (p *examination) routing6() {
 	}
 }
 
-// replyInterfaces returns the interfaces that receive the replies of NAT real servers, for
-// IPv4 or IPv6.
+// replyInterfaces returns the interfaces that receive the replies of NAT real servers: for IPv4 if four is set, otherwise
+// for IPv6.
 func (p *examination) replyInterfaces(four bool) []string {
 	var names []string
 	for _, s := range p.served {

@@ -13,14 +13,14 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// Input has the facts for the examination.
+// Input holds the facts for the examination.
 type Input struct {
 	Host *facts.Host
 	// Config is the cluster's configuration; nil if this host has none.
 	Config *config.Config
 	// Status is the status of the daemon; nil if it does not answer.
 	Status *control.Status
-	// Segment has the observations of the segment; nil if it was not observed.
+	// Segment holds the observations of the segment; nil if it was not observed.
 	Segment *facts.Segment
 }
 
@@ -29,22 +29,21 @@ type examination struct {
 	Input
 	// routers are the virtual routers that this host is a director of.
 	routers []config.VRRP
-	// absent are the virtual routers that it should be a director of, but whose interface
-	// does not exist.
+	// absent are the virtual routers that this host should be a director of, but whose interface does not exist.
 	absent []config.VRRP
 	// duties are the services that this host is a real server of.
 	duties []duty
 	// served are the services that this host is a director of.
 	served []config.Service
-	// hidden are the virtual addresses that this host must have without answering ARP for them, with the first service that
-	// needs each.
+	// hidden contains the virtual addresses that this host must have without answering ARP for them. It maps each address
+	// to the first service that needs it.
 	hidden map[netip.Addr]config.Service
 
 	findings []Finding
-	seen     map[any]bool // for first
+	seen     map[any]bool // used by the method first
 }
 
-// duty is an address of this host as a real server of a service.
+// duty is an address at which this host is a real server of a service.
 type duty struct {
 	service config.Service
 	real    config.Real
@@ -102,8 +101,8 @@ func Roles(in Input) []string {
 	return roles
 }
 
-// active reports whether this host balances services. Until it does, settings may be missing that
-// haldir makes when it starts.
+// active reports whether this host balances services. Until it does, the settings that haldir applies at startup might be
+// missing.
 func (p *examination) active() bool {
 	return len(p.routers) > 0 && (p.Status != nil || len(p.Host.Table) > 0)
 }
@@ -117,7 +116,7 @@ func (p *examination) interfaces() []string {
 	return names
 }
 
-// balances reports whether this director has a service for IPv4, or for IPv6.
+// balances reports whether this director has an IPv4 service if four is set, or an IPv6 service otherwise.
 func (p *examination) balances(four bool) bool {
 	return slices.ContainsFunc(p.served, func(s config.Service) bool { return listens(s, four) })
 }
@@ -163,7 +162,7 @@ func (d duty) endpoints() []netip.AddrPort {
 // answers reports whether the kernel answers ARP on an interface for its addresses.
 func answers(l netif.Link) bool { return !l.Loopback && !l.NoARP }
 
-// directs returns the virtual router with the address if this host is its director.
+// directs returns the virtual router that the address belongs to, if this host is a director of that router.
 func (p *examination) directs(vip netip.Addr) (config.VRRP, bool) {
 	return lists.Find(p.routers, func(v config.VRRP) bool {
 		return slices.ContainsFunc(v.Addresses, func(a netip.Prefix) bool { return a.Addr() == vip })

@@ -25,8 +25,8 @@ func Modules(in Input) []string {
 	return lists.Map(newExamination(in).modulesFor(), func(n need) string { return n.module })
 }
 
-// need is a required kernel module, the kind of finding if it is missing, and the first
-// feature that requires it.
+// need describes a required kernel module. The field id is the kind of finding if the module is missing, and the field
+// "of" names the first feature that requires the module.
 type need struct{ module, id, of string }
 
 func (p *examination) modulesFor() []need {

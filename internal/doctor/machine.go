@@ -39,7 +39,7 @@ func (p *examination) time() {
 	}
 }
 
-// Values of settings of systemd that are true or false.
+// The spellings of true and false in systemd settings.
 var (
 	yes = []string{"yes", "true", "1", "on"}
 	no  = []string{"no", "false", "0", "off"}

@@ -57,7 +57,7 @@ func (p *examination) entrances() []string {
 	return names
 }
 
-// best returns the default routes of the address's family that the kernel uses.
+// best returns the default routes that the kernel uses for the IP family of the given address.
 func best(routes []netif.Route, family netip.Addr) []netif.Route {
 	same := lists.Filter(routes, func(r netif.Route) bool { return !r.Gateway.IsValid() || r.Gateway.Is4() == family.Is4() })
 	return lists.Filter(same, func(r netif.Route) bool { return r.Metric == same[0].Metric })

@@ -30,7 +30,7 @@ var segmentKinds = []Kind{
 func Look(in Input) facts.Look {
 	p := newExamination(in)
 	look := facts.Look{For: shortestLook, Packets: packets(p.tests())}
-	if len(p.Host.Firewall.Legacy) > 0 { // it would log every traced packet, with each rule
+	if len(p.Host.Firewall.Legacy) > 0 { // legacy iptables would log every traced packet at each rule
 		look.Packets = nil
 	}
 	for _, v := range p.Config.VRRP {
@@ -67,8 +67,8 @@ func (p *examination) segmentOf(v config.VRRP, addr netip.Addr) (string, bool) {
 	return name, director && ok && link.Up && answers(link)
 }
 
-// answersOn reports whether this host answers for its address a on an interface: the address
-// is on that interface, or on one with a virtual MAC address on top of it.
+// answersOn reports whether this host answers on the interface ifname for one of its addresses. That is the case if the
+// address is on ifname, or on a child interface of ifname with a virtual MAC address.
 func (p *examination) answersOn(ifname string, a facts.Address) bool {
 	above, ok := p.Host.Link(a.Interface)
 	link, there := p.Host.Link(ifname)
@@ -130,8 +130,8 @@ func (p *examination) owners(ifname string, vip netip.Addr, directory *Directory
 	}
 }
 
-// alsoDirector reports whether a real server is also a director, as in a cluster of two
-// machines, and may have virtual addresses.
+// alsoDirector reports whether a real server is also a director, as in a cluster of two machines. Such a server is
+// allowed to have virtual addresses.
 func (p *examination) alsoDirector(name string) bool {
 	return strings.Contains(name, "director ") || slices.ContainsFunc(p.Segment.Adverts, func(a facts.Advert) bool {
 		return strings.Contains(name+",", " "+a.Source.String()+",")
@@ -172,7 +172,7 @@ func (p *examination) adverts(v config.VRRP) {
 	}
 }
 
-// addressesOf returns the addresses in the adverts of a router. A router without any advertises the IPv4 dummy
+// addressesOf returns the addresses in the adverts of a router. A router without addresses advertises the IPv4 dummy
 // address (RFC 7600, section 4.8).
 func addressesOf(v config.VRRP) []netip.Addr {
 	if len(v.Addresses) == 0 {

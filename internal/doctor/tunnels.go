@@ -21,7 +21,7 @@ type device struct {
 	module string
 }
 
-// devices has the tunnel interfaces by their default names.
+// devices maps the default names of tunnel interfaces to their types and modules.
 var devices = map[string]device{
 	netif.DeviceIPIP: {"ipip", "ipip"}, netif.DeviceSIT: {"sit", "sit"}, netif.DeviceIP6: {"ip6tnl", "ip6_tunnel"},
 	netif.DeviceGRE: {"gre", "ip_gre"}, netif.DeviceIP6GRE: {"ip6gre", "ip6_gre"},
@@ -95,7 +95,7 @@ func (p *examination) tunnelMTU(d duty, at netip.AddrPort, overhead int) {
 	if used[0].MSS > 0 {
 		largest = min(largest, used[0].MSS+headers)
 	}
-	// haldir realserver adds rules that lower it.
+	// haldir realserver adds rules that lower this size.
 	for _, c := range p.Host.Clamps.Rules {
 		if c.Address == vip && (c.Port == at.Port() || c.Port == 0) {
 			largest = min(largest, int(c.MSS)+headers)
