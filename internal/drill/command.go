@@ -28,7 +28,7 @@ var failover = Fault{
 		}
 		return nil
 	},
-	// Failback is no error if this node already has its roles back.
+	// Failback succeeds even if this node already has its roles back.
 	undo: func(ctx context.Context, n *Node, _ Record) error {
 		_, err := n.Client.Failback(ctx)
 		return err

@@ -16,7 +16,7 @@ import (
 // hearingBound is the time within which a new director process hears the other directors.
 const hearingBound = 5 * time.Second
 
-// director returns the latest status of another director, unless that is silent.
+// director returns the latest status of another director, unless that director is silent.
 func director(s control.Status, name string) (found control.DirectorStatus, heard bool) {
 	for _, d := range s.Directors {
 		if d.Node == name && !d.Silent && (!heard || d.Known < found.Known) {
@@ -61,8 +61,8 @@ func Disturbance(before, now control.Status) string {
 	return ""
 }
 
-// otherFault describes a tracker or link that failed on any node during the drill and not because of it. It returns an empty
-// string if there was none.
+// otherFault describes a tracker or link that failed on any node during the drill, for a reason other than the drill. It
+// returns an empty string if there was none.
 func (d *Drill) otherFault(c *course, all []control.OtherEvents) string {
 	for _, node := range all {
 		if node.Node == d.Plan.Node && d.Fault.Deafens {
@@ -84,8 +84,8 @@ func (d *Drill) otherFault(c *course, all []control.OtherEvents) string {
 	return ""
 }
 
-// stepAt reports whether the fault started or ended at about this time. If two directors share a cable, a link of the other
-// one goes down together with this node's.
+// stepAt reports whether the fault started or ended at about this time. If two directors share a cable, the other
+// director's link goes down together with this node's link.
 func (c *course) stepAt(at time.Time) bool {
 	const about = 2 * time.Second
 	return slices.ContainsFunc(c.moments, func(m Moment) bool { return at.Sub(m.At).Abs() < about })

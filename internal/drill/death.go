@@ -11,7 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/wake"
 )
 
-// death returns the fault of a killed process.
+// death returns the fault that kills one process.
 func death(role process.Role, what string) Fault {
 	return Fault{
 		Name: string(role), Short: fmt.Sprintf("Kill the %s process, which the supervisor restarts", role),
@@ -70,8 +70,8 @@ const (
 	reviveBound = 8 * time.Second
 )
 
-// managerDeadline returns how long to wait for a service manager to start a killed node. tried is when the lock of the run
-// directory last prevented a start.
+// managerDeadline returns the time until which to wait for a service manager to start a killed node. The parameter tried
+// is when the lock on the run directory last prevented a start.
 func managerDeadline(killed, tried, now time.Time) time.Time {
 	if tried.After(killed) {
 		return now.Add(reviveBound)
@@ -85,7 +85,7 @@ func revive(ctx context.Context, n *Node, r Record) error {
 	if err != nil {
 		return err
 	}
-	killed := r.Began // if the process that killed the node is dead
+	killed := r.Began // the fallback if the process that killed the node is dead
 	if n.silence != nil {
 		_ = n.silence.Close()
 		killed, n.silence = n.killed, nil

@@ -1,5 +1,5 @@
-// Package drill rehearses failures on a pair in service. A Fault defines how to cause a failure on this node and how to end
-// it. The guard, a separate process, does both, even if the command that started the drill dies.
+// Package drill rehearses failures on a pair in service. A Fault defines how to cause a failure on this node and how to
+// end it. The guard, a separate process, causes and ends the failure, even if the command that started the drill dies.
 package drill
 
 import (
@@ -14,7 +14,7 @@ import (
 // Fault is a failure that a drill causes on this node.
 type Fault struct {
 	Name string
-	// Short is a description for a list of faults, and What consists of complete sentences.
+	// Short is a brief description for the list of faults. The field What describes the fault in complete sentences.
 	Short, What string
 	// Aim names the arguments of the fault, such as "[SERVICE REAL]".
 	Aim string
@@ -33,11 +33,11 @@ type Fault struct {
 
 	// aim returns the target of the fault for the given arguments. It is nil if the fault has no target.
 	aim func(given []string, s control.Status) ([]string, error)
-	// prepare records what undo will need. It may be nil.
+	// prepare records the data that the function undo will need. It may be nil.
 	prepare func(context.Context, *Node, *Record) error
 	do      func(context.Context, *Node, Record) error
-	// undo ends the fault. It is also called if do has failed, and may be called twice. It is nil if the node recovers
-	// without help.
+	// undo ends the fault. It is also called if the function do has failed, and may be called twice. It is nil if the
+	// node recovers without help.
 	undo func(context.Context, *Node, Record) error
 }
 
@@ -59,8 +59,8 @@ func Find(name string) (Fault, bool) {
 	return lists.Find(Faults, func(f Fault) bool { return f.Name == name })
 }
 
-// Timers describes a failover of this node according to the configuration. Durations are the longest of all its virtual
-// routers.
+// Timers describes a failover of this node according to the configuration. Each duration is the maximum over the node's
+// virtual routers.
 type Timers struct {
 	// Crash is how long clients get no answer if this node fails as master.
 	Crash time.Duration

@@ -17,7 +17,8 @@ import (
 const (
 	// calm is how long all requests must succeed before the fault, and again after it.
 	calm = time.Second
-	// calmBound is how long that may take, and accountBound how long the probe may take to deliver its measurements.
+	// calmBound limits the wait for that calm period. accountBound is how long the probe may take to deliver its
+	// measurements.
 	calmBound    = 15 * time.Second
 	accountBound = time.Minute
 )
@@ -85,7 +86,7 @@ func (d *Drill) account(c *course) {
 		}
 	}
 	if c.hear != nil {
-		c.heard, _ = c.hear() // after an error it returns the packets before it
+		c.heard, _ = c.hear() // after an error, hear still returns the packets recorded until then
 	}
 	c.events = d.events(ctx, c.began)
 	c.disturbed = cmp.Or(c.disturbed, d.otherFault(c, c.events))
@@ -103,11 +104,11 @@ func (d *Drill) events(ctx context.Context, since time.Time) []control.OtherEven
 }
 
 const (
-	// allowance makes the budget larger than the outage that follows from the timers, because
-	// announcements take time and machines may be busy.
+	// allowance is the factor by which the budget exceeds the outage that the timers predict, because announcements take
+	// time and machines may be busy.
 	allowance = 1.1
-	// underWay is the longest duration of a normal request. A fault that cuts connections costs a client that time in
-	// addition.
+	// underWay is the longest duration of a normal request. If a fault cuts connections, a client loses this time in
+	// addition to the outage.
 	underWay control.Milliseconds = 50
 )
 

@@ -29,14 +29,14 @@ func (n *Node) status(ctx context.Context) (control.Status, error) {
 	return n.Client.Status(bounded)
 }
 
-// Journal entries of a drill before its result.
+// The journal entries that a drill writes before its result is known.
 const (
 	began     = "began"
 	takenBack = "taken back"
 )
 
-// note adds an entry to the journal of this node. It waits for the director if that is not running. Errors do not matter to
-// the drill.
+// note adds an entry to the journal of this node. If the director process is not running, note waits for it. Errors do
+// not matter to the drill.
 func (n *Node) note(fault, what, detail string) {
 	ctx, cancel := context.WithTimeout(context.Background(), answerBound)
 	defer cancel()
@@ -48,8 +48,8 @@ func (n *Node) note(fault, what, detail string) {
 	}
 }
 
-// undone removes the record of a fault that has ended. It notes the end in the journal, and in the preliminary report in case the
-// drill dies before it writes the final one.
+// undone removes the record of a fault that has ended. It notes the end in the journal. It also notes the end in the
+// preliminary report, in case the drill dies before it writes the final report.
 func (n *Node) undone(f Fault, r Record) (Moment, error) {
 	err := statefile.Remove(history.RecordPath(n.RunDir))
 	m := momentOf(Undone, err)

@@ -23,11 +23,11 @@ type Plan struct {
 	// Master is set if this node is master of a virtual router.
 	Master bool   `json:"master"`
 	What   string `json:"what"`
-	// Notice is how long clients may get no answer.
+	// Notice is how long clients might get no answer.
 	Notice control.Milliseconds `json:"clients_notice_ms"`
 	// Breaks describes the connections that are cut, if any.
 	Breaks string `json:"connections_cut,omitempty"`
-	// Restores is set if the guard ends the fault, which it does after Lasts.
+	// Restores is set if the guard ends the fault. The field Lasts is how long the fault lasts until then.
 	Restores bool                 `json:"restores"`
 	Lasts    control.Milliseconds `json:"lasts_ms"`
 	// Stays lists the virtual routers whose master is the other director afterwards.
@@ -41,7 +41,7 @@ const shortest = 5 * time.Second
 const LongestFault = 10 * time.Minute
 
 // NewPlan describes what a fault would do to the node with this status. It returns an error if no drill may start now.
-// target contains the arguments of the operator. If lasts is 0, the duration depends on the timers.
+// The parameter target holds the operator's arguments. If the parameter lasts is 0, the duration depends on the timers.
 func NewPlan(f Fault, target []string, lasts time.Duration, t Timers, s control.Status) (Plan, error) {
 	p := Plan{Fault: f.Name, Restores: f.undo != nil, Node: s.Node, What: f.What, Master: len(masterOf(s)) > 0}
 	for _, d := range s.Directors {
@@ -103,7 +103,8 @@ func Unfit(s control.Status) error {
 	return nil
 }
 
-// preferredIsBackup returns an error if the preferred node has handed over to this one, possibly for its own drill.
+// preferredIsBackup returns an error if the preferred node has handed over to this node, possibly for a drill on the
+// preferred node.
 func preferredIsBackup(t Timers, s control.Status) error {
 	for _, r := range s.Routers {
 		for _, d := range s.Directors {

@@ -24,7 +24,7 @@ const most = 100
 type History struct {
 	// Drills are sorted from new to old.
 	Drills []report.Figures `json:"drills"`
-	// Accepted is when an operator, By, last acknowledged all earlier failures.
+	// Accepted is when an operator last acknowledged all earlier failures. The field By names that operator.
 	Accepted time.Time `json:"accepted,omitzero"`
 	By       string    `json:"by,omitempty"`
 }
@@ -33,7 +33,7 @@ func indexPath(stateDir string) string { return filepath.Join(stateDir, "drills.
 
 func reportPath(stateDir, id string) string { return filepath.Join(stateDir, "drills", id+".json") }
 
-// Load reads the history in a state directory. It is empty before the first drill.
+// Load reads the history in a state directory. The history is empty before the first drill.
 func Load(stateDir string) (History, error) {
 	var h History
 	return h, statefile.Load(indexPath(stateDir), &h)
@@ -140,8 +140,8 @@ func Underway(runDir string) (*control.DrillUnderway, error) {
 	return &u, err
 }
 
-// Status returns the summary of the drills for the status of a node, or nil if there was none. An error concerns only the
-// running drill.
+// Status returns the summary of the drills for the status of a node, or nil if there was no drill. An error concerns only
+// the running drill.
 func (h History) Status(runDir string) (*control.DrillStatus, error) {
 	if len(h.Drills) == 0 {
 		return nil, nil

@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// edge is how long before a blind time a request may be sent and still fail because of it.
+	// edge is a margin before each blind time. A request sent within this margin can still fail because of the blind
+	// time.
 	edge = 20 * time.Millisecond
 	// settling is how long a network may take to recover before the next request succeeds.
 	settling = 3 * time.Second
@@ -37,7 +38,8 @@ type book struct {
 	errors  []string // one of each kind
 }
 
-// server returns the name under which to count the answers of a server. All its records share that string.
+// server returns the name under which to count the answers of a server. All records of that server share the returned
+// string.
 func (b *book) server(name string) string {
 	if i := slices.Index(b.servers, name); i >= 0 {
 		return b.servers[i]
@@ -55,7 +57,7 @@ func (b *book) explain(why string) {
 	}
 }
 
-// blind is a time in which the probe could not measure.
+// blind is a period in which the probe could not measure.
 type blind struct {
 	from, to time.Duration
 	why      string
@@ -111,10 +113,10 @@ func (b *book) account(t Target, begin time.Time, times []blind) report.Stream {
 	return s
 }
 
-// span is a time between two offsets.
+// span is the period between two offsets.
 type span struct{ from, to time.Duration }
 
-// isolation is the time after which a probe that gets no answer, not even from the drill, assumes that its own network has
+// isolation is how long a probe may get no answer, not even from the drill, before it assumes that its own network has
 // failed. In this time a drill normally answers several times.
 const isolation = 5 * beatEvery
 
@@ -148,7 +150,7 @@ func isolated(books []*book, touch []span) []blind {
 	return times
 }
 
-// picture counts the requests of each step of time.
+// picture counts the requests in each time step.
 func (b *book) picture(begin time.Time, times []blind) report.Picture {
 	first, last := b.records[0].sent, b.records[len(b.records)-1].sent
 	step := 10 * time.Millisecond

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// maxAnswer is the number of octets that are read of an answer.
+	// maxAnswer is the maximum number of octets to read from an answer.
 	maxAnswer = 16 << 10
 	// maxName is the maximum length of a server's name in octets.
 	maxName = 60
@@ -39,7 +39,7 @@ type judgement struct {
 	who   string // the server, if the answer identifies it
 }
 
-// judge checks the part of an answer that has arrived. last is set if nothing will follow.
+// judge checks the part of an answer that has arrived. The parameter last is true if no more data will follow.
 func (t Target) judge(answer []byte, last bool) judgement {
 	last = last || len(answer) >= maxAnswer
 	if t.Protocol == "http" {

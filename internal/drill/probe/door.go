@@ -38,13 +38,13 @@ type Door struct {
 }
 
 const (
-	// gone is how long a probe may be silent during a drill.
+	// gone is how long a probe may be silent during a drill before it counts as gone.
 	gone = 30 * time.Second
-	// Patience is how long a drill waits at its end for a message of its probe, which sends many per second.
+	// Patience is how long a drill waits at its end for a message from its probe. A probe sends many messages per second.
 	Patience = 5 * time.Second
 )
 
-// Open accepts a probe that knows the key. Close closes the listener too.
+// Open returns a Door that accepts a probe that knows the key. Closing the Door also closes the listener.
 func Open(listener net.Listener, key Key) (*Door, error) {
 	config, err := key.tls()
 	if err != nil {
@@ -118,7 +118,7 @@ func (d *Door) Stop(ctx context.Context) (report.Clients, []report.Clock, error)
 	return result.Clients, []report.Clock{result.Clock}, nil
 }
 
-// change calls fn with the lock held and wakes all calls of until.
+// change calls fn with the lock held and wakes all calls of Door.until.
 func (d *Door) change(fn func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -127,7 +127,8 @@ func (d *Door) change(fn func()) {
 	d.changed = make(chan struct{})
 }
 
-// until waits until met returns true or an error, or the probe has been silent for too long. It calls met with the lock held.
+// until blocks until the function met returns true or an error, or until the probe has been silent for too long. It calls
+// met with the lock held.
 func (d *Door) until(ctx context.Context, what string, met func() (bool, error)) error {
 	for {
 		d.mu.Lock()
@@ -183,7 +184,8 @@ func (d *Door) account(w http.ResponseWriter, r *http.Request) {
 	})
 }
 
-// take decodes a message and calls note if it is from the first probe. Otherwise it sends an error and returns false.
+// take decodes a message, and calls the function note if the message is from the first probe. Otherwise take sends an
+// error and returns false.
 func (d *Door) take(w http.ResponseWriter, r *http.Request, into any, id *string, note func()) (taken bool) {
 	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxAccount)).Decode(into)
 	if err != nil {

@@ -15,13 +15,15 @@ import (
 )
 
 const (
-	// aliveEvery is the interval of TCP keepalive packets, and mute how long they may get no answer at the end.
+	// aliveEvery is the interval of TCP keepalive packets. A connection counts as broken if, at the end, they have been
+	// unanswered for longer than the constant mute.
 	aliveEvery = time.Second
 	mute       = 3 * time.Second
 )
 
-// lasting are connections that stay open. They carry no data: the kernel's keepalive packets are enough to test the path to
-// the server and back. Each has a channel that gets the reason for its end, which is nil if the server has closed it normally.
+// lasting are connections that stay open. They carry no data: the kernel's keepalive packets are enough to test the path
+// to the server and back. Each connection maps to a channel that receives the error that ended it, or nil if the server
+// closed it normally.
 type lasting map[net.Conn]chan error
 
 // openLasting opens the connections to a target that stay open.

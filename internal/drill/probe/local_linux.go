@@ -27,13 +27,13 @@ func newLocal(s Standby) *local { return &local{standby: s, heldUp: mostHeldUp} 
 
 type local struct {
 	standby Standby
-	restore func() error // of accept
+	restore func() error // undoes Standby.accept
 	heldUp  time.Duration
 	begin   time.Time
 	options Options
 	streams []*stream
 	lasting []lasting
-	// untested has a sentence for each target without a route.
+	// untested contains a sentence for each target without a route.
 	untested []string
 
 	// stop ends the requests and waits for their outcomes. It returns the times in which the network of this machine had a problem.
@@ -128,15 +128,16 @@ func (l *local) Progress() Progress {
 	return p
 }
 
-// Stop implements Prober. There is no difference between clocks.
+// Stop implements Prober. It reports no clock difference, because the probe runs on the drill's machine.
 func (l *local) Stop(context.Context) (report.Clients, []report.Clock, error) {
 	c, err := l.finish(nil)
 	return c, nil, err
 }
 
-// finish stops the probe and returns the measurements. exchanges are those with a drill on a different machine, if any.
+// finish stops the probe and returns the measurements. If the drill runs on a different machine, the parameter exchanges
+// lists the probe's exchanges with it.
 func (l *local) finish(exchanges []exchange) (report.Clients, error) {
-	name, _ := os.Hostname() // without a name the report says none
+	name, _ := os.Hostname() // after an error the report lacks the name
 	c := report.Clients{Node: name, Untested: l.untested}
 	if l.stop == nil {
 		return c, errors.New("the probe was not started")

@@ -9,9 +9,11 @@ import (
 const (
 	// Port is the TCP port on which a drill accepts its probe.
 	Port = 9514
-	// beatEvery is how often a probe asks for orders. Each answer proves that it reaches the drill, and contains the time there.
+	// beatEvery is how often a probe asks for orders. Each answer proves that the probe reaches the drill, and contains
+	// the time on the drill's clock.
 	beatEvery = 50 * time.Millisecond
-	// seekEvery is how often a probe tries to find a drill, and lostAfter how long a drill that has not begun may be silent.
+	// seekEvery is how often a probe tries to find a drill. The probe gives up on a drill that has not begun yet if that
+	// drill is silent for lostAfter.
 	seekEvery = time.Second
 	lostAfter = 3 * time.Second
 	// missedAfter is how long a running drill may be silent before the probe prints a message.
@@ -34,7 +36,7 @@ type beat struct {
 	// Sending is set when every target has answered.
 	Sending  bool     `json:"sending"`
 	Progress Progress `json:"progress"`
-	// Problem is the reason why it cannot send, if any.
+	// Problem is the reason why the probe cannot send, if any.
 	Problem string `json:"problem,omitempty"`
 }
 

@@ -9,8 +9,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/netif"
 )
 
-// watchNetwork watches the conditions for valid measurements: the interfaces of the probe are up and keep their addresses, and none
-// of the probed addresses is on this machine. When ctx ends, it returns the times in which they were not met.
+// watchNetwork watches the conditions for valid measurements: the interfaces of the probe are up and keep their
+// addresses, and none of the probed addresses is on this machine. When ctx ends, it returns the periods in which these
+// conditions were not met.
 func watchNetwork(ctx context.Context, begin time.Time, streams []*stream) (times []blind) {
 	sources, targets := make(map[netip.Addr]bool), make(map[netip.Addr]bool)
 	for _, s := range streams {

@@ -43,8 +43,8 @@ type Target struct {
 	// Send is the request for udp and tcp. The answer must contain Expect.
 	Send   []byte `json:"send,omitempty"`
 	Expect []byte `json:"expect,omitempty"`
-	// Path and Host of an HTTP request are "/" and the address by default. Status is the status of
-	// a good answer. Zero means the status of the first answer, if that is below 500.
+	// Path and Host belong to an HTTP request. Path defaults to "/", and Host defaults to the target's address. Status is
+	// the status of a good answer. Zero means the status of the first answer, if that is below 500.
 	Path   string `json:"path,omitempty"`
 	Host   string `json:"host,omitempty"`
 	Status int    `json:"status,omitempty"`

@@ -22,9 +22,9 @@ import (
 const (
 	// mostHeldUp is how long a thread may be delayed before the probe counts as blind.
 	mostHeldUp = 50 * time.Millisecond
-	// longestWait is the longest wait, so that the thread notices the end of the probe.
+	// longestWait limits each wait, so that the thread notices the end of the probe.
 	longestWait = 20 * time.Millisecond
-	// often is the rate from which answers are read only when the next request is due.
+	// often is a request rate. At this rate or above, answers are read only when the next request is due.
 	often = 400
 	// maxYoung is how many of the latest requests are polled one by one. That is cheaper than epoll for a request that
 	// is answered soon, but too slow for the thousands that wait during an outage.
@@ -54,8 +54,8 @@ type stream struct {
 	ledger  *ledger.Ledger // for a live account; may be nil
 
 	open    map[int32]*attempt // by descriptor
-	young   []*attempt         // the latest ones of them
-	poll    int                // an epoll instance with the others
+	young   []*attempt         // the latest open requests
+	poll    int                // an epoll instance with the older open requests
 	ended   []*attempt         // UDP requests that have ended and keep their socket, oldest first
 	events  [1024]unix.EpollEvent
 	heldUp  time.Duration // how long the thread may be delayed before the stream counts as blind
@@ -77,7 +77,7 @@ type attempt struct {
 // counters can be read by other goroutines.
 type counters struct {
 	sent, answered, failed atomic.Uint64
-	// troubled is when the latest failed request was sent, and why the reason of the failure.
+	// troubled is when the latest failed request was sent. The field why holds the reason for the failure.
 	troubled atomic.Int64
 	why      atomic.Pointer[string]
 	// known is when the oldest pending request was sent.
@@ -162,9 +162,9 @@ func (s *stream) pace(ctx context.Context) {
 	}
 }
 
-// wait waits for d, or until there is an event, and returns the events. At a high rate it always waits for d, because waking up
-// for each answer would cost more than everything else. With a ledger it does so for all UDP requests: a lab may run on an
-// emulated processor.
+// wait waits for d, or until there is an event, and returns the events. At a high rate it always waits for d, because
+// waking up for each answer would cost more than everything else. With a ledger, a UDP stream waits for d at any rate,
+// because a lab might run on an emulated processor.
 func (s *stream) wait(d time.Duration) []unix.EpollEvent {
 	ts := unix.NsecToTimespec(int64(d))
 	polled := append(make([]unix.PollFd, 0, maxYoung+1), unix.PollFd{Fd: int32(s.poll), Events: unix.POLLIN})
@@ -225,7 +225,7 @@ func (s *stream) send(now, late time.Duration) {
 	}
 }
 
-// write sends the data of a request, if there is any. It returns false if that has ended the request.
+// write sends the data of a request, if there is any. It returns false if the write fails, which ends the request.
 func (s *stream) write(a *attempt) bool {
 	a.sent = true
 	if len(s.request) == 0 {
@@ -296,7 +296,7 @@ func (s *stream) bind(fd, index int) error {
 	return errors.New("no free port")
 }
 
-// read reads from a socket, and the time to live of a UDP answer if there is a ledger.
+// read reads from the socket of a request. If there is a ledger, it also records the TTL of a UDP answer.
 func (s *stream) read(a *attempt) (n int, err error) {
 	if s.ledger == nil || s.target.Protocol != "udp" {
 		return unix.Read(a.fd, s.buffer[:])
@@ -377,7 +377,8 @@ func (s *stream) end(a *attempt, outcome ledger.Outcome, why string) {
 	s.releaseEnded(maxEnded)
 }
 
-// releaseEnded closes the sockets of ended requests, except the latest keep. It counts the answers that wait in them.
+// releaseEnded closes the sockets of ended requests, oldest first, until at most keep sockets remain. It counts the
+// unread answers in the sockets that it closes.
 func (s *stream) releaseEnded(keep int) {
 	for ; len(s.ended) > keep; s.ended = s.ended[1:] {
 		a := s.ended[0]
