@@ -28,7 +28,7 @@ type entry struct {
 	regular  time.Time // when the round after the additional one is due; zero if there is none
 
 	frames uint64
-	err    error // of the last attempt
+	err    error // the error of the last attempt
 }
 
 func newAgenda(p pace) *agenda { return &agenda{entries: map[Target]*entry{}, pace: p} }
@@ -56,8 +56,7 @@ func (a *agenda) set(now time.Time, targets map[Target]Schedule) {
 	}
 }
 
-// repeat restarts the schedules of all targets on an interface; of all targets if ifname is
-// empty.
+// repeat restarts the schedules of the targets on an interface. An empty ifname selects all interfaces.
 func (a *agenda) repeat(now time.Time, ifname string) {
 	byRank := func(x, y *entry) int { return cmp.Compare(x.Rank, y.Rank) }
 	for _, e := range slices.SortedFunc(maps.Values(a.entries), byRank) {
@@ -86,8 +85,7 @@ func (a *agenda) resume(now time.Time, e *entry) {
 	a.schedule(e, e.schedule.next(p))
 }
 
-// take returns the target to announce now, if there is one. The caller then reports sent or
-// failed.
+// take returns the target to announce now, if there is one. The caller must then call the method sent or failed.
 func (a *agenda) take(now time.Time) (*entry, bool) {
 	due, ok := a.deadline()
 	if !ok || due.After(now) {
@@ -96,8 +94,8 @@ func (a *agenda) take(now time.Time) (*entry, bool) {
 	return a.queue[0], true
 }
 
-// requestSeen handles a request of another station for a target. As long as a former master may
-// have answered it too, the target is announced again at once.
+// requestSeen handles another station's request for a target. If the takeover is so recent that the former master might
+// have answered the request too, the target is announced again at once.
 func (a *agenda) requestSeen(now time.Time, t Target) {
 	e := a.entries[t]
 	if e == nil || e.extra || e.err != nil || e.progress.first.IsZero() || now.Sub(e.progress.first) > overlap {

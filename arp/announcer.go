@@ -18,7 +18,7 @@ const (
 	// recheckAfter is how often to check that the interface of an open port still exists, with
 	// the same hardware address.
 	recheckAfter = time.Second
-	// batch is how many rounds are sent before the loop checks for a newer set.
+	// batch is how many rounds the loop sends before it checks for a newer set of targets.
 	batch = 64
 )
 
@@ -27,15 +27,15 @@ const (
 type Announcer struct {
 	open Opener
 	log  *slog.Logger
-	// Sure is an optional callback, to be set before Run. It is called before each batch of
-	// announcements, with the delay since they were due. It must return only when the latest
-	// Set is up to date, so that after a stall no outdated address is announced.
+	// Sure is an optional callback, to be set before Run. It is called before each batch of announcements, and the
+	// argument late is how long the batch is overdue. The callback must not return until the targets passed to Set are
+	// up to date, so that no outdated address is announced after a stall.
 	Sure func(ctx context.Context, late time.Duration)
 
 	mu      sync.Mutex
-	targets map[Target]Schedule   // of the latest Set; nil once the loop has received it
+	targets map[Target]Schedule   // from the latest Set; nil once the loop has received them
 	again   bool                  // Repeat was called
-	calls   []func(now time.Time) // of Expect, Renew and requestSeen, for the loop
+	calls   []func(now time.Time) // work that Expect, Renew and requestSeen queue for the loop
 	macs    map[string]net.HardwareAddr
 	wake    chan struct{}
 
@@ -50,8 +50,8 @@ type Announcer struct {
 // TargetStatus is the progress of one target.
 type TargetStatus struct {
 	Target
-	// Frames counts the frames sent since the target was set. A round has two, or one for IPv6
-	// and for a moving MAC address.
+	// Frames counts the frames sent since the target was set. A round has two frames, but only one for IPv6 or with
+	// Schedule.MovingMAC.
 	Frames  uint64
 	Last    time.Time // when the last round was sent; zero before the first one
 	Next    time.Time // when the next round is due; zero if there is none
@@ -61,8 +61,8 @@ type TargetStatus struct {
 // portState is the state of an interface: either port is open, or err is set.
 type portState struct {
 	port    Port
-	checked time.Time // when the port was last found current
-	err     error     // of the last attempt
+	checked time.Time // when the port was opened, or last checked with Port.Current
+	err     error     // the error of the last attempt
 	retry   time.Time // when to try again
 	logged  string    // the last logged error; empty after a success
 }
@@ -102,7 +102,7 @@ func (a *Announcer) Repeat() { a.post(func() { a.again = true }) }
 
 // Renew reports that an interface came up, or that its MAC address changed to mac. If the
 // interface was replaced or its MAC address changed, its targets are announced as if they were
-// new. Without Renew, the Announcer notices that only when the next round is due. Renew never
+// new. Without Renew, the Announcer notices such a change only when the next round is due. Renew never
 // blocks.
 func (a *Announcer) Renew(ifname string, mac net.HardwareAddr) {
 	a.post(func() {
@@ -111,8 +111,8 @@ func (a *Announcer) Renew(ifname string, mac net.HardwareAddr) {
 	})
 }
 
-// requestSeen reports a request of another station for a target, which need not be in the
-// set. It never blocks.
+// requestSeen reports that another station has requested the address of t. The target need not be one of those passed
+// to Set. requestSeen never blocks.
 func (a *Announcer) requestSeen(t Target) {
 	a.post(func() {
 		if len(a.calls) < batch {
@@ -141,8 +141,8 @@ func (a *Announcer) Status(ctx context.Context) ([]TargetStatus, error) {
 	}
 }
 
-// Run announces the targets until ctx ends, and then returns nil. It tries again on interfaces
-// that fail, while the others continue. Call Run only once.
+// Run announces the targets until ctx ends, and then returns nil. If an interface fails, Run retries it and keeps
+// announcing on the other interfaces. Call Run only once.
 func (a *Announcer) Run(ctx context.Context) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -171,7 +171,7 @@ func (a *Announcer) Run(ctx context.Context) error {
 	return nil
 }
 
-// receive applies the calls of the other methods since the last time.
+// receive applies the changes that the other methods have posted since receive last ran.
 func (a *Announcer) receive(now time.Time) {
 	a.mu.Lock()
 	targets, again, calls := a.targets, a.again, a.calls
@@ -197,7 +197,7 @@ func (a *Announcer) receive(now time.Time) {
 	a.agenda.retry(now)
 }
 
-// announce sends the rounds that are due, at most a batch.
+// announce sends the rounds that are due, up to one batch of them.
 func (a *Announcer) announce(ctx context.Context) {
 	for range batch {
 		now := time.Now()
@@ -239,7 +239,7 @@ func round(port Port, e *entry) error {
 	return nil
 }
 
-// port returns the interface's port, opened where necessary.
+// port returns the interface's port, and opens it if necessary.
 func (a *Announcer) port(ifname string, now time.Time) *portState {
 	p := a.ports[ifname]
 	if p == nil {
@@ -312,7 +312,7 @@ func (p *portState) close() {
 	}
 }
 
-// closeUnused closes the ports of interfaces without a target that Expect did not name.
+// closeUnused closes the port of each interface that has no target, unless the interface was passed to Expect.
 func (a *Announcer) closeUnused(targets map[Target]Schedule) {
 	used := maps.Clone(a.expected)
 	for t := range targets {

@@ -13,6 +13,6 @@
 // An IPv6 address is announced by an unsolicited neighbour advertisement (RFC 4861, section
 // 7.2.6) with the router and override flags of RFC 9568, section 6.4.1.
 //
-// [Probe] and [Ask] return all stations that have an address, [Reach] and [ReachAll] only the
-// first one. They need Linux and CAP_NET_RAW.
+// [Probe] and [Ask] return all stations that have a given address. [Reach] and [ReachAll] return only the first station
+// that answers. All four need Linux and CAP_NET_RAW.
 package arp

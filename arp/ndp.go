@@ -29,13 +29,12 @@ const (
 // allNodes is the destination of unsolicited advertisements.
 var allNodes = netip.IPv6LinkLocalAllNodes()
 
-// advertisement returns the IPv6 packet of an unsolicited neighbour advertisement that
-// announces addr at mac, and its Ethernet destination. The source is addr itself, so the
-// interface needs no other address: "send an unsolicited ND Neighbor Advertisement with the
-// Router Flag (R) set, the Solicited flag (S) clear, the Override flag (O) set, the target
-// address set to the IPv6 address of the Virtual Router, and the target link-layer address set
-// to" ours (RFC 9568, section 6.4.1). R is set only if this host forwards, as in the kernel's
-// answers to solicitations: neighbours drop routes if the flag keeps changing.
+// advertisement returns the IPv6 packet of an unsolicited neighbour advertisement that announces addr at mac, and its
+// Ethernet destination. The source is addr itself, so the interface needs no other address. RFC 9568, section 6.4.1,
+// says: "send an unsolicited ND Neighbor Advertisement with the Router Flag (R) set, the Solicited flag (S) clear, the
+// Override flag (O) set, the target address set to the IPv6 address of the Virtual Router, and the target link-layer
+// address set to" our MAC address. Here R is set only if this host forwards packets. That matches the kernel's answers
+// to solicitations, because neighbours drop routes if the flag keeps changing.
 func advertisement(mac net.HardwareAddr, addr netip.Addr, router bool) ([]byte, net.HardwareAddr, error) {
 	if len(mac) != 6 {
 		return nil, nil, fmt.Errorf("building a neighbour advertisement for %s: %w", addr, ErrNoARP)
@@ -50,7 +49,7 @@ func advertisement(mac net.HardwareAddr, addr netip.Addr, router bool) ([]byte, 
 }
 
 // solicitation returns the IPv6 packet of a neighbour solicitation for addr, and its Ethernet
-// destination. If from is zero, the source is the unspecified address, as in duplicate address
+// destination. If the address from is zero, the source is the unspecified address, as in duplicate address
 // detection, and neighbours learn nothing (RFC 4862, section 5.4.2). Otherwise the packet
 // carries this host's Ethernet address (RFC 4861, section 4.3).
 func solicitation(mac net.HardwareAddr, from, addr netip.Addr) ([]byte, net.HardwareAddr, error) {
@@ -67,7 +66,7 @@ func solicitation(mac net.HardwareAddr, from, addr netip.Addr) ([]byte, net.Hard
 	return encode6(from, netip.AddrFrom16(group), addr, append(message, mac...))
 }
 
-// message6 returns a message of neighbour discovery without options and checksum
+// message6 returns a neighbour discovery message without options and checksum
 // (RFC 4861, sections 4.3 and 4.4).
 func message6(kind, flags byte, target netip.Addr) []byte {
 	octets := target.As16()
@@ -90,9 +89,9 @@ func multicastMAC(group netip.Addr) net.HardwareAddr {
 	return append(net.HardwareAddr{0x33, 0x33}, a[12:]...)
 }
 
-// parseMessage6 returns the message of neighbour discovery in an IPv6 packet, and its target;
-// padding may follow. It returns false for messages of other types, and for those that are
-// invalid by RFC 4861, section 7.1.
+// parseMessage6 returns the neighbour discovery message in an IPv6 packet, and the target of that message. Padding may
+// follow the packet. The result ok is false for messages of other types, and for those that are invalid by RFC 4861,
+// section 7.1.
 func parseMessage6(data []byte, kind byte) (m []byte, target netip.Addr, ok bool) {
 	p, ok := rawip.Parse(data)
 	m = p.Payload
@@ -113,9 +112,8 @@ func parseDiscovery(data []byte, from net.HardwareAddr) (Claim, bool) {
 	return parseAdvertisement(data, from)
 }
 
-// parseAdvertisement reads the neighbour advertisement in an IPv6 packet from the Ethernet
-// address from. It returns false for other packets, and for those that are invalid by RFC 4861,
-// section 7.1.2.
+// parseAdvertisement reads the neighbour advertisement in an IPv6 packet. The parameter from is the sender's Ethernet
+// address. The function returns false for other packets, and for those that are invalid by RFC 4861, section 7.1.2.
 func parseAdvertisement(data []byte, from net.HardwareAddr) (Claim, bool) {
 	m, target, ok := parseMessage6(data, typeAdvertisement)
 	if !ok {

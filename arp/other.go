@@ -15,7 +15,7 @@ var errOtherSystem = fmt.Errorf("ARP on a system other than Linux: %w", errors.E
 // Open opens the port of an Ethernet interface. It is supported only on Linux.
 func Open(string) (Port, error) { return nil, errOtherSystem }
 
-// query fails, so that Probe, Ask, Reach and ReachAll are supported only on Linux.
+// query always fails: Probe, Ask, Reach and ReachAll are supported only on Linux.
 func query(context.Context, Question, []netip.Addr, func(Claim, time.Duration) bool) error {
 	return errOtherSystem
 }

@@ -6,7 +6,7 @@ import (
 )
 
 // VirtualRouter returns the VRID of a virtual MAC address (RFC 9568, section 7.3). ok is false for any other MAC address.
-// All hosts that run this virtual router have the same one.
+// All hosts that run a virtual router share its virtual MAC address.
 func VirtualRouter(mac net.HardwareAddr) (vrid uint8, ok bool) {
 	if len(mac) != 6 || !bytes.HasPrefix(mac, []byte{0x00, 0x00, 0x5e, 0x00}) || mac[4] != 1 && mac[4] != 2 {
 		return 0, false
@@ -14,7 +14,7 @@ func VirtualRouter(mac net.HardwareAddr) (vrid uint8, ok bool) {
 	return mac[5], true
 }
 
-// ownMACs returns the MAC addresses that only this host has, as keys for string(mac).
+// ownMACs returns the set of MAC addresses that only this host has. The keys are string(mac).
 func ownMACs() map[string]bool {
 	own := make(map[string]bool)
 	interfaces, _ := net.Interfaces() // after an error, no answer counts as our own
@@ -26,8 +26,8 @@ func ownMACs() map[string]bool {
 	return own
 }
 
-// own reports whether this host sent a packet that an interface received. Several hosts can have the same virtual MAC
-// address, so it counts only if the receiving interface has it.
+// own reports whether a packet from mac, received on ifname, was sent by this host. Several hosts can share a virtual
+// MAC address, so such an address counts as ours only if the receiving interface has it.
 func (a *Announcer) own(ifname string, mac net.HardwareAddr) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

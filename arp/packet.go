@@ -23,7 +23,7 @@ func announcement(form Form, mac net.HardwareAddr, addr netip.Addr) ([]byte, err
 	return encode(op, mac, addr, target, addr)
 }
 
-// request returns the ARP request for addr. If from is zero, it is a probe with sender address
+// request returns the ARP request for addr. If the address from is zero, the request is a probe with sender address
 // 0.0.0.0, from which neighbours learn nothing (RFC 5227 section 2.1.1).
 func request(mac net.HardwareAddr, from, addr netip.Addr) ([]byte, error) {
 	from = cmp.Or(from, netip.IPv4Unspecified())
@@ -45,7 +45,7 @@ func encode(op arp.Operation, mac net.HardwareAddr, sender netip.Addr, target ne
 // from the address, or a neighbour advertisement.
 type Claim struct {
 	Address netip.Addr
-	MAC     net.HardwareAddr // the one inside the packet, which is what neighbours learn
+	MAC     net.HardwareAddr // the MAC address inside the packet, which is what neighbours learn
 	// Announced is true for gratuitous ARP and unsolicited neighbour advertisements, which
 	// change the tables of all neighbours, and false for replies and ordinary requests.
 	Announced bool

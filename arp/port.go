@@ -44,7 +44,7 @@ func (f Form) String() string {
 	return "unknown"
 }
 
-// Port sends announcements on one interface. It is for one goroutine.
+// Port sends announcements on one interface. Only one goroutine may use a Port.
 type Port interface {
 	// Announce sends one frame. It blocks for a fraction of a second at most.
 	Announce(form Form, addr netip.Addr) error

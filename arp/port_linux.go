@@ -25,7 +25,7 @@ const (
 	queueBound = 50
 )
 
-// errQueueFull is the error if an interface does not send for that long.
+// errQueueFull is returned if the queue of an interface stays full for longer than queueBound.
 var errQueueFull = errors.New("the queue of the interface is full")
 
 // packetPort has a packet socket for each family; the kernel writes the Ethernet header. Unlike
@@ -77,9 +77,9 @@ func listen(ifname string, etherType int, filter []bpf.Instruction) (*packet.Con
 	return conn, ifi, nil
 }
 
-// ofThisLink drops the frames of VLANs on this interface. The kernel removes their tags first. If
-// the VLAN has an interface, the frames have its index. Otherwise they are marked as frames for
-// another host.
+// ofThisLink returns a filter that drops VLAN frames on this interface. The kernel removes their tags before the filter
+// runs. If the VLAN has its own interface, the frames carry the index of that interface. Otherwise they are marked as
+// frames for another host.
 func ofThisLink(index int) []bpf.Instruction {
 	return []bpf.Instruction{
 		bpf.LoadExtension{Num: bpf.ExtInterfaceIndex},
@@ -122,8 +122,9 @@ func send(conn *packet.Conn, to net.HardwareAddr, data []byte) error {
 	return err
 }
 
-// awaitRoom waits until a write does not block. A write deadline would also pass while this thread gets no
-// CPU time, and the frame would be lost. poll(2) checks the queue once more before it reports a timeout.
+// awaitRoom waits until a write does not block. It does not use a write deadline, which could expire while this thread
+// gets no CPU time, so that the frame would be lost. In contrast, poll(2) checks the queue once more before it reports
+// a timeout.
 func awaitRoom(conn *packet.Conn) error {
 	raw, err := conn.SyscallConn()
 	if err != nil {

@@ -49,14 +49,14 @@ func collect(answers []Answer, mac net.HardwareAddr, after time.Duration) []Answ
 	return append(answers, Answer{MAC: mac, After: after})
 }
 
-// Probe returns all stations that have an address. It calls Ask with three probes, which do not
+// Probe returns all stations that have the address addr. It calls Ask with three probes, which do not
 // change the MAC address that other machines use for the address.
 func Probe(ctx context.Context, ifname string, addr netip.Addr, wait time.Duration) ([]Answer, error) {
 	return Ask(ctx, Question{Interface: ifname, Address: addr, Wait: wait})
 }
 
-// Reach reports whether any station has an address. Unlike Probe, it returns at the first
-// answer. found is false if there was none.
+// Reach reports whether any station has the address addr. Unlike Probe, it returns at the first answer. The result
+// found is false if no station answered.
 func Reach(ctx context.Context, ifname string, addr netip.Addr, wait time.Duration) (first Answer, found bool, err error) {
 	err = query(ctx, Question{Interface: ifname, Address: addr, Wait: wait}, []netip.Addr{addr}, func(c Claim, after time.Duration) bool {
 		first, found = Answer{MAC: c.MAC, After: after}, true
@@ -68,8 +68,8 @@ func Reach(ctx context.Context, ifname string, addr netip.Addr, wait time.Durati
 	return first, found, nil
 }
 
-// ReachAll is Reach for several addresses of one family at once. It returns the MAC address of
-// the first answer of another host for each address. Addresses without such an answer are missing.
+// ReachAll is Reach for several addresses of one family at once. The result maps each address to the MAC address in the
+// first answer from another host. It omits addresses that got no such answer.
 func ReachAll(ctx context.Context, ifname string, addrs []netip.Addr, wait time.Duration) (map[netip.Addr]net.HardwareAddr, error) {
 	first, own := make(map[netip.Addr]net.HardwareAddr), sync.OnceValue(ownMACs)
 	err := query(ctx, Question{Interface: ifname, Wait: wait}, addrs, func(c Claim, _ time.Duration) bool {
@@ -84,17 +84,16 @@ func ReachAll(ctx context.Context, ifname string, addrs []netip.Addr, wait time.
 	return first, nil
 }
 
-// Ask sends probes for an address and returns all stations that answered within Question.Wait,
-// in the order of their first answers. The interface does not receive its own answer. So if this
-// host has the address, any answer that is not Answer.Own means a conflict; otherwise two do.
+// Ask sends probes for an address and returns all stations that answered within Question.Wait, in the order of their
+// first answers. The interface does not receive its own answer. So if this host has the address, one answer without
+// Answer.Own means a conflict. If this host does not have it, two such answers mean a conflict.
 //
-// Unless Question.From is set, probes do not change the MAC address that other machines use for
-// the address. For IPv4 they are ARP probes with sender address 0.0.0.0 (RFC 5227 section 2.1.1),
-// for IPv6 solicitations from the interface's link-local address. Without such an address they
-// come from the unspecified address, and then a station answers to all nodes, which may move
-// its clients (RFC 4861 section 7.2.4). The packets that count as an answer are those that
-// conflict with an address of this host: an ARP reply or any other ARP packet with the address
-// as sender, or a neighbour advertisement for it.
+// Unless Question.From is set, probes do not change the MAC address that other machines use for the address. For IPv4
+// they are ARP probes with sender address 0.0.0.0 (RFC 5227 section 2.1.1). For IPv6 they are solicitations from the
+// interface's link-local address. If the interface has none, they come from the unspecified address. A station then
+// sends its answer to all nodes, which might move clients to that station (RFC 4861 section 7.2.4). A packet counts as
+// an answer if it would be a conflict for a host that has the address: an ARP reply or any other ARP packet with the
+// address as sender, or a neighbour advertisement for it.
 //
 // If ctx ends first, Ask returns the answers so far and the error of ctx. It needs CAP_NET_RAW.
 func Ask(ctx context.Context, q Question) ([]Answer, error) {

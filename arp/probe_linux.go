@@ -18,8 +18,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/rawip"
 )
 
-// query sends rounds of probes for all of the addresses, spread over the wait. It passes each claim of one of them to
-// heard, until the wait is over or heard returns that this is enough.
+// query sends rounds of probes for all of the addresses, spread over the wait. It passes each claim for one of these
+// addresses to the callback heard, until the wait is over or the callback returns true.
 func query(ctx context.Context, q Question, addrs []netip.Addr, heard func(Claim, time.Duration) (enough bool)) error {
 	if err := q.validate(addrs); err != nil {
 		return err
@@ -76,7 +76,7 @@ func sendProbes(conn *packet.Conn, mac net.HardwareAddr, from netip.Addr, addrs 
 	return nil
 }
 
-// parser reads a packet that was sent from the Ethernet address from.
+// parser reads a packet. The parameter from is the sender's Ethernet address.
 type parser func(data []byte, from net.HardwareAddr) (Claim, bool)
 
 func parseARP(data []byte, _ net.HardwareAddr) (Claim, bool) { return parseClaim(data) }
@@ -118,8 +118,8 @@ const maxPacket = 128
 // maxPacket6 is more than the longest reasonable neighbour advertisement.
 const maxPacket6 = 1500
 
-// receive returns the claim in the next packet, which is zero if the packet is malformed or
-// claims nothing. It returns even then, so that callers can check the time.
+// receive returns the claim in the next packet. If that packet is malformed or claims nothing, receive returns the zero
+// Claim instead of waiting for another packet, so that callers can check the time.
 func receive(conn *packet.Conn, deadline time.Time, parse parser) (Claim, error) {
 	if err := conn.SetReadDeadline(deadline); err != nil {
 		return Claim{}, err
@@ -137,9 +137,9 @@ func receive(conn *packet.Conn, deadline time.Time, parse parser) (Claim, error)
 	return claim, nil
 }
 
-// Claims detects address conflicts without sending anything. Until ctx ends, it calls sink for
-// every packet in which another station claims an address for which held returns true. Two
-// goroutines call these functions, once for every packet. Claims returns nil when ctx ends.
+// Claims detects address conflicts without sending anything. Until ctx ends, it calls sink for every packet in which
+// another station claims a held address. The callback held reports whether an address is held. Both callbacks are
+// called from two goroutines as packets arrive. Claims returns nil when ctx ends.
 //
 // Claims also keeps the interface open for announcements. If another station requests a held
 // address just after this host announced it, the address is announced once more, because a
@@ -197,7 +197,7 @@ func listenForClaims(ctx context.Context, conn *packet.Conn, parse parser, sink 
 // anyARP accepts every ARP packet.
 func anyARP() []bpf.Instruction { return []bpf.Instruction{bpf.RetConstant{Val: maxPacket}} }
 
-// fromType accepts ICMPv6 messages of the types from kind to 136, a neighbour advertisement.
+// fromType accepts ICMPv6 messages whose type is at least kind and at most 136 (neighbour advertisement).
 func fromType(kind uint32) []bpf.Instruction {
 	return []bpf.Instruction{
 		bpf.LoadAbsolute{Off: 6, Size: 1},

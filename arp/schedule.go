@@ -20,9 +20,9 @@ func (t Target) String() string { return fmt.Sprintf("%s on %s", t.Address, t.In
 type Schedule struct {
 	// Burst is the number of rounds at the start. Zero means only refreshes.
 	Burst int
-	// Quick is how often the first round of the burst is repeated early: after 20 ms, and then
-	// each time after twice as long. These repetitions correct neighbours that a former master
-	// has answered in the meantime.
+	// Quick is the number of early repetitions of the first round of the burst. The first one follows after 20 ms, and
+	// the pause doubles each time. These repetitions correct neighbours that a former master has answered in the
+	// meantime.
 	Quick int
 	// Spacing is the time between two rounds of a burst.
 	Spacing time.Duration
@@ -43,7 +43,7 @@ const quickSpacing = 20 * time.Millisecond
 const (
 	// overlap is how long after the first round a former master may still answer requests.
 	overlap = 100 * time.Millisecond
-	// repeatSpacing is the shortest time between two rounds that requests cause.
+	// repeatSpacing is the shortest time between a round and an additional round that a request triggers.
 	repeatSpacing = time.Millisecond
 )
 
