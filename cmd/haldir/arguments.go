@@ -10,8 +10,9 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// explain makes a command and its subcommands accept the arguments in their usage lines, and no others. Those in
-// brackets are optional. A command that only has subcommands prints its help. Errors without an exit status get that of a problem.
+// explain makes a command and its subcommands accept the arguments in their usage lines, and no others. Arguments in
+// brackets are optional. A command that only has subcommands prints its help. An error that has no exit status gets one
+// from the function problem.
 func explain(cmd *cobra.Command) {
 	words := strings.Fields(cmd.Use)[1:]
 	if cmd.RunE == nil {

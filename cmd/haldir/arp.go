@@ -79,7 +79,7 @@ func (o owners) count() int {
 	return others
 }
 
-// names lists the stations that have the address. It changes when the address moves.
+// names lists the stations that have the address. The text changes when the address moves.
 func (o owners) names() string {
 	list := lists.Map(o.Answers, station.named)
 	if o.Here {
@@ -130,8 +130,8 @@ func (s *settings) arp(cmd *cobra.Command, text string, f arpFlags) error {
 	return s.print(found, renderOwners(found, s.paint()), found.count() == 1)
 }
 
-// segmentOf returns the interface on which to look for an address: the given one, or the one whose
-// network has the address.
+// segmentOf returns the interface on which to look for an address: the interface that the user named, or else the one
+// whose network contains the address.
 func segmentOf(h *facts.Host, addr netip.Addr, given string) (string, error) {
 	if given != "" {
 		if _, ok := h.Link(given); !ok {
@@ -157,7 +157,7 @@ func segmentOf(h *facts.Host, addr netip.Addr, given string) (string, error) {
 	return way.Interface, nil
 }
 
-// ownAddress returns an address of the interface, other than the wanted one, to use as source.
+// ownAddress returns an address of the interface to use as source. It never returns the address that is being probed.
 func ownAddress(h *facts.Host, ifname string, wanted netip.Addr) netip.Addr {
 	for _, a := range h.Addresses {
 		own := a.Prefix.Addr()

@@ -92,9 +92,10 @@ type checkReport struct {
 	Warnings config.Diagnostics `json:"warnings"`
 	Digest   string             `json:"digest,omitempty"`
 	Timers   []simulate.Outcome `json:"timers,omitempty"`
-	// Pools has every real server of every listener, with --probe.
+	// Pools lists every real server of every listener. It is set only with --probe.
 	Pools []desired.Candidate `json:"pools,omitempty"`
-	// Running is whether the running daemon would accept the files. It is absent if no daemon runs with this configuration.
+	// Running reports whether the running daemon would accept the files. It is absent if no daemon runs with this
+	// configuration.
 	Running *reloadVerdict `json:"running,omitempty"`
 }
 
@@ -228,14 +229,14 @@ func milliseconds(d time.Duration) time.Duration {
 	return (d + time.Millisecond - 1).Truncate(time.Millisecond)
 }
 
-// reloadVerdict is whether the running daemon would accept the checked files.
+// reloadVerdict reports whether the running daemon would accept the checked files.
 type reloadVerdict struct {
 	Accepts bool     `json:"accepts"`
 	Errors  []string `json:"errors,omitempty"`
 }
 
 // dryRunReload asks the running director for a dry run, because only it knows what a reload would have to
-// keep. It returns nil if no director runs with the checked configuration, or if it does not answer.
+// keep. The result is nil if no director runs with the checked configuration, or if the director does not answer.
 func (s *settings) dryRunReload(ctx context.Context, cfg *config.Config) *reloadVerdict {
 	bounded, cancel := context.WithTimeout(ctx, statusBound)
 	defer cancel()

@@ -18,9 +18,9 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// lacksIPVS returns an error for each feature that the configured services need and this kernel lacks: IPVS itself,
-// the module of a scheduler, or a type of tunnel. doubts has the features that may be missing. lacksIPVS does not
-// make the kernel load a module.
+// lacksIPVS returns an error for each feature that the configured services need and this kernel lacks: IPVS itself, the
+// module of a scheduler, or a type of tunnel. The result doubts lists the features that might be missing. lacksIPVS
+// does not make the kernel load a module.
 func lacksIPVS(cfg *config.Config, module func(string) (netif.ModuleState, error), supports func(ipvsctl.Tunnel) (bool, error)) (wrong, doubts config.Diagnostics) {
 	if len(cfg.Services) == 0 {
 		return nil, nil
@@ -65,7 +65,7 @@ func lacksTunnels(cfg *config.Config, supports func(ipvsctl.Tunnel) (bool, error
 		for _, real := range s.Real {
 			tunnel := desired.Tunnel(&s, &real)
 			if tunnel == (ipvsctl.Tunnel{}) {
-				continue // IP in IP, which every kernel supports, or none
+				continue // no tunnel, or IP in IP, which every kernel supports
 			}
 			found := config.Diagnostic{File: cfg.Files[0], Path: fmt.Sprintf("service %q tunnel.type", s.Name), Value: fmt.Sprintf("%q", tunnel.Type)}
 			if has, err := supports(tunnel); err != nil {
@@ -75,7 +75,7 @@ func lacksTunnels(cfg *config.Config, supports func(ipvsctl.Tunnel) (bool, error
 				found.Message, found.Legal = "this kernel does not support these tunnels or their checksum", "\"ipip\", without checksum"
 				wrong = append(wrong, found)
 			}
-			break // the others have the same
+			break // the other real servers have the same tunnel
 		}
 	}
 	return wrong, doubts
@@ -96,8 +96,8 @@ func unfitUnits(cfg *config.Config, problem func(unit string) string) (found con
 // listenFor is how long haldir check --director listens for other virtual routers. Their usual interval is a second.
 const listenFor = 3 * time.Second
 
-// warnSegment listens for VRRP adverts. It warns if unrelated virtual routers use a router_id of this node, or if its
-// firewall drops what the directors send one another.
+// warnSegment listens for VRRP adverts. It warns if unrelated virtual routers use a router_id of this node, or if this
+// node's firewall drops packets between the directors.
 func warnSegment(ctx context.Context, cfg *config.Config) config.Diagnostics {
 	in := doctor.Input{Config: &config.Config{VRRP: cfg.VRRP}, Host: facts.Read(ctx, facts.Wants{})}
 	look := facts.Look{For: listenFor, Packets: doctor.Look(in).Packets}
@@ -122,7 +122,7 @@ func warnSegment(ctx context.Context, cfg *config.Config) config.Diagnostics {
 	return found
 }
 
-// usedRouterIDs returns a warning for each virtual router whose router_id an unrelated virtual router uses,
+// usedRouterIDs returns a warning for each virtual router whose router_id is also used by an unrelated virtual router
 // with different addresses.
 func usedRouterIDs(cfg *config.Config, heard []facts.Advert) (found config.Diagnostics) {
 	for _, v := range cfg.VRRP {
@@ -143,8 +143,8 @@ func usedRouterIDs(cfg *config.Config, heard []facts.Advert) (found config.Diagn
 	return found
 }
 
-// freeRouterID returns a router_id that neither the configuration nor the network uses: the last number of the first
-// address if possible, because virtual addresses are unique.
+// freeRouterID returns a router_id that neither the configuration nor the network uses. It prefers the last byte of the
+// first virtual address, because virtual addresses are unique.
 func freeRouterID(cfg *config.Config, v config.VRRP, heard []facts.Advert) uint8 {
 	id := max(1, v.VIPs()[0].AsSlice()[v.VIPs()[0].BitLen()/8-1])
 	for range 255 {

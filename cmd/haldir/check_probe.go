@@ -39,14 +39,14 @@ func (s *settings) probe(ctx context.Context, cfg *config.Config) ([]desired.Can
 	return desired.Preview(cfg, probes, health), err
 }
 
-// progressEvery is the time between two lines about the progress if the output is not a terminal.
+// progressEvery is the time between two progress lines if the output is not a terminal.
 const progressEvery = 2 * time.Second
 
 // tally shows how many checks are done.
 type tally struct {
 	to                io.Writer
 	all, done, failed int
-	printed           time.Time // the last line
+	printed           time.Time // when the last line was printed
 }
 
 func (t *tally) add(failed bool, now time.Time) {

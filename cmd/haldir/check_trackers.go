@@ -22,19 +22,20 @@ import (
 
 // failedTracker is a tracker that fails on this host now.
 type failedTracker struct {
-	router string // the block that has it
+	router string // the vrrp block that contains the tracker
 	name   string
 	text   string // why it fails, and what to write or to change
-	// required is true if the tracker has no weight. Then any node on which it is up takes over,
+	// required is true if the tracker has no weight. Then any node on which the tracker is up takes over,
 	// whatever the priorities are.
 	required bool
 }
 
-// trialBound is how long the trial of a tracker takes at most.
+// trialBound limits how long the trial of a tracker may take.
 const trialBound = 2 * time.Second
 
-// tryTrackers checks trackers of this node once, and returns those that fail. So an operator notices a
-// misconfigured tracker before it changes a priority. Interfaces and services have no check.
+// tryTrackers checks trackers of this node once, and returns those that fail. This lets an operator notice a
+// misconfigured tracker before the tracker changes a priority. Trackers of interfaces and services are skipped, because
+// they have no check.
 func tryTrackers(ctx context.Context, cfg *config.Config, wanted func(config.Tracker) bool, servers []facts.Server) []failedTracker {
 	type use struct {
 		router string
@@ -82,7 +83,7 @@ func describeFailure(t config.Tracker, r healthcheck.Result, servers []facts.Ser
 	return text + ifSet(": %s", remedy)
 }
 
-// explainFailure returns why a tracker failed, as far as the servers of this host show it, and the remedy.
+// explainFailure returns why a tracker failed, and the remedy. It looks for clues in the list of servers on this host.
 func explainFailure(t config.Tracker, r healthcheck.Result, servers []facts.Server) (reason, remedy string) {
 	reason = listed(string(r.Reason), r.Detail)
 	switch {
@@ -109,8 +110,8 @@ func explainFailure(t config.Tracker, r healthcheck.Result, servers []facts.Serv
 	return reason, remedy
 }
 
-// findServer looks for the server that a refused check was meant for: one that listens at the same port of another
-// address, or else well-known servers at other ports.
+// findServer looks for the server that a refused check was meant for. It prefers a server that listens on the same port
+// at another address. Otherwise it names well-known servers on other ports.
 func findServer(t config.Tracker, servers []facts.Server) (where, how string) {
 	port := t.Check.Port
 	var elsewhere []string
@@ -142,8 +143,8 @@ var usualServers = map[string]bool{
 	"redis-server": true, "valkey-server": true, "mongod": true, "vault": true,
 }
 
-// proposeTrackers returns a warning for each virtual router with a server on this host that neither a tracker
-// nor a service checks. Without a check, the addresses stay on a node whose server does not answer.
+// proposeTrackers returns a warning for each virtual router whose server on this host is checked by neither a tracker
+// nor a service. Without a check, the addresses stay on a node whose server does not answer.
 func proposeTrackers(cfg *config.Config, servers []facts.Server) (found config.Diagnostics) {
 	for _, v := range cfg.VRRP {
 		if v.Priority == 0 || cfg.KnowsServers(v) {
@@ -182,8 +183,8 @@ func proposeTrackers(cfg *config.Config, servers []facts.Server) (found config.D
 
 var loopback = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 
-// checkTrackers returns warnings about the trackers of this host if it is a director. Programs of the user run only on
-// request.
+// checkTrackers returns warnings about the trackers if this host is a director. Trackers that run a user's program are
+// tried only if withPrograms is set.
 func (s *settings) checkTrackers(ctx context.Context, cfg *config.Config, withPrograms bool) (warnings config.Diagnostics) {
 	runsHere := func(v config.VRRP) bool {
 		_, err := net.InterfaceByName(v.Interface)
@@ -202,8 +203,8 @@ func (s *settings) checkTrackers(ctx context.Context, cfg *config.Config, withPr
 	return append(warnings, proposeTrackers(cfg, servers)...)
 }
 
-// tryNewTrackers tries the trackers of the daemon's file that are new or have changed, before a reload. If the file is
-// invalid, the daemon reports that. It also returns the warnings about the file.
+// tryNewTrackers tries the new and changed trackers in the daemon's configuration file before a reload. It also returns
+// the warnings about the file. If the file is invalid, it returns nothing, because the daemon reports the errors.
 func (s *settings) tryNewTrackers(ctx context.Context) (trackers []string, warnings config.Diagnostics) {
 	status, err := s.client().Status(ctx)
 	if err != nil {

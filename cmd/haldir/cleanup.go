@@ -73,7 +73,7 @@ func (s *settings) cleanup(ctx context.Context) error {
 	return s.cleanHost(ctx, log)
 }
 
-// cleanHost removes what a director that has died left on the host.
+// cleanHost removes the leftovers of a dead director from the host.
 func (s *settings) cleanHost(ctx context.Context, log *slog.Logger) error {
 	host := apply.NewKernel(s.runDir, log)
 	defer host.Close()

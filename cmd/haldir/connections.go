@@ -47,7 +47,7 @@ with a name needs the running daemon.`,
 // connectionFilter selects connections. The zero value selects all.
 type connectionFilter struct {
 	virtual map[netip.AddrPort]bool // nil matches any
-	real    netip.AddrPort          // port 0 matches any port, the zero value any server
+	real    netip.AddrPort          // port 0 matches any port; the zero value matches any server
 	client  netip.Prefix            // the zero value matches any
 }
 
@@ -63,7 +63,7 @@ func (f *connectionFilter) parse(real, client string) (err error) {
 	return nil
 }
 
-// resolveService sets the listeners to select. It asks the daemon for those of a service name.
+// resolveService sets the listeners to select. If the service is given by name, it asks the daemon for the listeners.
 func (s *settings) resolveService(ctx context.Context, service string, f *connectionFilter) error {
 	if service == "" {
 		return nil
@@ -117,7 +117,7 @@ func lineOf(c ipvsctl.Connection) connectionLine {
 	}
 }
 
-// connectionReader calls a function for each connection until that returns false.
+// connectionReader calls a function for each connection until the function returns false.
 type connectionReader func(context.Context, func(ipvsctl.Connection) bool) error
 
 // printConnections prints the selected connections as a table, or as JSON with one entry per line. It

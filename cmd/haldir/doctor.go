@@ -73,8 +73,8 @@ func (s *settings) doctor(cmd *cobra.Command, probe bool) error {
 	return s.print(e, renderExamination(e, s.paint()), !faulty)
 }
 
-// readHost reads everything that the doctor examines. This includes the routes to the real servers, and
-// to the addresses waysTo.
+// readHost reads everything that the doctor examines. This includes the routes to the real servers and to the addresses
+// in waysTo.
 func (s *settings) readHost(ctx context.Context, required bool, waysTo ...netip.Addr) (doctor.Input, []facts.Unknown, error) {
 	cfg, err := s.load()
 	in, unknown := doctor.Input{Config: cfg}, []facts.Unknown{}

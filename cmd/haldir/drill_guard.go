@@ -71,8 +71,8 @@ Nothing happens if there is no such fault. haldir does the same whenever it star
 	}, s.addSocket, s.addStateDir)
 }
 
-// recoverDrill starts a process that ends the fault of a killed drill. This process cannot end it,
-// because that may require the director, which has not started yet.
+// recoverDrill starts a process that ends the fault of a killed drill. The current process cannot end the fault itself,
+// because that might require the director, which has not started yet.
 func (s *settings) recoverDrill() error {
 	left, err := history.Underway(s.runDir)
 	if err != nil || left == nil || !left.Abandoned {
@@ -119,7 +119,7 @@ func (s *settings) awaitProbe(ctx context.Context, status control.Status, bounde
 		return nil, errors.Join(err, listener.Close())
 	}
 	sending, _ := lists.Find(status.Routers, func(r control.RouterStatus) bool { return r.Source != "" })
-	runDir := "" // the probe needs it on the other director, to ask the daemon which addresses it may take over
+	runDir := "" // a probe on the other director needs this to ask its daemon which addresses that node might take over
 	if s.runDir != defaultRunDir {
 		runDir = " --run-dir " + s.runDir
 	}
@@ -137,7 +137,7 @@ func (s *settings) awaitProbe(ctx context.Context, status control.Status, bounde
 	return door, nil
 }
 
-// drillKey returns the key of this node's drills. The first drill creates it, and it never changes, so
+// drillKey returns the key of this node's drills. The first drill creates the key. It never changes, so
 // that a probe can wait for unattended drills.
 func (s *settings) drillKey() (probe.Key, error) {
 	path := filepath.Join(s.stateDir, "drill.key")

@@ -97,8 +97,8 @@ func drillTimers(cfg *config.Config, elections []simulate.Outcome) drill.Timers 
 	return timers
 }
 
-// probeOptions returns the requests of the probe, to the given targets or to the services of the
-// configuration, and lists the services that it cannot test.
+// probeOptions returns the requests that the probe sends: to the targets of --ask, or else to the configured services.
+// The result untested lists the services that the probe cannot test.
 func probeOptions(cfg *config.Config, flags drillFlags) (o probe.Options, untested []string, err error) {
 	for _, text := range flags.ask {
 		target, err := probeFlags{target: probe.Target{Rate: max(1, flags.rate/len(flags.ask)), Lasting: flags.lasting}}.service(text)

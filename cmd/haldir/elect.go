@@ -11,9 +11,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/simulate"
 )
 
-// elect simulates the elections of all nodes. It adds an error to the known faults of the configuration for
-// each election that ends without a master or with two. If the result depends on the files of other nodes, it
-// returns a doubt instead of an error.
+// elect simulates the elections of all nodes. The result wrong lists the known faults of the configuration, and an
+// error for each election that ends with no master or with two. If the outcome of such an election depends on the files
+// of other nodes, the error goes into the result doubts instead.
 func elect(cfg *config.Config) (outcomes []simulate.Outcome, wrong, doubts config.Diagnostics) {
 	var own []netip.Addr
 	if addresses, err := config.HostAddresses(); err == nil && cfg.Directs() {
@@ -32,8 +32,8 @@ func elect(cfg *config.Config) (outcomes []simulate.Outcome, wrong, doubts confi
 	return outcomes, wrong, doubts
 }
 
-// worsened returns the errors of a new configuration that the running one does not have:
-// its faults, and elections that end without a master, or with two.
+// worsened returns the errors of a new configuration that the running one does not have. Errors are faults of the
+// configuration, and elections that end with no master or with two.
 func worsened(before, next *config.Config) config.Diagnostics {
 	wrong, known := slices.Clone(next.Faults), before.Faults
 	if !reflect.DeepEqual(before.VRRP, next.VRRP) || !reflect.DeepEqual(before.SyncGroups, next.SyncGroups) {

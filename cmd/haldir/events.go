@@ -73,7 +73,8 @@ func (s *settings) events(ctx context.Context, request control.EventsRequest) er
 	return cmp.Or(err, s.printEvents(result.Events))
 }
 
-// storedEvents prints the events on disk. The error silent says why the daemon did not answer.
+// storedEvents prints the events on disk. The parameter silent is the error that explains why the daemon did not
+// answer.
 func (s *settings) storedEvents(since time.Time, silent error) error {
 	events, err := journal.Read(journal.Path(s.stateDir))
 	if len(events) == 0 {
@@ -112,8 +113,8 @@ func (s *settings) follow(ctx context.Context, request control.EventsRequest) er
 	}
 }
 
-// printEvents prints the events in the order of their times. The journal has them in the order of
-// writing, and a notification is written when it has ended.
+// printEvents prints the events sorted by time. The journal's own order can differ, because a notification is written
+// only when it has ended.
 func (s *settings) printEvents(events []journal.Event) error {
 	byTime := slices.SortedStableFunc(slices.Values(events), func(a, b journal.Event) int { return a.At.Compare(b.At) })
 	for _, e := range byTime {

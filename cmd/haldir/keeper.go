@@ -123,8 +123,8 @@ type serverStatus struct {
 	Services []string  `json:"services"`
 	// Connections counts the connections to TCP services. It is null if they could not be counted.
 	Connections *int `json:"connections"`
-	// Running is whether a keeper runs, and null if that is unknown. Keeper is its last record, and null if
-	// there never was a keeper.
+	// Running reports whether a keeper runs; it is null if that is unknown. Keeper holds the keeper's last record; it
+	// is null if there never was a keeper.
 	Running  *bool                `json:"running"`
 	Keeper   *realserver.Record   `json:"keeper"`
 	Findings []realserver.Finding `json:"findings"`

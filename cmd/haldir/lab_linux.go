@@ -39,12 +39,12 @@ func labRunsHere(ctx context.Context, spec lab.Spec) bool {
 
 // guestLab is a lab in a guest kernel.
 type guestLab struct {
-	args     []string // of this program in the guest
+	args     []string // the arguments for this program in the guest
 	files    guest.Files
 	progress guest.Progress
-	report   io.Writer       // gets the file labReport of the guest; may be nil
-	begin    <-chan struct{} // starts it; nil means at once
-	started  bool            // set by run
+	report   io.Writer       // receives the content of the guest's file labReport; may be nil
+	begin    <-chan struct{} // closed to start the lab; if nil, the lab starts at once
+	started  bool            // set by the method run
 }
 
 func (l *guestLab) run(ctx context.Context) error {
@@ -65,7 +65,7 @@ func (l *guestLab) run(ctx context.Context) error {
 		Stdout: out, Stderr: errOut, Progress: l.progress, Timeout: labBound,
 		OnStart: func(step guest.Step) {
 			l.started = true
-			if step.Name == labReport { // a failed demonstration writes none
+			if step.Name == labReport { // a failed demonstration writes no report
 				out.Writer, errOut.Writer = l.report, io.Discard
 			}
 		},
@@ -81,13 +81,14 @@ func (l *guestLab) run(ctx context.Context) error {
 	return nil
 }
 
-// labFile is the description of the lab in the guest, and labReport its report.
+// labFile and labReport are paths in the guest: the description of the lab, and the report that the lab writes.
 const (
 	labFile   = "/lab.toml"
 	labReport = "/lab.json"
 )
 
-// labArguments returns the arguments of this command with the file name of the guest.
+// labArguments returns the arguments of this command, with the name of the lab's file replaced by its path in the
+// guest.
 func labArguments(file string) []string {
 	args := slices.Clone(os.Args[1:])
 	for i, arg := range args {

@@ -68,7 +68,7 @@ With --forward, show only that mode.`,
 	return cmd
 }
 
-// writeDemo writes the reports as a web page, or in a guest as JSON for the host.
+// writeDemo writes the reports as a web page. In a guest it writes them as JSON, for the host to read.
 func (s *settings) writeDemo(file string, reports []report.Report) error {
 	var out bytes.Buffer
 	if _, inside := guest.Inside(); inside {
@@ -87,8 +87,8 @@ func (s *settings) writeDemo(file string, reports []report.Report) error {
 	return nil
 }
 
-// labDemo shows the parts in order, and returns their reports. If the last one needs a guest, that boots during the
-// others.
+// labDemo shows the parts in order, and returns their reports. If the last part needs a guest, the guest boots while
+// the earlier parts run.
 func (s *settings) labDemo(ctx context.Context, parts []lab.Spec, reported bool) (reports []report.Report, err error) {
 	ctx, stop := interruptible(ctx)
 	defer stop()
@@ -137,13 +137,13 @@ func (s *settings) labDemo(ctx context.Context, parts []lab.Spec, reported bool)
 type guestDemo struct {
 	lab     guestLab
 	begin   chan struct{} // closed to start a demonstration in the background
-	shown   atomic.Bool   // its progress is shown
+	shown   atomic.Bool   // true once the guest's progress is to be printed
 	running errgroup.Group
 	report  bytes.Buffer
 }
 
-// bootDemo boots the guest of a demonstration. With background, the guest boots while another demonstration is
-// shown, and starts its own when show is called.
+// bootDemo boots the guest of a demonstration. If background is set, the guest boots while another demonstration is
+// shown, and starts its own demonstration when the method show is called.
 func bootDemo(ctx context.Context, spec lab.Spec, reported, background bool) *guestDemo {
 	d := &guestDemo{begin: make(chan struct{})}
 	d.lab = guestLab{

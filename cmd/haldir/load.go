@@ -23,8 +23,8 @@ func (s *settings) lenientOptions() config.Options {
 	return options
 }
 
-// options returns the options for reading a configuration. On a director, the node has to be named in it
-// and its interfaces have to exist.
+// options returns the options for reading a configuration. If director is set, the configuration must name this node,
+// and the configured interfaces must exist.
 func (s *settings) options(director bool) config.Options {
 	options := config.Options{Node: s.node, Addresses: ownAddresses, Program: script.SafeCommand, Runnable: script.Runnable, KernelName: netif.KernelName}
 	if director {
@@ -33,9 +33,10 @@ func (s *settings) options(director bool) config.Options {
 	return options
 }
 
-// directorOptions returns the options of a director that starts (before is nil) or reloads. The director
-// waits for missing interfaces. But if a reload names a missing interface for the first time, that is an
-// error. It is probably a typo, which would stop a virtual router that works on its present interface.
+// directorOptions returns the options for a director that starts or reloads. The parameter before is the running
+// configuration, or nil at the start. The director waits for missing interfaces. But if a reload names a missing
+// interface for the first time, that is an error. The name is probably a typo, which would stop a virtual router that
+// works on its present interface.
 func (s *settings) directorOptions(before *config.Config) config.Options {
 	options := s.options(true)
 	options.Begins = before == nil
@@ -43,8 +44,8 @@ func (s *settings) directorOptions(before *config.Config) config.Options {
 	return options
 }
 
-// ownAddresses lists the addresses that templates can use: those of this host, except for the ones that
-// haldir added, which are temporary.
+// ownAddresses lists the addresses that templates can use: all addresses of this host, except for the temporary ones
+// that haldir added.
 func ownAddresses() ([]config.HostAddress, error) {
 	all, err := config.HostAddresses()
 	if err != nil {

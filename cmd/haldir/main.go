@@ -1,6 +1,5 @@
-// Command haldir turns two Linux machines into one highly available load balancer: VRRP, virtual
-// addresses, IPVS and health checks on the directors, loopback addresses and ARP settings on the real
-// servers.
+// Command haldir turns two Linux machines into one highly available load balancer. On the directors it manages VRRP,
+// virtual addresses, IPVS and health checks. On the real servers it manages loopback addresses and ARP settings.
 //
 // This package parses flags and connects the other packages. Only this package exits the process.
 package main
@@ -109,8 +108,8 @@ func interruptible(ctx context.Context) (context.Context, context.CancelFunc) {
 	return signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 }
 
-// prefixed adds the name of the program to an error. Errors in a configuration follow their count, because a log is read
-// from its end.
+// prefixed adds the name of the program to an error. For errors in a configuration, their count comes first and the
+// errors last, because a log is read from its end.
 func prefixed(err error) error {
 	if wrong, ok := errors.AsType[config.Diagnostics](err); ok {
 		return fmt.Errorf("haldir: %s in the configuration:\n%w", count(len(wrong), "error"), err)
@@ -126,7 +125,7 @@ type settings struct {
 	stateDir  string
 	socket    string
 	json      bool
-	as        string // the part of the configuration that the file candidate will be, or empty
+	as        string // with --as: the part of the configuration that the candidate file will become; else empty
 	candidate string
 	director  bool // check the configuration as a director would
 	stdout    io.Writer

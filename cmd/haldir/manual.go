@@ -49,7 +49,7 @@ func writeManual(folder, reference, readme string) error {
 	)
 }
 
-// Links to other pages of the documentation. The text of a pathLink is the path.
+// Links to other pages of the documentation. pathLink matches links whose text is the path itself.
 var (
 	pathLink = regexp.MustCompile(`\[(docs/[a-z-]*\.md)\]\([^)]*\)`)
 	link     = regexp.MustCompile(`\[([^]]*)\]\((docs/[a-z-]*\.md)[^)]*\)`)

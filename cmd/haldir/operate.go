@@ -126,7 +126,7 @@ func (s *settings) maintenance(ctx context.Context, request control.MaintenanceR
 	return nil
 }
 
-// requestError ends a command whose request failed: with status 2 if the request was invalid.
+// requestError ends a command whose request failed. The exit status is 2 if the request was invalid.
 func requestError(err error) error {
 	if errors.Is(err, control.ErrInvalid) {
 		return usage(err)
@@ -134,7 +134,7 @@ func requestError(err error) error {
 	return explainNotRunning(err)
 }
 
-// explainNotRunning adds how to find out why no daemon runs, if that is the error.
+// explainNotRunning adds a remedy to the error that no daemon is running. It returns other errors unchanged.
 func explainNotRunning(err error) error {
 	if !errors.Is(err, control.ErrNotRunning) {
 		return err

@@ -39,7 +39,7 @@ use `+"`haldir drain`"+`. The server stays disabled across restarts and reloads,
 }
 
 // newOrder completes a command whose name is the action of an order, and whose first arguments are SERVICE and REAL.
-// send gets the other arguments.
+// The callback send gets the remaining arguments.
 func (s *settings) newOrder(cmd *cobra.Command, send func(context.Context, control.Order, []string) error) *cobra.Command {
 	order := control.Order{Action: cmd.Name()}
 	cmd.Flags().StringVar(&order.Reason, "reason", "", "reason to show in haldir status")
@@ -99,12 +99,13 @@ func describeServer(server control.Server) string {
 	return text + describeOthers(server.Others)
 }
 
-// describeOthers lists the other directors for which the order holds too.
+// describeOthers lists the other directors to which the order also applies.
 func describeOthers(all []control.Partnership) string {
 	return listOthers(all, "also on", "will follow when it can be reached")
 }
 
-// listOthers returns a clause about each of the other directors: done if it has followed, and later if it has not.
+// listOthers returns a clause about each of the other directors. It uses the text in done for a director that has
+// followed, and the text in later for one that has not.
 func listOthers(all []control.Partnership, done, later string) (text string) {
 	for _, o := range all {
 		if o.Problem == "" {
@@ -191,7 +192,7 @@ func (s *settings) drained(server control.Server, d control.Override) error {
 	return s.print(server, fmt.Sprintf("%s %s: %s%s\n", server.Service, server.Real, how, describeOthers(server.Others)), d.Left == 0)
 }
 
-// describeDrain returns the progress line of a drain. most is the largest number of connections so far.
+// describeDrain returns the progress line of a drain. The parameter most is the largest number of connections so far.
 func describeDrain(server control.Server, d control.Override, most uint32) string {
 	const width = 20
 	now := server.Active + server.Inactive

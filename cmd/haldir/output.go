@@ -30,7 +30,8 @@ func (s *settings) print(v any, text string, well bool) (err error) {
 	return cmp.Or(err, outcome(well))
 }
 
-// printResult is like print for the result of a request. If that is not done, the reason follows the text as an error.
+// printResult is like print for the result of a request. If the request was not completed, it prints the text and then
+// returns the reason as an error.
 func (s *settings) printResult(v any, text string, done bool, reason string) error {
 	err := s.print(v, text, done)
 	if done || s.json {
@@ -96,7 +97,7 @@ func newLogger(w io.Writer, process string) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, options)).With("process", process)
 }
 
-// tellSystemd reports the state of this service. It does nothing if systemd did not start it.
+// tellSystemd reports the state of this service. It does nothing if systemd did not start the service.
 func tellSystemd(log *slog.Logger, state string) {
 	if _, err := daemon.SdNotify(false, state); err != nil {
 		log.Warn("cannot notify systemd", "error", err)

@@ -118,7 +118,7 @@ func (s *settings) realserverRemove(ctx context.Context) error {
 	return s.realserverRunner().Remove(ctx)
 }
 
-// realserverLock is the file in the run directory that a command locks while it changes or keeps the
+// realserverLock is the file in the run directory that a command locks while it changes or maintains the setup of the
 // real server.
 const realserverLock = "realserver.lock"
 

@@ -143,7 +143,7 @@ func (s *settings) reload(ctx context.Context, request control.ReconfigureReques
 		control.ReloadResult
 		// Trackers describes new trackers that fail on this host now.
 		Trackers []string `json:"trackers,omitempty"`
-		// Warnings are about the file, as in haldir check.
+		// Warnings lists the warnings about the file, as in haldir check.
 		Warnings config.Diagnostics `json:"warnings,omitempty"`
 	}
 	var err error

@@ -135,8 +135,9 @@ func newDirector(s *settings) *cobra.Command {
 	return withFlags(cmd, s.addConfig, s.addRunDir, s.addStateDir)
 }
 
-// loadForDirector reads the configuration of a director that starts (before is nil) or reloads, and logs the warnings.
-// If there are files, it uses them instead of those on the disk.
+// loadForDirector reads the configuration of a director that starts or reloads, and logs the warnings. The parameter
+// before is the running configuration, or nil at the start. If the parameter files is not nil, its texts are used
+// instead of the files on disk.
 func (s *settings) loadForDirector(before *config.Config, files []config.Text, log *slog.Logger) (c *config.Config, err error) {
 	if files == nil {
 		c, err = config.Load(s.config, s.directorOptions(before))
@@ -158,7 +159,8 @@ func (s *settings) loadForDirector(before *config.Config, files []config.Text, l
 	return c, nil
 }
 
-// unitDir returns systemd's folder for settings until the next reboot, or an empty string if systemd did not start haldir.
+// unitDir returns systemd's folder for settings that last until the next reboot, or an empty string if systemd did not
+// start haldir.
 func unitDir() string {
 	if os.Getenv("NOTIFY_SOCKET") == "" {
 		return ""
@@ -176,5 +178,5 @@ func (s *settings) readAdvertKeys() ([]secret.Key, error) {
 	return keys, err
 }
 
-// configFolder returns the folder of the configuration, which also has the keys of the pair.
+// configFolder returns the folder of the configuration, which also contains the keys of the pair.
 func (s *settings) configFolder() string { return filepath.Dir(config.Main(s.config)) }

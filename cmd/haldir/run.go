@@ -24,8 +24,8 @@ import (
 // answerBound is how long a running haldir may take to answer at its API socket.
 const answerBound = 5 * time.Second
 
-// If haldir starts within justBooted after the host has booted, the links of the host may have come up
-// a moment ago. The kernel does not report when they did.
+// justBooted is how long after a boot haldir assumes that the host's links might have only just come up. The kernel
+// does not report when a link came up.
 const justBooted = time.Minute
 
 func newRun(s *settings) *cobra.Command {
@@ -115,7 +115,8 @@ func (s *settings) run(ctx context.Context, uptime time.Duration) error {
 	return err
 }
 
-// makeRunDir creates the run directory if it is missing. undo removes it again, for a node that does not start.
+// makeRunDir creates the run directory if it is missing. If the node then does not start, the returned function undo
+// removes the newly created directory.
 func (s *settings) makeRunDir() (undo func(), err error) {
 	undo = func() {}
 	if _, err := os.Stat(s.runDir); errors.Is(err, fs.ErrNotExist) {
@@ -185,7 +186,7 @@ func (s *settings) checkHost(ctx context.Context, cfg *config.Config) error {
 	return nil
 }
 
-// running is the program of this process, even if its file was moved or replaced.
+// running is a path to the program of this process. It works even if its file was moved or replaced.
 const running = "/proc/self/exe"
 
 // program returns a path to the program that this process runs, even if a different version was installed in its
@@ -199,9 +200,9 @@ func program(installed string) string {
 	return running
 }
 
-// installed returns the path by which this program was started, where the next version will be installed. Call it at
-// the start, before the file can be moved or replaced. The path in /proc/self/exe is not suitable: it changes when
-// the file is moved, and its symbolic links are resolved, but an upgrade may change such a link.
+// installed returns the path by which this program was started. The next version will be installed there. Call
+// installed at the start, before the file can be moved or replaced. The path in /proc/self/exe is not suitable, because
+// it changes when the file is moved. It also has its symbolic links resolved, and an upgrade might change such a link.
 func installed() string {
 	path, err := exec.LookPath(os.Args[0])
 	if err == nil {

@@ -75,7 +75,7 @@ but something is wrong or unknown. 2: no node serves, or too few real servers an
 	return cmd
 }
 
-// view selects what a status shows: every detail of all objects or of the named ones, or else an overview.
+// view selects what a status shows: every detail of all objects, every detail of the named objects, or an overview.
 type view struct {
 	all   bool
 	names []string
@@ -213,8 +213,8 @@ func (s *settings) watch(ctx context.Context, v view) error {
 	return nil
 }
 
-// redraw returns the text with the control sequences that draw it over the previous one without
-// flicker, cut to the height of the terminal. Zero lines means that the output is no terminal.
+// redraw cuts the text to the height of the terminal, and adds the control sequences that draw it over the previous
+// text without flicker. The parameter lines is that height, or 0 if the output is not a terminal.
 func redraw(text string, lines int) string {
 	if lines == 0 {
 		return text
@@ -425,7 +425,7 @@ func renderProcess(b *strings.Builder, c control.ProcessStatus, now time.Time, p
 	b.WriteByte('\n')
 }
 
-// describeChecked returns how long ago the last check ended, and nothing before the first one.
+// describeChecked returns how long ago the last check ended, or an empty string before the first check.
 func describeChecked(ago *control.Milliseconds) string {
 	if ago == nil {
 		return ""

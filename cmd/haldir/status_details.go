@@ -143,7 +143,7 @@ func paintUnit(u control.UnitStatus, r control.RouterStatus, p paint) func(strin
 	return p.middle
 }
 
-// renderMoved shows the addresses that a cloud moves.
+// renderMoved shows the addresses that a cloud provider moves between the nodes.
 func renderMoved(b *strings.Builder, m *control.MovedStatus, now time.Time, p paint) {
 	if m == nil {
 		return

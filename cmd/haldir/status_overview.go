@@ -155,9 +155,9 @@ func directorRow(d control.DirectorStatus, p paint) []cell {
 	return row
 }
 
-// only reduces a status to the objects with the given names. A virtual router with IPv4 and IPv6 addresses
-// has two entries, such as "edge" and "edge/ipv6", and the first name selects both. It also returns the names
-// that match nothing.
+// only filters a status down to the objects with the given names. A virtual router with IPv4 and IPv6 addresses has two
+// entries, such as "edge" and "edge/ipv6", and the first name selects both. The second result lists the names that
+// match nothing.
 func only(s control.Status, names []string) (control.Status, []string) {
 	found := map[string]bool{}
 	wanted := func(name string) bool {
@@ -183,7 +183,8 @@ func describeMaintenance(m control.Maintenance, now time.Time) string {
 	return fmt.Sprintf("for %s, by %s%s%s", age(m.Since, now), m.By, inParentheses(m.Reason), ifSet(", ends in %s", elapsed(now, m.Until)))
 }
 
-// describeDrills describes the running drill. If there is none, it describes the latest one, and when a drill last passed.
+// describeDrills describes the running drill. If none is running, it describes the latest drill and states when a drill
+// last passed.
 func describeDrills(d control.DrillStatus, now time.Time) string {
 	if u := d.Underway; u != nil {
 		return fmt.Sprintf("drill %s by %s, ends in %s", u.Fault, u.By, short(u.Until.Sub(now)))

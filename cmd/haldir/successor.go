@@ -15,8 +15,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/process"
 )
 
-// successorCommand is a hidden command. The running haldir starts the new program with it before an upgrade, to
-// check whether the new program can take over.
+// successorCommand is a hidden command. Before an upgrade, the running haldir starts the new program with this command,
+// to check whether the new program can take over.
 const successorCommand = "internal-successor"
 
 // outputWait is how long to wait for the end of the new program's output after the program has exited. Without this

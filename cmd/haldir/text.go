@@ -11,7 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/plain"
 )
 
-// paint colours text if it is true.
+// paint adds colours to text. The value false leaves text plain.
 type paint bool
 
 func (p paint) with(code, text string) string {
@@ -38,7 +38,7 @@ func (p paint) health(health, text string) string {
 	return p.middle(text)
 }
 
-// ifSet formats an optional part of a text. It returns nothing for the zero value.
+// ifSet formats an optional part of a text. It returns an empty string for the zero value.
 func ifSet[T comparable](format string, value T) string {
 	var zero T
 	if value == zero {
@@ -47,7 +47,7 @@ func ifSet[T comparable](format string, value T) string {
 	return fmt.Sprintf(format, value)
 }
 
-// inParentheses returns the text in parentheses after a space, and nothing for an empty text.
+// inParentheses returns the text in parentheses after a space. An empty text stays empty.
 func inParentheses(text string) string { return ifSet(" (%s)", text) }
 
 // listed joins the notes that are not empty.
@@ -55,7 +55,7 @@ func listed(notes ...string) string {
 	return strings.Join(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), ", ")
 }
 
-// describeFact returns the text for a fact that is true, false, or unknown if it is nil.
+// describeFact returns one of three texts, depending on whether the fact is true, false or nil (unknown).
 func describeFact(fact *bool, yes, no, unknown string) string {
 	switch {
 	case fact == nil:
@@ -95,7 +95,7 @@ func times(n int) string {
 // age returns how long ago a time was.
 func age(then, now time.Time) string { return cmp.Or(elapsed(then, now), "an unknown time") }
 
-// elapsed returns the time between two moments, and nothing if one of them is not set.
+// elapsed returns the time between two moments, or an empty string if one of them is not set.
 func elapsed(from, to time.Time) string {
 	if from.IsZero() || to.IsZero() {
 		return ""

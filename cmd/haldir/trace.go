@@ -105,7 +105,7 @@ func parseTrace(client, target string, f traceFlags) (in trace.Input, err error)
 	return trace.Input{Client: from, Target: to, Protocol: protocol}, err
 }
 
-// lookForOwner looks for the station that has the virtual address, unless it is this host.
+// lookForOwner looks for the station that has the virtual address, unless this host has the address itself.
 func lookForOwner(ctx context.Context, in *trace.Input) []facts.Unknown {
 	for _, a := range in.Host.Has(in.Target.Addr()) {
 		if link, ok := in.Host.Link(a.Interface); ok && !link.Loopback && !link.NoARP {

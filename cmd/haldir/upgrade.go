@@ -44,7 +44,7 @@ type upgradeReport struct {
 	To   string `json:"to"`
 	// Silent is how long no speaker process was running.
 	Silent control.Milliseconds `json:"silent_ms"`
-	// Adopted is how many services and real servers in the IPVS table were kept, as their counters prove.
+	// Adopted counts the services and real servers that stayed in the IPVS table, as their connection counters prove.
 	Adopted int `json:"ipvs_adopted"`
 	// Changed lists what differs from before the upgrade.
 	Changed []string `json:"changed"`
@@ -74,7 +74,7 @@ func compare(before, after control.Status) upgradeReport {
 			continue
 		}
 		is, _ := lists.Find(after.Routers, func(v control.RouterStatus) bool { return v.Name == was.Name })
-		// Only a master has something to lose. A backup may have started again.
+		// Only a master has something to lose. It does not matter if a backup has started again.
 		if is.State != was.State || is.State == vrrp.Master.String() && !is.Since.Equal(was.Since) {
 			r.Changed = append(r.Changed, fmt.Sprintf("%s was %s and is %s (%s)", was.Name, was.State, is.State, is.Reason))
 		}

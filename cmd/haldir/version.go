@@ -25,8 +25,8 @@ func release() string {
 	return releaseOf(versionName, info)
 }
 
-// releaseOf returns the version that the linker set, with the commit if it is known. `go install` of a
-// version does not set it, but records the version of the module.
+// releaseOf returns the version that the linker set, with the commit if it is known. A binary built by `go install` has
+// no version from the linker, so the recorded module version is used instead.
 func releaseOf(linked string, info *debug.BuildInfo) string {
 	for _, s := range info.Settings {
 		if s.Key == "vcs.revision" && len(s.Value) >= 12 {
