@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Agent reads the state of a server from an agent, a program next to the server, by the agent protocol of
-// HAProxy: the agent sends one line of words. The state takes effect at once, without Rise and Fall.
+// Agent reads the state of a server from an agent, a program that runs next to the server. It uses HAProxy's agent
+// protocol, in which the agent sends one line of words. The state takes effect at once, without Rise and Fall.
 //
 //	up, ready            in the pool
 //	75%                  in the pool, with that share of its weight
@@ -17,9 +17,9 @@ import (
 //	down, fail, stopped  not in the pool; a text after "#" is the reason
 //	maint                the same
 //
-// Each line replaces the previous one: a line without drain ends a drain.
+// Each line replaces the previous one: a line without the word "drain" ends a drain.
 type Agent struct {
-	// Send is sent after the connection is established. It may be empty.
+	// Send is the data to send after the connection is established. It may be empty.
 	Send Hex `json:"send_hex,omitempty"`
 }
 
@@ -86,7 +86,7 @@ func judgeAgent(line string) Result {
 	return r
 }
 
-// agentShare parses a percentage. It accepts and ignores HAProxy's limit of connections, and returns false
+// agentShare parses a percentage. It accepts and ignores HAProxy's connection limit (maxconn), and returns false
 // for all other words.
 func agentShare(word string, before Share) (Share, bool) {
 	if limit, found := strings.CutPrefix(strings.ToLower(word), "maxconn:"); found {

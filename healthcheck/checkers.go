@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// kinds has the function that makes the checker of each target type from its options.
+// kinds maps each target type to the function that makes a checker from the target's options.
 var kinds = map[string]func(Options) (Checker, error){
 	"agent":      kind[Agent],
 	"dns":        kind[DNS],
@@ -51,13 +51,13 @@ func kind[S Spec](o Options) (Checker, error) {
 	return spec.checker()
 }
 
-// checkerKey has everything that a Checker depends on.
+// checkerKey holds everything that a Checker depends on.
 type checkerKey struct {
 	kind    string
 	options Options
 }
 
-// checkerCache makes checkers. Targets with the same type and options share one, so that the options of
+// checkerCache makes checkers. Targets with the same type and options share one checker, so that the options of
 // a service are compiled only once, and not for each server.
 type checkerCache map[checkerKey]Checker
 

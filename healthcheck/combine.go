@@ -1,7 +1,7 @@
 package healthcheck
 
-// All combines the verdicts of several checks of one server, all of which must pass. Reason and detail
-// are those of the check that decides.
+// All combines the verdicts of several checks of one server, all of which must pass. Reason and Detail come from the
+// deciding check.
 func All(verdicts []Verdict) Verdict {
 	return combine(verdicts, [3]Status{Down, Unknown, Up})
 }
@@ -11,8 +11,8 @@ func Any(verdicts []Verdict) Verdict {
 	return combine(verdicts, [3]Status{Up, Unknown, Down})
 }
 
-// combine returns a verdict with the first of the statuses in order that occurs. Without verdicts it
-// returns the zero Verdict.
+// combine returns one verdict for all. The parameter order ranks the statuses: the first status that any verdict has
+// wins. Without verdicts, combine returns the zero Verdict.
 func combine(verdicts []Verdict, order [3]Status) Verdict {
 	if len(verdicts) == 1 {
 		return verdicts[0]
@@ -38,8 +38,8 @@ func combine(verdicts []Verdict, order [3]Status) Verdict {
 	return Verdict{}
 }
 
-// include updates the fields that depend on all verdicts: the smallest share of its
-// weight that the server requests, the oldest check, and any warning.
+// include updates the fields that depend on all verdicts: the smallest share of the weight that the server requests,
+// the oldest check, and any warning.
 func (v *Verdict) include(other Verdict) {
 	if other.Share.Asked && (!v.Share.Asked || other.Share.Percent < v.Share.Percent) {
 		v.Share = other.Share

@@ -35,8 +35,8 @@ func dial(ctx context.Context, t Target) (*session, error) {
 	return &session{TCPConn: conn.(*net.TCPConn), reset: t.Reset}, nil
 }
 
-// closing returns the function that prepares a TCP socket for the end of its connection: resetOnClose if the
-// target asks for that, else usual.
+// closing returns the function that prepares a TCP socket for the end of its connection. That is resetOnClose if
+// t.Reset is set, and the parameter usual otherwise.
 func closing(t Target, usual func(socket uintptr) error) func(socket uintptr) error {
 	if t.Reset {
 		return resetOnClose
@@ -56,8 +56,8 @@ func closeWith(ctx context.Context, conn net.Conn) (end func()) {
 	}
 }
 
-// talkResult returns the result for an error on an open connection. awaited is what the check waited for,
-// such as "the banner".
+// talkResult returns the result for an error on an open connection. The parameter awaited names what the check waited
+// for, such as "the banner".
 func talkResult(err error, awaited string) Result {
 	if alert := tlsAlert(err); alert != "" {
 		return failure(ReasonTLS, alert)
@@ -79,7 +79,7 @@ func talkResult(err error, awaited string) Result {
 // errTooLong is the error if a server sends more than readLimit bytes.
 var errTooLong = errors.New("reply too long")
 
-// readUntil reads until enough returns true for everything that was read, and returns that. It fails
+// readUntil reads until the callback enough accepts the data read so far, and returns that data. It fails
 // with errTooLong after readLimit bytes.
 func readUntil(r io.Reader, enough func([]byte) bool) ([]byte, error) {
 	var got []byte
@@ -98,7 +98,7 @@ func readUntil(r io.Reader, enough func([]byte) bool) ([]byte, error) {
 	}
 }
 
-// contains returns a function for readUntil that reports whether the data contains part. It searches
+// contains returns a function for readUntil that reports whether the data contains the byte sequence part. It searches
 // only the new data each time.
 func contains(part []byte) func([]byte) bool {
 	searched := 0
@@ -109,7 +109,7 @@ func contains(part []byte) func([]byte) bool {
 	}
 }
 
-// timedOut reports whether an error of the network is a timeout.
+// timedOut reports whether a network error is a timeout.
 func timedOut(err error) bool {
 	netErr, ok := errors.AsType[net.Error](err)
 	return ok && netErr.Timeout() || errors.Is(err, context.DeadlineExceeded)

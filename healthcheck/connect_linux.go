@@ -15,7 +15,7 @@ type connector struct {
 	poller  *poller
 	idle    map[pool][]int  // sockets for later connections
 	pending map[int]attempt // by socket
-	armed   bool            // the poller will signal ready
+	armed   bool            // the poller will send on its channel ready
 }
 
 // attempt is a connection that is being established.
@@ -24,8 +24,8 @@ type attempt struct {
 	begun time.Time
 }
 
-// connectLimit returns the number of connections that may be pending. Each needs a descriptor, and half
-// of the descriptors of this process are left for other uses.
+// connectLimit returns the number of connections that may be pending. Each one needs a descriptor, so the limit leaves
+// half of this process's descriptors for other uses.
 func connectLimit() int {
 	var limit unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
@@ -61,7 +61,7 @@ func (c *connector) close() {
 	c.poller.close()
 }
 
-// begin starts a check at now. After an error, the check has already ended.
+// begin starts a check at the time now. If it returns an error, the check has already ended.
 func (c *connector) begin(now time.Time, e *entry) error {
 	socket, err := c.connect(e.target)
 	if err != nil {
@@ -110,7 +110,7 @@ func (c *connector) each(f func(e *entry, begun time.Time, r Result)) {
 	})
 }
 
-// wake requests a signal on ready when a pending check has ended.
+// wake asks for a signal on the ready channel as soon as a pending check has ended.
 func (c *connector) wake() {
 	if c != nil && len(c.pending) > 0 && !c.armed {
 		c.armed = true
@@ -118,7 +118,7 @@ func (c *connector) wake() {
 	}
 }
 
-// ready returns the channel that wake refers to.
+// ready returns the channel that delivers the signal requested by wake.
 func (c *connector) ready() <-chan struct{} {
 	if c == nil {
 		return nil
@@ -126,5 +126,5 @@ func (c *connector) ready() <-chan struct{} {
 	return c.poller.ready
 }
 
-// woken must be called after each receive from ready.
+// woken must be called after each receive from the ready channel.
 func (c *connector) woken() { c.armed = false }

@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	// flapHalfLife is the time after which a fall counts half.
+	// flapHalfLife is the time after which a fall (a change from up to down) counts only half as much.
 	flapHalfLife = 5 * time.Minute
 	// flapPatience is the level up to which Rise is not raised: two falls, or three with some minutes
 	// between them.
@@ -22,7 +22,7 @@ type Flaps struct {
 	At    time.Time `json:"at,omitzero"` // the time to which Level refers
 }
 
-// at returns the level at now.
+// at returns the level at the time now.
 func (f Flaps) at(now time.Time) float64 {
 	if f.Level <= 0 {
 		return 0
@@ -30,11 +30,11 @@ func (f Flaps) at(now time.Time) float64 {
 	return f.Level * math.Exp2(-max(0, now.Sub(f.At).Seconds())/flapHalfLife.Seconds())
 }
 
-// Fell returns the record after the target went down at now.
+// Fell returns the record after the target went down at the time now.
 func (f Flaps) Fell(now time.Time) Flaps { return Flaps{Level: f.at(now) + 1, At: now} }
 
-// Rise returns the number of successes after which the target is up again. That is rise, or two, four or
-// eight times as many if the target went down often.
+// Rise returns the number of successes after which the target is up again. Normally that is the parameter rise. If the
+// target went down often, it is two, four or eight times as many.
 func (f Flaps) Rise(now time.Time, rise int) int {
 	over := f.at(now) - flapPatience
 	if over < 0 {

@@ -16,8 +16,8 @@ func (d *Digest) add(v Verdict) {
 	d.Took = append(d.Took, v.Duration.Microseconds())
 }
 
-// Confirm updates verdicts, which are by ID, with the digest. It ignores targets that are missing there,
-// and those with a later check.
+// Confirm applies the digest to verdicts, a map keyed by target ID. It skips targets that the map lacks, and targets
+// whose verdict comes from a later check.
 func (d Digest) Confirm(verdicts map[string]Verdict) {
 	for i, id := range d.IDs {
 		v, found := verdicts[id]

@@ -121,8 +121,8 @@ func isTruncated(message []byte, id uint16) bool {
 	return err == nil && header.ID == id && header.Response && header.Truncated
 }
 
-// afterTruncation repeats the query over TCP (RFC 2181, section 9). A server that does not listen there
-// passes with a warning: it has answered, and the length of its answer does not mean that it is ill.
+// afterTruncation repeats the query over TCP (RFC 2181, section 9). A server that does not listen on TCP passes with a
+// warning, because it has answered, and a long answer does not make it unhealthy.
 func (s DNS) afterTruncation(ctx context.Context, t Target, id uint16, q dnsmessage.Question, query []byte) Result {
 	r := s.queryTCP(ctx, t, id, q, query)
 	switch r.Reason {
@@ -158,7 +158,8 @@ func (s DNS) queryTCP(ctx context.Context, t Target, id uint16, q dnsmessage.Que
 	return failure(ReasonMalformed, "the answer to another question")
 }
 
-// judge compares a message with the expected records. ours is false if it does not answer the question.
+// judge compares a message with the expected records. The result ours is false if the message does not answer the
+// question.
 func (s DNS) judge(message []byte, id uint16, q dnsmessage.Question) (r Result, ours bool) {
 	code, records, err := parseDNS(message, id, q)
 	switch {
@@ -191,7 +192,7 @@ func rcodeName(code dnsmessage.RCode) string {
 // errStray is the error if a message does not answer the question.
 var errStray = errors.New("not an answer to this question")
 
-// parseDNS returns the response code, and the records of the type in question.
+// parseDNS returns the response code, and the records of the requested type.
 func parseDNS(message []byte, id uint16, q dnsmessage.Question) (code dnsmessage.RCode, records []string, err error) {
 	var p dnsmessage.Parser
 	header, err := p.Start(message)

@@ -15,13 +15,13 @@ import (
 	"github.com/haldir-lb/haldir/internal/script"
 )
 
-// Exec runs a program and passes if its exit status is 0. The program has the target's address and port in
-// HALDIR_ADDRESS and HALDIR_PORT, unless the address is unspecified. At the timeout its whole process
-// group is killed.
+// Exec runs a program and passes if its exit status is 0. The program gets the target's address and port in the
+// environment variables HALDIR_ADDRESS and HALDIR_PORT, unless the address is unspecified. At the timeout the program's
+// whole process group is killed.
 type Exec struct {
 	// Command is the absolute path of the program, and its arguments. No shell is involved.
 	Command []string `json:"command,omitempty"`
-	// User is the user that the program runs as. It defaults to nobody.
+	// User is the user that the program runs as. It defaults to "nobody".
 	User string `json:"user,omitempty"`
 	// ExitWeight makes the check pass with an exit status of 2 or more, which sets the server's share of
 	// its weight: 2 means 0 percent, 102 means 100, and 255 means 253. Status 0 passes and leaves the

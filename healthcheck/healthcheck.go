@@ -25,23 +25,23 @@ type Target struct {
 	Options Options `json:"options,omitempty"`
 	// Address is the IPv4 or IPv6 address that the check connects to.
 	Address netip.AddrPort `json:"address"`
-	// Mark is the firewall mark that makes IPVS forward the check's packets to Real, whatever
-	// Address is. Zero means no mark. With a mark, Address is the virtual address, and Real the
-	// server's own address. Not every Type supports it; see MarkedTypes.
+	// Mark is the firewall mark that makes IPVS forward the check's packets to Real, whatever Address is. Zero means no
+	// mark. With a mark, Address is the virtual address, and Real is the server's own address. Not every Type supports
+	// a mark; see MarkedTypes.
 	Mark uint32         `json:"mark,omitempty"`
 	Real netip.AddrPort `json:"real,omitzero"`
 	// Source is the local address or the interface from which the check is sent; if it is empty, the
 	// routes decide. Not every Type supports it; see SourcedTypes.
 	Source string `json:"source,omitempty"`
-	// Reset makes the check end its connections with a reset. That leaves no TIME_WAIT entry, but
-	// many servers log it.
+	// Reset makes the check end its connections with a reset. That leaves no TIME_WAIT entry, but many servers log the
+	// reset.
 	Reset bool `json:"reset,omitempty"`
 	// Every is the time from the start of one check to the start of the next; at
 	// least MinEvery.
 	Every time.Duration `json:"every"`
-	// EveryDoubt replaces Every while recent results contradict the status, EveryDown while the
-	// target is down, and EverySteady after it has been up for ten minutes without a failure. Each is
-	// at least MinEvery, or 0 for Every.
+	// EveryDoubt replaces Every while recent results contradict the status. EveryDown replaces it while the target is
+	// down. EverySteady replaces it after the target has been up for ten minutes without a failure. Each must be at
+	// least MinEvery, or 0 to use Every.
 	EveryDoubt  time.Duration `json:"every_doubt,omitempty"`
 	EveryDown   time.Duration `json:"every_down,omitempty"`
 	EverySteady time.Duration `json:"every_steady,omitempty"`
@@ -101,7 +101,7 @@ const (
 	Down    Status = "down"
 )
 
-// normal returns Unknown for every status but Up and Down, such as that of the zero Verdict.
+// normal returns Unknown for every status other than Up and Down, such as the empty status of the zero Verdict.
 func (s Status) normal() Status {
 	if s == Up || s == Down {
 		return s
@@ -135,7 +135,7 @@ type Verdict struct {
 	Flaps Flaps `json:"flaps,omitzero"`
 }
 
-// Outcome is the result of one check for the status of its target.
+// Outcome is what one check means for the status of its target.
 type Outcome uint8
 
 // The outcomes. Any other value counts as Inconclusive.
@@ -160,7 +160,7 @@ type Result struct {
 	Output string
 	// Warning marks a pass that needs attention.
 	Warning bool
-	// Share is the part of its weight that the server requests. It only counts in a pass.
+	// Share is the part of its weight that the server requests. It counts only if the check passed.
 	Share Share
 	// Decided marks the outcome as a decision of the server itself. It takes effect at once, without
 	// Rise and Fall.
@@ -176,6 +176,6 @@ func cannotCheck(err error) Result {
 	return Result{Outcome: Inconclusive, Reason: ReasonCannot, Detail: shorten(err.Error())}
 }
 
-// Checker makes one check, which starts at now. It returns when ctx ends, which is after the target's
-// timeout at the latest, and closes and stops everything that it used.
+// Checker makes one check, which starts at the time now. It must return when ctx ends, which happens at the target's
+// timeout at the latest. It must also close and stop everything that it used.
 type Checker func(ctx context.Context, now time.Time, t Target) Result

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// historyLimit is the number of records that are kept of a target, and passLimit the number of
-	// passes among them, so that failures are kept for longer.
+	// historyLimit is the number of records that are kept for a target. At most passLimit of them are passes without a
+	// warning, so that failures are kept for longer.
 	historyLimit = 16
 	passLimit    = 4
 	// outputLimit is the number of bytes that a record keeps of a script's output.
@@ -34,7 +34,7 @@ type Record struct {
 	Longest time.Duration `json:"longest"`
 }
 
-// history has the recent records of one target, the newest last.
+// history holds the recent records of one target, the newest last.
 type history []Record
 
 func (h history) add(now time.Time, status Status, r Result, took time.Duration) history {

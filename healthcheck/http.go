@@ -24,7 +24,7 @@ type HTTP struct {
 	Path string `json:"path,omitempty"`
 	// Host is the Host header. It defaults to the target's address and port.
 	Host string `json:"host,omitempty"`
-	// Headers are sent in addition to Host, User-Agent and those of the body.
+	// Headers are sent in addition to Host, User-Agent and the headers that describe the body.
 	Headers map[string]string `json:"headers,omitempty"`
 	Body    string            `json:"body,omitempty"`
 	Expect  HTTPExpect        `json:"expect,omitzero"`
@@ -176,7 +176,8 @@ func (p *httpProbe) exchange(ctx context.Context, conn io.ReadWriter, t Target) 
 // header.
 const bodyFraming = 8
 
-// limitedReader fails with errTooLong after left bytes, and records the error that ended the reading.
+// limitedReader fails with errTooLong once its field left has counted down to zero bytes. It records the error that
+// ended the reading.
 type limitedReader struct {
 	from  io.Reader
 	left  int

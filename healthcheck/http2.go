@@ -22,7 +22,7 @@ func http2Transport(conn net.Conn) *http.Transport {
 	}
 }
 
-// requestHTTP2 makes the only request on a connection. judge returns the result for the response.
+// requestHTTP2 makes the only request on a connection. The callback judge returns the result for the response.
 func requestHTTP2(ctx context.Context, conn net.Conn, request *http.Request, judge func(*http.Response) Result) Result {
 	client, err := http2Transport(conn).NewClientConn(ctx, request.URL.Scheme, request.URL.Host)
 	if err != nil {
@@ -37,7 +37,8 @@ func requestHTTP2(ctx context.Context, conn net.Conn, request *http.Request, jud
 	return judge(response)
 }
 
-// endedBefore is the error of net/http for a connection that ended before the request was sent. It has no type.
+// endedBefore is the error text of net/http for a connection that ended before the request was sent. That error has no
+// type to test for.
 const endedBefore = "http2: client conn could not be established"
 
 // http2Result returns the result for an error of an HTTP/2 request.

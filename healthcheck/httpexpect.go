@@ -15,18 +15,18 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
-// HTTPExpect has the conditions for an HTTP response.
+// HTTPExpect holds the conditions that an HTTP response must meet.
 type HTTPExpect struct {
 	// Status lists the accepted status codes. It defaults to 200 to 299.
 	Status []StatusRange `json:"status,omitempty"`
-	// Body must occur in the first 64 KiB of the body.
+	// Body is a text that must occur in the first 64 KiB of the body.
 	Body string `json:"body,omitempty"`
-	// BodyRegexp must match there. It has the syntax of package regexp.
+	// BodyRegexp must match within the first 64 KiB of the body. It uses the syntax of package regexp.
 	BodyRegexp string `json:"body_regexp,omitempty"`
-	// JSON has the required values of fields in the body, a JSON document of at most 64 KiB. The keys are
-	// paths, such as "checks.0.state", and the values are strings, numbers or booleans.
+	// JSON maps fields of the body to their required values. The body must be a JSON document of at most 64 KiB. The
+	// keys are paths, such as "checks.0.state", and the values are strings, numbers or booleans.
 	JSON map[string]any `json:"json,omitempty"`
-	// Headers has the required headers. An empty value accepts any value.
+	// Headers maps the names of required headers to their values. An empty value accepts any value.
 	Headers map[string]string `json:"headers,omitempty"`
 }
 
@@ -74,8 +74,8 @@ func (r *StatusRange) UnmarshalText(text []byte) error {
 // httpMatcher is a compiled HTTPExpect.
 type httpMatcher struct {
 	HTTPExpect
-	names []string // of Headers, sorted
-	paths []string // of JSON, sorted
+	names []string // the keys of Headers, sorted
+	paths []string // the keys of JSON, sorted
 	body  *regexp.Regexp
 }
 
@@ -151,7 +151,7 @@ func (m *httpMatcher) judge(response *http.Response) Result {
 	return failure(ReasonBody, detail)
 }
 
-// bodyResult returns the result for an error of reading a body.
+// bodyResult returns the result for an error that occurred while reading a body.
 func bodyResult(err error) Result {
 	r := talkResult(err, "the end of the body")
 	if r.Reason == ReasonError {

@@ -28,8 +28,8 @@ func validJSONValue(value any) error {
 	return errors.New("a field can only be compared with a text, a number or a truth value")
 }
 
-// judgeJSON compares the fields of a document with the required values, in the order of paths. It returns
-// false and the result if one differs.
+// judgeJSON compares the fields of a document with the required values, in the order of paths. If a field differs, it
+// returns a failed result and false.
 func judgeJSON(body []byte, paths []string, want map[string]any) (Result, bool) {
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.UseNumber()
@@ -59,7 +59,7 @@ func judgeJSON(body []byte, paths []string, want map[string]any) (Result, bool) 
 	return Result{}, true
 }
 
-// lookUp returns the value at a path of field names and of list indices, which start at 0.
+// lookUp returns the value at a path. The path consists of field names and list indices; indices start at 0.
 func lookUp(document any, path string) (any, bool) {
 	for name := range strings.SplitSeq(path, ".") {
 		switch at := document.(type) {

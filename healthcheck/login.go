@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// loginRefused returns the result if a working database refuses the user of the check. It has a warning,
-// because most servers log that.
+// loginRefused returns the result if a working database refuses the user of the check. The result is a pass with a
+// warning, because most servers log the refusal.
 func loginRefused(detail string) Result {
 	return Result{Outcome: Pass, Reason: ReasonLogin, Detail: detail, Warning: true}
 }
@@ -18,7 +18,7 @@ type place struct {
 	mark    uint32
 }
 
-// loginDelays records the servers that delay the refusal of a login, by a longer time after each one. They keep
+// loginDelays records the servers that delay the refusal of a login, and delay it longer each time. These servers keep
 // the connection open during the delay, so a login with each check would use up their connections. The checks
 // therefore log in to such a server less and less often, and only connect in between.
 type loginDelays struct {
@@ -36,7 +36,7 @@ const (
 	lastDelay  = 24 * time.Hour
 )
 
-// mustSkip reports whether the check at now must not log in.
+// mustSkip reports whether a check at the time now must skip the login.
 func (d *loginDelays) mustSkip(now time.Time, t Target) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// MySQL logs in to a MySQL or MariaDB server and passes if the server completes the login. If it refuses the
+// MySQL logs in to a MySQL or MariaDB server and passes if the server completes the login. If the server refuses the
 // user, the check passes with a warning.
 type MySQL struct {
 	// User is the name for the login, which has no password. It defaults to "haldir".
@@ -92,7 +92,7 @@ func (l *mysqlLogin) run() Result {
 		if err != nil {
 			return talkResult(err, awaited)
 		}
-		var answer []byte // no password, whatever the method
+		var answer []byte // stays empty: no password is sent, whatever the authentication method
 		switch kind := packet[0]; {
 		case kind == mysqlERR:
 			return mysqlRefusal(packet)
@@ -128,7 +128,7 @@ func (l *mysqlLogin) response() []byte {
 // different meanings in MariaDB and MySQL.
 var mysqlRefusals = []uint16{
 	1044, 1045, 1698, // access denied
-	1129,       // this host is blocked after too many interrupted logins; others are not
+	1129,       // this host is blocked after too many interrupted logins; other hosts are not
 	1130,       // there is no account for this host
 	1203, 1226, // the limits of the user
 	1251, 1524, // the authentication method is missing

@@ -16,7 +16,7 @@ func Once(ctx context.Context, targets []Target, log *slog.Logger, report func(t
 	return NewRunner(nil, log).Once(ctx, targets, report)
 }
 
-// Once is like the function [Once], and also knows the types of Extend. Do not use it together with Run.
+// Once is like the function [Once], but also supports the types added with Extend. Do not use it together with Run.
 func (r *Runner) Once(ctx context.Context, targets []Target, report func(t Target, r Result, took time.Duration)) error {
 	var reporting sync.Mutex
 	var all sync.WaitGroup

@@ -13,12 +13,12 @@ import (
 	"github.com/haldir-lb/haldir/internal/secret"
 )
 
-// Options are the options of a check: a Spec in JSON, as Encode returns it. An empty text is the zero
-// value of the Spec. It is text so that a Target is comparable and can be sent to another process. When
-// it is printed, a mask replaces it, because it may contain a secret.
+// Options are the options of a check: a Spec in JSON, as Encode returns it. An empty text is the zero value of the
+// Spec. Options are text so that a Target is comparable and can be sent to another process. They are printed as a mask,
+// because they might contain a secret.
 type Options string
 
-// String returns a mask. Shown returns more.
+// String returns a mask. Use Shown to get the options that are not secret.
 func (o Options) String() string { return secret.Text(o).String() }
 
 // Format prints the mask for every verb.
@@ -67,7 +67,7 @@ func MayBeSecret(kind, key string) bool {
 	return false
 }
 
-// Spec has the options of one type of check, such as TCP or HTTP. The zero value is valid unless the
+// Spec holds the options of one type of check, such as TCP or HTTP. The zero value is valid unless the
 // documentation of a field says otherwise.
 type Spec interface {
 	// checker returns a Checker with these options, or an error that names the invalid option. Many
@@ -108,7 +108,7 @@ func (o Options) Keys() (map[string]any, error) {
 	return keys, nil
 }
 
-// Decode reads o into spec, for example for a type of Runner.Extend. An unknown option is an error.
+// Decode reads o into spec, for example for a type added with Runner.Extend. An unknown option is an error.
 func (o Options) Decode(spec any) error {
 	if o == "" {
 		return nil
@@ -124,7 +124,7 @@ func (o Options) Decode(spec any) error {
 	return nil
 }
 
-// Hex is a text of bytes that is written in hexadecimal.
+// Hex is a sequence of bytes that is written in hexadecimal.
 type Hex []byte
 
 // MarshalText implements encoding.TextMarshaler.

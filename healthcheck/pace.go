@@ -8,15 +8,15 @@ import (
 )
 
 const (
-	// The first checks of new targets are spread over firstWithin, or over firstEach for each target
-	// if that is longer.
+	// The first checks of new targets are spread over firstWithin, or over firstEach times the number of targets if
+	// that is longer.
 	firstWithin = 250 * time.Millisecond
 	firstEach   = 100 * time.Microsecond
 	// A check is delayed by a random time of up to 1/jitterShare of its interval, so that it does not
 	// synchronise with other periodic events.
 	jitterShare = 20
-	// Checks start together at ticks, because each time that the process wakes up costs as much as
-	// several checks. Ticks are 1/tickShare of the interval apart, but at most longestTick.
+	// Checks start together at ticks, because each wake-up of the process costs as much as several checks. Ticks are
+	// 1/tickShare of the interval apart, but at most longestTick.
 	tickShare   = 40
 	longestTick = 25 * time.Millisecond
 	// steadyAfter is the time without a failure after which a target counts as steady.
@@ -30,15 +30,15 @@ func phase(id string, span time.Duration) time.Duration {
 	return time.Duration(h.Sum64() % uint64(span))
 }
 
-// firstCheck returns the time of the first check of a target that is added at now, one of count
-// targets. It spreads the first checks.
+// firstCheck returns the time of the first check of a target that is added at the time now. The parameter count is the
+// number of targets whose first checks are spread out.
 func firstCheck(now time.Time, t Target, count int) time.Time {
 	return now.Add(phase(t.ID, min(t.Every, max(firstWithin, time.Duration(count)*firstEach))))
 }
 
-// nextCheck returns the time of the next check: the first slot after now, plus jitter, at a tick. A
-// target has one slot in each interval, and its phase determines where. Slots and ticks are computed
-// from base, not from the previous check, so delays and jitter never add up.
+// nextCheck returns the time of the next check: the first slot after the time now, plus jitter, rounded to a tick. A
+// target has one slot in each interval, at the position that its phase determines. Slots and ticks are computed from
+// the time base, not from the previous check, so delays and jitter never add up.
 func nextCheck(base, now time.Time, id string, every time.Duration, random *rand.Rand) time.Time {
 	slot := base.Add(phase(id, every))
 	// If the slot is in the future, it is already the next one.

@@ -12,14 +12,14 @@ import (
 // pemLimit is the largest size of a file with certificates or keys, in bytes.
 const pemLimit = 16 << 20
 
-// pemFiles caches a value that is made from files, and makes it again if one of them has changed.
+// pemFiles caches a value that is made from files, and makes the value again if one of the files has changed.
 type pemFiles[T any] struct {
 	what  string // name of the value, for errors
 	paths []string
 	make  func(texts [][]byte) (T, error)
 
 	mu   sync.Mutex
-	seen []version // the versions of the files for last; guarded by mu
+	seen []version // the versions of the files from which the field last was made; guarded by mu
 	last T         // guarded by mu
 }
 

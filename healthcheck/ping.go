@@ -38,11 +38,11 @@ type pinger struct {
 	six bool
 
 	mu      sync.Mutex             // guards the following fields
-	conn    *icmp.PacketConn       // open while waiting is not empty
+	conn    *icmp.PacketConn       // open while the map waiting has entries
 	waiting map[echo]chan struct{} // the running checks; a value on the channel means that the reply has arrived
 }
 
-// token identifies the reply to a request, because it is returned unchanged.
+// token identifies the reply to a request: the server returns the token unchanged.
 type token [16]byte
 
 // echo is an awaited reply.
@@ -106,8 +106,8 @@ func openPing(six bool) (*icmp.PacketConn, error) {
 		network, fallback, local = "ip6:ipv6-icmp", "udp6", "::"
 	}
 	conn, err := icmp.ListenPacket(network, local)
-	// Without a filter, a raw socket would receive all ICMP packets of the host. If there is no such
-	// filter, the parser drops them.
+	// Without a filter, a raw socket would receive all ICMP packets of the host. If the filter cannot be set, the
+	// parser drops the unwanted packets.
 	switch {
 	case errors.Is(err, os.ErrPermission):
 		return icmp.ListenPacket(fallback, local)

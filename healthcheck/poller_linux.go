@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// poller finds out which of many sockets are ready, with an epoll instance. Waiting takes a goroutine but
-// no thread, because the runtime polls a second epoll instance, the gate, which watches the first. The gate
-// is closed unless a caller waits, so that not every socket wakes the runtime.
+// poller uses an epoll instance to find out which of many sockets are ready. Waiting takes a goroutine but no thread,
+// because the runtime polls a second epoll instance, the gate, which watches the first. The gate passes events on only
+// while a caller waits, so that the runtime does not wake up for every socket.
 type poller struct {
 	fd     int
 	events []unix.EpollEvent
@@ -85,10 +85,11 @@ func (p *poller) close() {
 	_ = unix.Close(p.fd)
 }
 
-// wake requests a value on ready when a socket is ready. Call it again only after that value.
+// wake asks for one value on the channel p.ready as soon as a socket is ready. Do not call wake again until that value
+// has arrived.
 func (p *poller) wake() { p.arm <- struct{}{} }
 
-// add adds a socket, until it is closed. Each change to ready is one event.
+// add watches a socket until the socket is closed. Each time the socket becomes ready, there is one event.
 func (p *poller) add(socket int) error {
 	return unix.EpollCtl(p.fd, unix.EPOLL_CTL_ADD, socket, &unix.EpollEvent{Events: unix.EPOLLOUT | unix.EPOLLET, Fd: int32(socket)})
 }

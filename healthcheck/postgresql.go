@@ -83,7 +83,7 @@ func (s PostgreSQL) start(conn io.ReadWriter) Result {
 }
 
 // postgresError returns the result for an error message. A working server refuses a user with an error of class
-// 28, and an unknown database with 3D000. PgBouncer uses 08P01 for both, which has other meanings too.
+// 28, and an unknown database with 3D000. PgBouncer uses 08P01 for both cases, but that code has other meanings too.
 func postgresError(message []byte) Result {
 	var code, text string
 	for field := range bytes.SplitSeq(message, []byte{0}) {

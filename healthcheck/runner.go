@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// concurrency limits the number of checks with a goroutine that run at the same time, and so
-	// their descriptors and stacks. A target that does not answer holds a place until its timeout.
+	// concurrency limits how many checks run in their own goroutines at the same time. That also limits their
+	// descriptors and stacks. A target that does not answer holds a place until its timeout.
 	concurrency = 1024
 	// connectBatch is the number of connections that are started before the results of earlier ones
 	// are collected.
@@ -30,7 +30,7 @@ type Runner struct {
 	log     *slog.Logger
 	warned  map[string]Reason             // the last reason that was logged, by ID; owned by the loop
 	made    checkerCache                  // owned by the loop
-	prepare func(Target) (Checker, error) // of made, except in tests
+	prepare func(Target) (Checker, error) // made.prepare, unless Extend wraps it or a test replaces it
 	isLight func(Target) bool             // reports whether the connector can check a target
 	local   map[string]bool               // types whose checks only read this host
 	connect *connector                    // owned by the loop; nil until it is needed
@@ -59,7 +59,7 @@ type report struct {
 }
 
 // NewRunner returns a Runner without targets. It calls sink with the verdict of a target after its
-// first check and after each change of its status, and otherwise at most once a second. The call
+// first check and after each change of its status. An unchanged verdict is reported at most once a second. The call
 // comes from the Runner's loop, so sink must not block.
 func NewRunner(sink func(Verdict), log *slog.Logger) *Runner {
 	made := checkerCache{}
@@ -88,8 +88,8 @@ func (r *Runner) Extend(types map[string]func(Options) (Checker, error)) {
 	}
 }
 
-// Local marks types of Extend whose checks only read this host. If such a check does not return in time, it is
-// inconclusive instead of failed. Call it before Run.
+// Local marks types that were added with Extend as local: their checks only read the state of this host. If such a
+// check does not return in time, it is inconclusive instead of failed. Call it before Run.
 func (r *Runner) Local(types ...string) {
 	for _, name := range types {
 		r.local[name] = true
@@ -106,9 +106,9 @@ func (r *Runner) Digest(fn func(Digest)) { r.digests = fn }
 //   - a target with changed timing, thresholds or options keeps its state;
 //   - a target with a changed type or address starts again as unknown.
 //
-// known has verdicts from before a restart, by ID. A target that is new to this Runner starts with its
-// known verdict, which is marked Known until the first result. An invalid target is not checked; its
-// verdict has the reason.
+// The map known holds verdicts from before a restart, by ID. A target that is new to this Runner starts with its known
+// verdict, which is marked Known until the first result. An invalid target is not checked; its verdict states the
+// reason.
 func (r *Runner) Set(targets []Target, known map[string]Verdict) {
 	next := &assignment{targets: slices.Clone(targets), known: maps.Clone(known)}
 	r.mu.Lock()
@@ -121,15 +121,15 @@ func (r *Runner) Set(targets []Target, known map[string]Verdict) {
 	wake.Up(r.wake)
 }
 
-// Snapshot returns the verdicts of all targets of the last Set, sorted by ID. It needs Run, and waits
-// for it until ctx ends.
+// Snapshot returns the verdicts of all targets of the last Set, sorted by ID. It blocks until the loop in Run answers
+// or ctx ends.
 func (r *Runner) Snapshot(ctx context.Context) (verdicts []Verdict, err error) {
 	err = r.query(ctx, func(b *scheduler) { verdicts = b.verdicts() })
 	return verdicts, err
 }
 
-// History returns the recent results of targets, by ID, the newest last. It needs Run, and waits for
-// it until ctx ends.
+// History returns the recent results of targets, by ID, the newest last. It blocks until the loop in Run answers or ctx
+// ends.
 func (r *Runner) History(ctx context.Context, ids []string) (records map[string][]Record, err error) {
 	records = make(map[string][]Record, len(ids))
 	err = r.query(ctx, func(b *scheduler) {
