@@ -67,7 +67,7 @@ func checkForm(addr netip.Addr, legal string) problem {
 	return problem{}
 }
 
-// checkHost is checkForm for the address of a host.
+// checkHost is like checkForm, but also refuses addresses that no host can have.
 func checkHost(addr netip.Addr, legal string) problem {
 	if what := checkForm(addr, legal); what.message != "" || isHost(addr) {
 		return what
@@ -122,7 +122,7 @@ func bracketsAlone(text, legal string) problem {
 	return problem{"only an address with a port needs brackets", legal, strconv.Quote(inner)}
 }
 
-// parseReal reads the address of a real server; port is 0 where none is given.
+// parseReal reads the address of a real server. The port is 0 if the text gives none.
 func parseReal(text string) (netip.AddrPort, problem) {
 	if text == Local {
 		return netip.AddrPortFrom(loopback(false), 0), problem{}
@@ -185,7 +185,8 @@ func parsePeer(text string) (netip.Addr, problem) {
 	return addr, cmp.Or(bracketsAlone(text, peerLegal), problem{"not an address" + reason(err), peerLegal, ""})
 }
 
-// withoutLength returns the address before a slash in quotes, or an empty string if there is none.
+// withoutLength strips the prefix length from text and returns the quoted address. It returns an empty string if the
+// rest is not an address.
 func withoutLength(text string) string {
 	before, _, _ := strings.Cut(text, "/")
 	if _, err := netip.ParseAddr(before); err != nil {
@@ -194,7 +195,7 @@ func withoutLength(text string) string {
 	return strconv.Quote(before)
 }
 
-// reason returns why netip refuses a text, without the text itself.
+// reason extracts the cause from a netip parse error, without the text that was parsed.
 func reason(err error) string {
 	text := err.Error()
 	if i := strings.LastIndex(text, "): "); i >= 0 {

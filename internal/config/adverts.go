@@ -29,7 +29,7 @@ func (b *vrrpBlock) checkAdverts() {
 
 const authenticationWarning = "simple-text authentication does not stop attackers: everyone on the link can read the password"
 
-// refusePeer returns why a peer does not fit the ones before it.
+// refusePeer returns a problem if a peer conflicts with an earlier peer in the list.
 func refusePeer(f listed[netip.Addr], before []listed[netip.Addr]) problem {
 	for _, p := range before {
 		switch {
@@ -54,8 +54,8 @@ func (doc *document) checkPeers(b *vrrpBlock) {
 	}
 }
 
-// checkOwnPeer finds lists of peers in which this node is missing: there is a peer for each director,
-// but none is an address of the router's interface. The other directors drop adverts of this node then.
+// checkOwnPeer finds peer lists that omit this node: there is a peer for each director, but none is an address of the
+// router's interface. The other directors would then drop this node's adverts.
 func (doc *document) checkOwnPeer(b *vrrpBlock) {
 	if len(b.peers) == 0 || b.peersUnread || !doc.names(b) {
 		return

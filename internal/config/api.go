@@ -8,8 +8,8 @@ import (
 
 // API is where the node answers requests.
 type API struct {
-	Socket string // absolute path; empty is haldir.sock in the run directory
-	// Group is the group of this host whose members may use Socket to read, or empty.
+	Socket string // absolute path; empty means haldir.sock in the run directory
+	// Group names a user group whose members get read-only access through Socket. It may be empty.
 	Group string
 	// Listen is where HTTP serves metrics and status. The zero value disables it.
 	Listen netip.AddrPort

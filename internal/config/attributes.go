@@ -10,7 +10,7 @@ import (
 
 const maskLegal = `a mask such as "255.255.255.0", or its length: "/24"`
 
-// parseMask reads the mask that groups the clients of persistence.
+// parseMask reads the mask that groups clients for persistence.
 func parseMask(text string) (uint8, problem) {
 	if length, ok := strings.CutPrefix(text, "/"); ok {
 		n, err := strconv.ParseUint(length, 10, 8)
@@ -33,7 +33,7 @@ func parseMask(text string) (uint8, problem) {
 	}
 }
 
-// checkAttributes checks the keys for the service's entry in the kernel against one another.
+// checkAttributes checks that the keys for the service's kernel entry are consistent with one another.
 func (b *serviceBlock) checkAttributes() {
 	if b.sound("persistence") && b.Persistence == 0 {
 		for _, key := range []string{"persistence_mask", "persistence_prefix", "persistence_engine"} {

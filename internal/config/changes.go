@@ -12,8 +12,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/secret"
 )
 
-// Changes returns the differences between two configurations in the terms of the files, one on each
-// line. Secrets are masked.
+// Changes returns the differences between two configurations, one per line, in the terms that the configuration files
+// use. Secrets are masked.
 func Changes(old, next *Config) []string {
 	var c changes
 	c.keys("node", nodeKeys, old, next)
@@ -229,13 +229,13 @@ func present[T any](block *T) []T {
 // each is short for lists.Map, which most files of this package need.
 func each[T, U any](values []T, of func(T) U) []U { return lists.Map(values, of) }
 
-// blocks is both for blocks with the keys of a section.
+// blocks compares two lists of blocks with the function both. It compares matching blocks by the keys of section s.
 func blocks[T any](c *changes, format string, s *section, old, next []T, name func(*T) string) {
 	both(c, format, old, next, name, func(what string, a, b *T) { c.keys(what, s, a, b) })
 }
 
-// both matches two lists by name, reports elements that are only in one of them, and compares the
-// others. Elements with the same name are matched in order.
+// both matches the elements of two lists by name. It reports elements that are in only one list, and compares the
+// matching pairs. Elements with the same name are matched in order.
 func both[T any](c *changes, format string, old, next []T, name func(*T) string, compare func(what string, a, b *T)) {
 	earlier := make(map[string][]*T)
 	for i := range old {

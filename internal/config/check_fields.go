@@ -9,7 +9,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/lazy"
 )
 
-// bytes reads the string called key, or the bytes of key_hex. Only one of them may be set.
+// bytes reads either the text of a key, such as "send", or the hexadecimal bytes of its variant, such as "send_hex".
+// Only one of the two keys may be set.
 func (t *table) bytes(key string) field[healthcheck.Hex] {
 	const legal = "text; for other bytes use the key that ends in _hex"
 	text := t.text(key, legal)
@@ -34,7 +35,7 @@ func (t *table) bytes(key string) field[healthcheck.Hex] {
 	return f
 }
 
-// words reads a table of strings with any keys. valid checks each entry.
+// words reads a table of strings with arbitrary keys. The function valid checks each entry.
 func (t *table) words(key string, valid func(name, value string) error) map[string]string {
 	c := t.table(key)
 	if c == nil {
@@ -49,7 +50,7 @@ func (t *table) words(key string, valid func(name, value string) error) map[stri
 	return words
 }
 
-// readJSONFields reads the fields that a JSON response must have, by their paths.
+// readJSONFields reads the fields that a JSON response must contain. It maps their paths to the expected values.
 func readJSONFields(t *table, method string) map[string]any {
 	c := t.table("json")
 	if c == nil {
@@ -80,7 +81,7 @@ func readJSONFields(t *table, method string) map[string]any {
 	return fields
 }
 
-// statuses reads a list of HTTP status codes and ranges of them. It returns nil if that is missing or wrong.
+// statuses reads a list of HTTP status codes and ranges of them. It returns nil if the list is missing or wrong.
 func (t *table) statuses(key string) (ranges []healthcheck.StatusRange) {
 	const legal = `codes from 100 to 599 such as 200, ranges of them such as "200-299"`
 	v, ok := t.get(key)

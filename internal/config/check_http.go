@@ -35,7 +35,7 @@ func readHTTP(t *table) healthcheck.HTTP {
 	}
 }
 
-// checkHTTP reports f if spec, which has only its value, is invalid.
+// checkHTTP reports an error at f if spec is invalid. The spec must contain only the value of f.
 func (t *table) checkHTTP(f field[string], spec healthcheck.HTTP, legal string) {
 	if f.good {
 		t.found.accept(f.place, problemOf(healthcheck.Encode(spec).Validate("http"), legal))
@@ -79,8 +79,8 @@ func readHTTPS(t *table) healthcheck.Spec {
 	return healthcheck.HTTPS{HTTP: readHTTP(t), TLS: readTLS(t), HTTP2: t.truth("http2").value}
 }
 
-// problemOf converts an error of package healthcheck, which may be nil. It keeps only the last message, because the
-// place of the finding shows the rest.
+// problemOf converts an error from package healthcheck to a problem; err may be nil. It strips the prefixes that name
+// the key, because the place of the finding already shows the key.
 func problemOf(err error, legal string) problem {
 	if err == nil {
 		return problem{}
@@ -110,8 +110,8 @@ func readTLS(t *table) healthcheck.TLS {
 	return read
 }
 
-// warnCertificate warns if a certificate must contain an address. Only private authorities
-// usually issue such certificates.
+// warnCertificate warns if the check needs a certificate for an IP address. Usually only private
+// authorities issue such certificates.
 func (t *table) warnCertificate(read healthcheck.TLS) {
 	if !t.has("host") && !t.has("sni") && !t.has("ca") && !read.SkipVerify {
 		t.found.warn(t.as(theBlock), problem{

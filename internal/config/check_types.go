@@ -15,12 +15,12 @@ type checkKind struct {
 	name string
 	// keys are the keys of this type, without the common ones.
 	keys []string
-	// portless types do not have the key port.
+	// portless is true if the type does not accept the key "port".
 	portless bool
 	read     func(t *table) healthcheck.Spec
 }
 
-// commonCheckKeys are the keys of every type, but for port.
+// commonCheckKeys are the keys that every type accepts. The key "port" is not one of them.
 func commonCheckKeys() []string {
 	return []string{"type", "every", "every_doubt", "every_down", "every_steady", "timeout", "rise", "fall", "flap_damping"}
 }
@@ -71,7 +71,8 @@ func kindOfCheck(name string) checkKind {
 	return kinds[slices.IndexFunc(kinds, func(k checkKind) bool { return k.name == name })]
 }
 
-// checkHome returns the header of the checks that have a key, or an empty string.
+// checkHome returns the table header, and the check types if they matter, under which a key is legal. It returns an
+// empty string if no check has the key.
 func checkHome(key string) string {
 	if slices.Contains(sharedCheckKeys(), key) {
 		return "[service.check]"
@@ -97,7 +98,7 @@ func (l *loader) readOptions(k checkKind, t *table) healthcheck.Options {
 	return options
 }
 
-// refuse reports f if the type of check does not accept a spec with it.
+// refuse reports an error at f if spec, which holds the value of f, is invalid for this kind of check.
 func (t *table) refuse(f field[string], kind string, spec healthcheck.Spec, message, legal string) {
 	if f.good && healthcheck.Encode(spec).Validate(kind) != nil {
 		t.found.add(f.place, problem{message: message, legal: legal})
@@ -179,7 +180,7 @@ func readSMTP(t *table) healthcheck.Spec {
 	return spec
 }
 
-// readIdentifier reads the key user or database. The checks of databases have the same rules for both.
+// readIdentifier reads the key "user" or "database". Database checks apply the same rules to both keys.
 func readIdentifier(t *table, key string) field[string] {
 	f := t.text(key, "the name of a "+key)
 	if f.good && (f.value == "" || healthcheck.Encode(healthcheck.MySQL{User: f.value}).Validate("mysql") != nil) {
@@ -228,7 +229,7 @@ func canonicalOptions(options healthcheck.Options) map[string]any {
 	if err != nil {
 		panic("reading check options: " + err.Error()) // they were encoded by this package
 	}
-	// This zero value is not the default. Every type with TLS has a min_version.
+	// A zero expiry_warning is not the default, so it must be explicit. min_version identifies the types with TLS.
 	if keys["min_version"] != nil && keys["expiry_warning"] == nil {
 		keys["expiry_warning"] = "0s"
 	}

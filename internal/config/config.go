@@ -2,9 +2,8 @@
 // with their position, fills in defaults, and computes the digest by which directors compare their
 // configurations.
 //
-// The result consists of plain values, except for the options of health checks, which have the form of
-// package healthcheck. Other packages convert them to their own types. This package changes nothing on
-// the host.
+// The result consists of plain values, except for the options of health checks, which use the format of package
+// healthcheck. Other packages convert the values to their own types. This package changes nothing on the host.
 package config
 
 import (
@@ -34,7 +33,7 @@ type Config struct {
 	Files []string
 	// LeftOut is the reason why the files of conf.d were omitted, or empty if they were not.
 	LeftOut string
-	// Texts has the texts of the files, for LoadTexts. HostValues has the values of this host that were used.
+	// Texts holds the contents of the files, for LoadTexts. HostValues holds the host-specific values that were used.
 	Texts      []Text
 	HostValues HostValues
 	// Faults are errors that do not prevent a start. haldir check and a reload refuse them. A node
@@ -42,10 +41,10 @@ type Config struct {
 	Faults Diagnostics
 	// Warnings are legal but probably mistakes.
 	Warnings Diagnostics
-	// Secrets has the values of the placeholders for secrets in files, where these could be read.
+	// Secrets maps placeholders to the secrets that were read from files. It omits secrets that could not be read.
 	Secrets secret.Values
 
-	// These cache their results. They are nil unless Load returned c.
+	// These functions cache their results. They are nil unless the Config came from Load.
 	digest func() string
 	nodes  func() []string
 	heads  []Diagnostic // the position of each [[vrrp]] block
@@ -74,8 +73,8 @@ type VRRP struct {
 	// Group is set by Config.Routers. It is the same for all virtual routers that move together, and
 	// empty for one that moves on its own.
 	Group string
-	// Interface has the adverts and the addresses. It is empty if a template yields no single
-	// interface, which is an error with Options.RequireDirector.
+	// Interface is the interface for the adverts and the addresses. It is empty if a template does not yield exactly
+	// one interface, which is an error with Options.RequireDirector.
 	Interface string
 	// InterfaceTemplate is the template for Interface, or empty.
 	InterfaceTemplate string
@@ -83,12 +82,13 @@ type VRRP struct {
 	RouterID uint8
 	// Version of VRRP: 3, or 2 for peers that support no other.
 	Version uint8
-	// Checksum is the form of checksum in version 3, "rfc5798" or "rfc9568". It is empty with version
-	// 2 and without IPv4 addresses, which have only one form.
+	// Checksum is the form of checksum in version 3, "rfc5798" or "rfc9568". It is empty for version 2 and for a block
+	// with only IPv6 addresses, because there is only one form in those cases.
 	Checksum string
 	// Authentication is the simple-text password of version 2, at most 8 octets, or empty.
 	Authentication Secret
-	// HMAC is whether the router signs its adverts and checks signatures, as a vrrp.HMACMode. Empty means neither.
+	// HMAC is the vrrp.HMACMode, which selects whether the router signs its adverts and checks signatures. If it is
+	// empty, the router does neither.
 	HMAC       string
 	Priorities Priorities
 	// Priority is the priority of this node, 1..255. The address owner has 255. Zero means that this
@@ -100,9 +100,9 @@ type VRRP struct {
 	Preempt      bool
 	PreemptDelay time.Duration  // 0..1h
 	Addresses    []netip.Prefix // of both families, with host bits; may be empty
-	// Attributes has the entries of Addresses that have more than a prefix, such as a label.
+	// Attributes lists the entries of Addresses that have options besides the prefix, such as a label.
 	Attributes []ExtraAddress
-	// Also has more addresses that move with the virtual router but are not in its adverts. Routes and
+	// Also lists further addresses that move with the virtual router but are not in its adverts. Routes and
 	// Rules move with it too.
 	Also   []ExtraAddress
 	Routes []Route
@@ -113,20 +113,19 @@ type VRRP struct {
 	// MinTTL is the lowest TTL accepted from a peer, 1..255. Zero accepts any.
 	MinTTL uint8
 	GARP   GARP
-	// VMAC gives each virtual router the MAC address for its family and VRID of RFC 9568, section
-	// 7.3.
+	// VMAC gives each virtual router the virtual MAC address for its family and VRID (RFC 9568, section 7.3).
 	VMAC bool
 	// WithoutCarrier keeps the virtual routers running while the interface has no carrier.
 	WithoutCarrier bool
 	// ObeyFirewall ignores adverts that the firewall of this host drops.
 	ObeyFirewall bool
-	// Track has the trackers in the order of the file.
+	// Track lists the trackers in the order of the file.
 	Track []Tracker
 	// KeepIfAllDown keeps the addresses on the last master while a tracker without a weight is down on every node.
 	KeepIfAllDown bool
-	// Units are the units of systemd that run only on the master, in the order of their start.
+	// Units lists the systemd units that run only on the master, in the order in which they start.
 	Units []string
-	// Move has the programs that move addresses of a cloud to the master. It may be nil.
+	// Move holds the programs that move cloud addresses to the master. It may be nil.
 	Move *Move
 	// Notify lists the hooks to run on state changes. It may be nil.
 	Notify *Notify
@@ -189,15 +188,15 @@ func (p Priorities) Nodes() []string {
 type Service struct {
 	Name string
 	VRRP string // name of the [[vrrp]] block with the addresses of Listen
-	// Single is the name of the block's only virtual router, if Listen also has addresses of the other family, for
-	// which the block has no virtual router. Otherwise it is empty.
+	// Single is set if the [[vrrp]] block has a virtual router for only one family, but Listen includes addresses of
+	// the other family. It is then the name of that virtual router, and otherwise empty.
 	Single string
 	// Protocol is "tcp", "udp" or "sctp".
 	Protocol string
 	Listen   []netip.AddrPort // of both families, at least one
-	// FWMark is the firewall mark that selects the service in the kernel. Then Marked has the addresses
-	// and ports that get the mark, and Listen has one address of each family, without a port. Zero
-	// means that Listen selects the service.
+	// FWMark is the firewall mark that selects the service in the kernel. If it is set, Marked lists the addresses and
+	// ports that get the mark, and Listen holds one address of each family, without a port. Zero means that Listen
+	// selects the service.
 	FWMark uint32
 	Marked []Range
 	// Scheduler is the name of the scheduler in the kernel, such as "wlc".
@@ -214,7 +213,7 @@ type Service struct {
 	Persistence time.Duration // whole seconds; zero disables it
 	Attributes  Attributes
 	Pool        Pool
-	Checks      []Check // for real servers without their own; may be empty
+	Checks      []Check // for real servers without checks of their own; may be empty
 	// HealthyWhen is "all" or "any": how many of several checks a real server must pass.
 	HealthyWhen string
 	Real        []Real  // at least one
@@ -224,8 +223,8 @@ type Service struct {
 // Attributes are further properties of a service in the kernel.
 type Attributes struct {
 	SchedulerFlags []string // such as "mh-port"; sorted
-	// PersistencePrefix is the prefix length that groups IPv4 clients, 1..32, and PersistencePrefix6
-	// that for IPv6 clients, 1..128. Zero means no groups.
+	// PersistencePrefix is the prefix length that groups IPv4 clients, 1..32, and PersistencePrefix6 is the prefix
+	// length for IPv6 clients, 1..128. Zero means that clients are not grouped.
 	PersistencePrefix, PersistencePrefix6 uint8
 	PersistenceEngine                     string // "sip", or empty for the address of the client
 	OnePacket                             bool   // balances each datagram separately
@@ -254,7 +253,7 @@ type Pool struct {
 	OnFailure string
 	// SlowStart is the time in which a real server that came up reaches its full weight.
 	SlowStart time.Duration
-	// Panic is a share of all weights in percent. If less than that is up, failing servers stay in the
+	// Panic is a percentage of the total weight. If less weight than that is up, failing servers stay in the
 	// pool. Zero disables this.
 	Panic uint8
 	// Drain limits how long connections to a server may continue after an operator or a reload has
@@ -270,18 +269,18 @@ type Real struct {
 	// listener.
 	Redirects bool
 	Weight    uint32 // 0..65535; zero accepts no new connections
-	// Upper is the number of connections at which the server gets no new ones until it has fewer than
-	// Lower. Zero means no limit for Upper, and three quarters of Upper for Lower.
+	// A server that reaches Upper connections gets no new ones until it has fewer than Lower. If Upper is zero, there
+	// is no limit. If Lower is zero, it defaults to three quarters of Upper.
 	Upper, Lower uint32
-	// Checks replace those of the service, unless there are none.
+	// Checks lists the server's own checks. If it is empty, the checks of the service apply.
 	Checks []Check
 }
 
 // Local is the address of the director itself as a real server.
 const Local = "local"
 
-// Local reports whether r is the director itself. Its address is the loopback address in the family of
-// the listener that Service.At got.
+// Local reports whether r is the director itself. The address of such a server is a loopback address, which Service.At
+// adapts to the family of the listener.
 func (r Real) Local() bool { return r.Address.IsLoopback() }
 
 // String returns the address, with the port if there is one, or Local.
@@ -295,7 +294,7 @@ func (r Real) String() string {
 	return netip.AddrPortFrom(r.Address, r.Port).String()
 }
 
-// Nodes returns the names of all nodes that have a priority by name, sorted.
+// Nodes returns the sorted names of all nodes that a priority table lists.
 func (c *Config) Nodes() []string {
 	if c.nodes != nil {
 		return slices.Clone(c.nodes())

@@ -18,11 +18,11 @@ type ConnectionSync struct {
 	Port                         uint16        // UDP
 	TTL                          uint8         // 1..255
 	Refresh                      time.Duration // whole seconds between messages about a connection in use
-	Retries                      uint8         // 0..3 repetitions of a message in between
+	Retries                      uint8         // 0..3 repetitions of a message between two refreshes
 	Queue                        uint32        // messages that may wait to be sent; zero means the kernel's choice
 }
 
-// syncBlock has the values of [connection_sync], and the place of its key interface in the file.
+// syncBlock holds the values of [connection_sync], and the place of the key "interface" in the file.
 type syncBlock struct {
 	ConnectionSync
 	*table
@@ -129,8 +129,8 @@ func (doc *document) checkPresent(at place, name string) {
 	}
 }
 
-// alternatives lists the interfaces of this host. It is empty if there is only lo, because that cannot replace
-// a missing interface.
+// alternatives lists the interfaces of this host. It returns an empty string if there is only lo, because lo cannot
+// replace a missing interface.
 func alternatives(interfaces []string) string {
 	if slices.Equal(interfaces, []string{"lo"}) {
 		return ""

@@ -51,7 +51,7 @@ type Diagnostics []Diagnostic
 // MostShown is the number of problems that are shown. Further ones are usually of the same kind.
 const MostShown = 100
 
-// Error formats each problem on its own line. It only counts those after the first MostShown.
+// Error formats each problem on its own line. After the first MostShown problems, it prints only how many remain.
 func (ds Diagnostics) Error() string {
 	lines := each(ds[:min(len(ds), MostShown)], Diagnostic.Error)
 	if more := len(ds) - MostShown; more > 0 {

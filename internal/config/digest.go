@@ -13,9 +13,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/plain"
 )
 
-// Digest returns the SHA-256, in hexadecimal, of the canonical configuration. Directors
-// compare theirs by it. Load does not compute it, because a reload need not wait for it;
-// the first call does.
+// Digest returns the SHA-256, in hexadecimal, of the canonical configuration. Directors use it to compare their
+// configurations. The first call computes it. Load does not, because a reload need not wait for the digest.
 func (c *Config) Digest() string {
 	if c.digest == nil {
 		return c.makeDigest()
@@ -36,8 +35,7 @@ func (c *Config) makeDigest() string {
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-// sumOf digests a canonical value. JSON has the keys of maps in order, as TOML has,
-// and takes a fraction of the time.
+// sumOf hashes a canonical value. It uses JSON, which sorts map keys as TOML does, but is much faster to encode.
 func sumOf(canonical any) [sha256.Size]byte {
 	text, err := json.Marshal(canonical)
 	if err != nil {
@@ -77,7 +75,7 @@ func canonicalBlocks[T any](s *section, blocks []T, name func(T) string) []canon
 	return each(sortedBy(blocks, name), func(block T) canonicalBlock { return s.canonical(&block) })
 }
 
-// sortedBy returns a copy of values that is sorted by a text of each.
+// sortedBy returns a copy of values, sorted by the string that the function text returns for each element.
 func sortedBy[T any](values []T, text func(T) string) []T {
 	return slices.SortedFunc(slices.Values(values), func(a, b T) int { return strings.Compare(text(a), text(b)) })
 }
@@ -95,14 +93,15 @@ func plainTexts[T any](values []T) []string {
 	return texts
 }
 
-// sortedText returns the texts of values in the order of compare. It never returns nil, which has a different digest.
+// sortedText sorts values with the function compare and returns them as strings. It never returns nil, because nil and
+// an empty list have different digests.
 func sortedText[T fmt.Stringer](values []T, compare func(a, b T) int) []string {
 	return append([]string{}, each(slices.SortedFunc(slices.Values(values), compare), T.String)...)
 }
 
-// Different returns the services that differ between two configurations: was has those in old, and
-// now those in next, in their order. Services are matched by name, so one that has changed is in
-// both lists.
+// Different returns the services that differ between two configurations. The result was lists them as they are in old,
+// and the result now lists them as they are in next, each in configuration order. Services are matched by name, so one
+// that has changed is in both lists.
 func Different(old, next *Config) (was, now []Service) {
 	unmatched := make(map[string]*Service, len(old.Services))
 	for i := range old.Services {

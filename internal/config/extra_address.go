@@ -14,7 +14,7 @@ import (
 // ExtraAddress is an address that moves with a virtual router, with its attributes.
 type ExtraAddress struct {
 	Prefix netip.Prefix // host bits kept
-	// Interface has the address. Empty means the interface of the router.
+	// Interface is the interface that gets the address. Empty means the interface of the router.
 	Interface string
 	Label     string     // IPv4: at most 15 characters; may be empty
 	Scope     string     // "global", "site", "link" or "host"; empty means the kernel's choice
@@ -91,14 +91,14 @@ func (doc *document) checkDevices(b *vrrpBlock) {
 	}
 }
 
-// advertised returns one of Addresses with its attributes.
+// advertised returns an entry of v.Addresses together with its attributes.
 func (v *VRRP) advertised(prefix netip.Prefix) ExtraAddress {
 	e, _ := lists.Find(v.Attributes, func(e ExtraAddress) bool { return e.Prefix == prefix })
 	e.Prefix = prefix
 	return e
 }
 
-// InterfaceOf returns the interface that has one of Addresses.
+// InterfaceOf returns the interface that gets the given entry of v.Addresses.
 func (v *VRRP) InterfaceOf(address netip.Addr) string {
 	e, _ := lists.Find(v.Attributes, func(e ExtraAddress) bool { return e.Prefix.Addr() == address })
 	return cmp.Or(e.Interface, v.Interface)

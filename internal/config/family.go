@@ -11,8 +11,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/lists"
 )
 
-// Routers returns the virtual routers of all [[vrrp]] blocks. Each has only addresses of one family and
-// the name that RouterName returns.
+// Routers returns the virtual routers of all [[vrrp]] blocks. Each router has addresses of only one family, and gets
+// its name from RouterName.
 func (c *Config) Routers() []VRRP {
 	all := make([]VRRP, 0, len(c.VRRP))
 	for _, v := range c.VRRP {
@@ -24,13 +24,13 @@ func (c *Config) Routers() []VRRP {
 	return all
 }
 
-// WithPassword returns a block with its password itself, instead of the placeholder for its file.
+// WithPassword returns v with the actual password in place of the placeholder for the password file.
 func (c *Config) WithPassword(v VRRP) VRRP {
 	v.Authentication = Secret(c.Secrets.Reveal(string(v.Authentication)))
 	return v
 }
 
-// routers returns the virtual routers of a block, that of IPv4 first.
+// routers returns the virtual routers of a block. The IPv4 router comes first.
 func (v VRRP) routers() []VRRP {
 	if !v.hasBothFamilies() {
 		r := v.of(v.Six())
@@ -69,9 +69,9 @@ func only[T any](list []T, keep func(T) bool) []T { return lists.Filter(list, ke
 
 const ipv6Suffix = "/ipv6"
 
-// RouterName returns the name of a [[vrrp]] block's virtual router in a family. The name for IPv6 does
-// not depend on IPv4 addresses in the block, so that the router keeps its name, and with it its role, if
-// these change. block may also be the name of a virtual router.
+// RouterName returns the name of a [[vrrp]] block's virtual router in a family. The IPv6 router's name does not depend
+// on whether the block has IPv4 addresses. That router therefore keeps its name, and so its role, when IPv4 addresses
+// are added or removed. The argument block may also be the name of a virtual router.
 func RouterName(block string, six bool) string {
 	if six {
 		return Block(block) + ipv6Suffix
@@ -82,7 +82,7 @@ func RouterName(block string, six bool) string {
 // Block returns the name of the [[vrrp]] block of a virtual router.
 func Block(router string) string { return strings.TrimSuffix(router, ipv6Suffix) }
 
-// Router returns the name of the virtual router with the address of a listener.
+// Router returns the name of the virtual router that holds a listener's address.
 func (s Service) Router(listen netip.AddrPort) string {
 	if s.Single != "" {
 		return s.Single
@@ -90,10 +90,9 @@ func (s Service) Router(listen netip.AddrPort) string {
 	return RouterName(s.VRRP, listen.Addr().Is6())
 }
 
-// At returns the service for one listener, with only the real servers and the sorry server that can
-// serve it. These are the servers of the listener's family. If there are none, a tunnel can carry one
-// family over the other. The director itself can serve every listener. The result shares memory with
-// s.
+// At returns the service for one listener, with only the real servers and the sorry server that can serve that
+// listener. These are the servers of the listener's family. If there are none, a tunnel can carry one family over the
+// other. The director itself can serve every listener. The result shares memory with s.
 func (s Service) At(listen netip.AddrPort) Service {
 	serves := s.serves(listen)
 	inFamily := func(r Real) Real {
@@ -244,9 +243,9 @@ func (doc *document) checkRouterFamilies(b *vrrpBlock) {
 	}
 }
 
-// single returns the name of the block's only virtual router if the service also has listeners of
-// the other family. These are at addresses of the key also, for which there is no virtual router.
-// Otherwise single returns an empty string.
+// single returns the name of the block's only virtual router if the service has listeners of the other
+// family. Such listeners use addresses from the key "also", whose family has no virtual router of its
+// own. Otherwise single returns an empty string.
 func (b *vrrpBlock) single(s *serviceBlock) string {
 	otherListener := func(f listenField) bool { return f.at.Addr().Is6() != b.Six() }
 	if slices.ContainsFunc(s.listen, otherListener) && !b.hasBothFamilies() {

@@ -25,7 +25,7 @@ func read[T any](t *table, key string, k kind) field[T] {
 	return field[T]{place: v.place, value: got, set: true, good: good}
 }
 
-// str reads a string that may not be a template.
+// str reads a string that must not be a template.
 func (t *table) str(key, legal string) field[string] {
 	return read[string](t, key, matching(legal, "", func(string) bool { return true }))
 }
@@ -168,7 +168,7 @@ func parseDuration(text string, s span) (time.Duration, problem) {
 var otherUnits = strings.NewReplacer(",", ".", "milliseconds", "ms", "millisecond", "ms", "msec", "ms", "seconds", "s", "second", "s", "secs", "s", "sec", "s",
 	"minutes", "m", "minute", "m", "mins", "m", "min", "m", "hours", "h", "hour", "h")
 
-// withUnit returns a number with the first unit that makes it legal, or an empty string.
+// withUnit appends the first unit that makes number a legal duration. It returns an empty string if no unit does.
 func withUnit(number string, s span) string {
 	for _, unit := range []string{"s", "ms"} {
 		if d, err := time.ParseDuration(number + unit); err == nil && d > 0 && s.contains(d) {
@@ -208,9 +208,8 @@ type listed[T any] struct {
 
 func meanings[T any](list []listed[T]) []T { return each(list, func(p listed[T]) T { return p.is }) }
 
-// readList reads a list of strings that may not be templates. It omits elements with errors; good
-// reports whether there are none. refuse, which may be nil, returns what is wrong with an element
-// after the ones before it.
+// readList reads a list of strings that must not be templates. It omits elements with errors, and the result good is
+// true if it omitted none. The optional function refuse checks an element against the earlier elements.
 func readList[T any](t *table, key string, k kind, refuse func(f listed[T], before []listed[T]) problem) (all []listed[T], good bool) {
 	fields, _ := t.strings(key, k.legal())
 	for _, f := range only(fields, field[string].isGood) {

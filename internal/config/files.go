@@ -13,7 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/plain"
 )
 
-// The files in dropInFolder, next to mainFile, are read after it in the order of their names.
+// dropInFolder lies next to mainFile. Its files are read after mainFile, in the order of their names.
 const (
 	mainFile     = "haldir.toml"
 	dropInFolder = "conf.d"
@@ -31,8 +31,8 @@ func Main(path string) string {
 	return path
 }
 
-// CandidatePath returns the path that a file will have as a part of the configuration at path. Its name is
-// mainFile, or that of a file in dropInFolder.
+// CandidatePath returns the path that a file will have as a part of the configuration at path. The argument name must
+// refer to the main file or to a file in dropInFolder.
 func CandidatePath(path, name string) (string, error) {
 	main := Main(path)
 	at := name
@@ -46,7 +46,7 @@ func CandidatePath(path, name string) (string, error) {
 	return at, nil
 }
 
-// readSources reads path, a file or the folder of a mainFile.
+// readSources reads the configuration at path, which is a file or a folder that contains mainFile.
 func readSources(path string, opt Options) ([]*source, error) {
 	names, unlisted := fileNames(path)
 	if opt.As != "" && !slices.Contains(names, opt.As) {
@@ -140,7 +140,7 @@ func parseSource(src *source, found *reading) *table {
 	return top.table()
 }
 
-// Stamp returns a text that changes when any file of Load(path) is added, removed, replaced or
+// Stamp returns a string that changes when any file of the configuration at path is added, removed, replaced or
 // written. It does not read the files.
 func Stamp(path string) (string, error) {
 	names, err := fileNames(path)

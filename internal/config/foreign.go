@@ -122,8 +122,8 @@ func (t *table) unknownKey(n *node) problem {
 	return problem{message: "unknown key", legal: list(known)}
 }
 
-// opposite recognises the negation of a known key, such as nopreempt. It returns that key with the value that n
-// means, or an empty string.
+// opposite recognises the negation of a known key, such as nopreempt. It returns the equivalent setting of the known
+// key, such as "preempt = false", or an empty string.
 func (t *table) opposite(n *node) string {
 	for _, prefix := range []string{"no", "no_", "not_", "disable_", "without_"} {
 		if name, negated := strings.CutPrefix(strings.ToLower(n.key), prefix); negated && t.section != nil {
@@ -135,7 +135,8 @@ func (t *table) opposite(n *node) string {
 	return ""
 }
 
-// renamed returns the problem of a key that haldir calls name. If possible, it suggests that key with a legal value.
+// renamed returns the problem for a key n that has a different name in haldir. If possible, it suggests
+// the haldir key with a legal value.
 func (t *table) renamed(n *node, name string) problem {
 	what := problem{message: "unknown key: in haldir it is called " + name}
 	if t.section != nil {
@@ -147,7 +148,8 @@ func (t *table) renamed(n *node, name string) problem {
 	return what
 }
 
-// suggest returns the name of k if v fits it, or else k with a corrected value, or else an empty string.
+// suggest returns the name of k if v is a legal value for k. Otherwise it returns "name = corrected value", or an empty
+// string if it cannot correct v.
 func (k *key) suggest(v value) string {
 	if k.traits&secretive != 0 {
 		return k.name
@@ -164,7 +166,7 @@ func (k *key) suggest(v value) string {
 	} else if root.children[0].form == formList && v.node.form == formText {
 		meant = bracketed(v.node.text)
 		if _, what := parseVIP(v.node.text); k.name == "addresses" && what.suggestion != "" {
-			meant = "[" + what.suggestion + "]" // keepalived accepts them without a prefix length
+			meant = "[" + what.suggestion + "]" // keepalived accepts addresses without a prefix length
 		}
 	}
 	if meant == "" {
@@ -173,7 +175,7 @@ func (k *key) suggest(v value) string {
 	return k.name + " = " + meant
 }
 
-// withPort returns the key address of a real server with a port.
+// withPort returns a real server's "address" setting with the port added.
 func (t *table) withPort(port string) string {
 	address := "192.0.2.11"
 	if n := t.child("address"); n != nil && n.form == formText && !strings.Contains(n.text, "{{") {

@@ -29,13 +29,13 @@ type Check struct {
 	// Reset ends connections with a reset.
 	Reset bool
 	Every time.Duration // between two checks of one real server, 100ms..1h
-	// EveryDoubt replaces Every while recent results contradict the verdict, EveryDown while the
-	// server is down, and EverySteady after ten minutes without a failure. Zero means Every.
+	// These intervals replace Every. EveryDoubt applies while recent results contradict the verdict, EveryDown applies
+	// while the server is down, and EverySteady applies after ten minutes without a failure. Zero means Every.
 	EveryDoubt, EveryDown, EverySteady time.Duration
 
 	Timeout time.Duration // of one check, 10ms..Every
-	Rise    int           // consecutive successes that bring it back, 1..100
-	Fall    int           // consecutive failures that take it out, 1..100
+	Rise    int           // consecutive successes that mark the server up, 1..100
+	Fall    int           // consecutive failures that mark the server down, 1..100
 	// FlapDamping requires more successes from a server that fails repeatedly.
 	FlapDamping bool
 	Options     healthcheck.Options // of the type, with all defaults
@@ -44,7 +44,7 @@ type Check struct {
 // String describes c on one line, without secrets.
 func (c Check) String() string { return c.text(c.Options.Shown(c.Type)) }
 
-// identity is String with secrets. It differs for different checks.
+// identity is like String, but includes secrets, so different checks have different identities.
 func (c Check) identity() string { return c.text(string(c.Options)) }
 
 func (c Check) text(options string) string {
@@ -80,9 +80,9 @@ func (s *Service) Checked() bool {
 	return len(s.Checks) > 0 || slices.ContainsFunc(s.Real, func(r Real) bool { return len(r.Checks) > 0 })
 }
 
-// decodeChecks reads the checks of a service or of a real server: one table, or several. If there is
-// only one, it inherits missing keys from base, which may be nil, unless the types differ. That table
-// is also returned as alone, so that other checks can inherit from it.
+// decodeChecks reads the checks of a service or of a real server: one table, or several. A single table inherits
+// missing keys from base, unless base is nil or has a different type. The second result holds that single table, so that
+// other checks can inherit from it.
 func (l *loader) decodeChecks(t *table, base *table, ofReal bool) (checks []Check, alone *table) {
 	tables := t.oneOrMore("check")
 	for _, c := range tables {
@@ -94,7 +94,7 @@ func (l *loader) decodeChecks(t *table, base *table, ofReal bool) (checks []Chec
 	return checks, alone
 }
 
-// baseOf returns base if own is a check of the same type.
+// baseOf returns the table base if the table own describes a check of the same type, and otherwise nil.
 func baseOf(own, base *table) *table {
 	if base == nil || own.has("type") && own.textOf("type", "") != base.textOf("type", defaultCheckType) {
 		return nil
@@ -103,7 +103,7 @@ func baseOf(own, base *table) *table {
 }
 
 // decodeTarget reads the type of a check and its destination. Trackers cannot check through a
-// virtual address. good is false if the type is wrong, so that its keys are unknown.
+// virtual address. The result good is false if the type is invalid, in which case the legal keys are unknown.
 func (l *loader) decodeTarget(c *table, addressed, ofTracker bool) (check Check, own checkKind, good bool) {
 	kind := c.choice("type", checkTypes())
 	own = kindOfCheck(kind.or(defaultCheckType))
@@ -167,7 +167,7 @@ type checkTimes struct {
 
 var defaultTimes = checkTimes{every: 2 * time.Second, rise: 2, fall: 3}
 
-// readTimes reads the keys about time that the checks of real servers and of trackers have.
+// readTimes reads the timing keys that real server checks and tracker checks have in common.
 func (c *Check) readTimes(t *table, defaults checkTimes) {
 	every, timeout := t.duration("every", everySpan), t.duration("timeout", timeoutSpan)
 	c.Every = every.or(defaults.every)
@@ -229,7 +229,8 @@ func canonicalChecks(checks []Check) any {
 	return tables
 }
 
-// ofReal adds the keys that trackers do not have to the result of canonical.
+// ofReal returns the canonical form of a real server's check. It extends Check.canonical with the keys
+// that trackers lack.
 func (c Check) ofReal() map[string]any {
 	keys := c.canonical()
 	keys["every_doubt"] = plain.Duration(c.EveryDoubt)

@@ -10,8 +10,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/secret"
 )
 
-// include replaces each { file = "..." } and { credential = "..." } below v by the value in that file. It leaves
-// secrets to value.reference, because a configuration must not contain them. It reports whether all files could be read.
+// include replaces each { file = "..." } and { credential = "..." } below v by the value in that file.
+// It leaves secrets for value.reference to read, because a configuration must not contain them. It
+// reports whether all files could be read.
 func (v value) include() (ok bool) {
 	ok = true
 	for _, inner := range v.elements() {
@@ -25,13 +26,14 @@ func (v value) include() (ok bool) {
 	return ok
 }
 
-// namesFile reports whether n is { file = "..." } or { credential = "..." }, and not the tracker of a file.
+// namesFile reports whether n is { file = "..." } or { credential = "..." }, and not a file tracker.
 func (n *node) namesFile() bool {
 	tracker := n.key == "track" || n.parent.form == formList && n.parent.key == "track"
 	return n.form == formTable && n.made == madeWhole && !tracker && n.fileName() != nil
 }
 
-// fileName returns the string of a table whose only key is file or credential. For any other table it returns nil.
+// fileName returns the string value of a table whose only key is "file" or "credential". For any other
+// table it returns nil.
 func (n *node) fileName() *node {
 	if name := cmp.Or(n.child("file"), n.child("credential")); name != nil && name.form == formText && len(n.children) == 1 {
 		return name

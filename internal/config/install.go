@@ -12,7 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/statefile"
 )
 
-// Placed returns the files of another host with the names that they have here, if the configuration is at path.
+// Placed returns another host's files, renamed to the paths that they get in this host's configuration at path.
 func Placed(path string, files []Text) ([]Text, error) {
 	main := Main(path)
 	if len(files) > 1 && filepath.Base(main) != mainFile {
@@ -28,7 +28,8 @@ func Placed(path string, files []Text) ([]Text, error) {
 	return placed, nil
 }
 
-// Unloaded returns an error if a file of the configuration at path has a text that is in none of the known configurations.
+// Unloaded returns an error if a file of the configuration at path has changes that are not loaded, which means that
+// its content matches none of the known configurations.
 func Unloaded(path string, known ...[]Text) error {
 	names, err := fileNames(path)
 	for _, name := range names {
@@ -48,8 +49,8 @@ func Unloaded(path string, known ...[]Text) error {
 // keptSuffix is added to the name of a file that Install replaces.
 const keptSuffix = ".old"
 
-// Install replaces the files of the configuration at path, and keeps the previous ones. If that fails, all previous files
-// return.
+// Install replaces the files of the configuration at path, and keeps the previous files as backups. If Install fails,
+// it restores all previous files.
 func Install(path string, files []Text) (err error) {
 	names, err := fileNames(path)
 	if err != nil {
@@ -81,8 +82,8 @@ func Install(path string, files []Text) (err error) {
 	return nil
 }
 
-// install replaces one file as a whole, unless it has the same text. Its owner, group and mode stay, and so does a link to it.
-// It returns a function that undoes this.
+// install replaces one file as a whole, unless the content is unchanged. It preserves the file's owner, group and mode,
+// and any symbolic link to the file. It returns a function that undoes the replacement.
 func (t Text) install() (undo func() error, err error) {
 	at, err := filepath.EvalSymlinks(t.Name)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -44,8 +44,8 @@ func notifyKeys(states []string) []key {
 	)
 }
 
-// checkKeys are the keys of a check without a type, which is tcp. They follow from check_types.go, which
-// has the keys of every type.
+// checkKeys are the keys of a check with the default type, tcp. They come from check_types.go, which
+// lists the keys of every type.
 var checkKeys = newSection("[service.check]", namedKeys(slices.Concat(commonCheckKeys(), sharedCheckKeys(), tcpKeys()))...)
 
 func namedKeys(names []string) []key {

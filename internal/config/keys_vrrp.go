@@ -233,7 +233,7 @@ func (advertInterval) read(v value, into any) problem {
 	return intervalSpan(versionBeside(v.node)).read(v, into)
 }
 
-// versionBeside returns the version of VRRP in the table of a key, or zero if that is wrong.
+// versionBeside returns the VRRP version of the table that contains n, or zero if that version is invalid.
 func versionBeside(n *node) uint8 {
 	version := n.parent.child("version")
 	if version == nil {
@@ -266,7 +266,7 @@ func (k password) read(v value, into any) problem {
 	f := v.text(k.legal())
 	switch text, known := v.found.reveal(f.value); {
 	case !f.good:
-		return problem{} // text has reported it
+		return problem{} // v.text has reported the error
 	case versionBeside(v.node) == 3:
 		return problem{message: "version 3 has no authentication", legal: "only with version = 2"}
 	case known && text == "":

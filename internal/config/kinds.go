@@ -17,12 +17,12 @@ import (
 type kind interface {
 	// legal describes the legal values, for messages and the reference.
 	legal() string
-	// read stores the value in into, or returns what is wrong with it. A nil into only checks
-	// the value.
+	// read stores v through the pointer into, or returns what is wrong with v. If the pointer is nil,
+	// read only checks the value.
 	read(v value, into any) problem
 }
 
-// store ends a successful kind.read.
+// store is the last step of a successful kind.read. It stores the value unless the pointer into is nil.
 func store[T any](into any, value T) problem {
 	if into != nil {
 		*into.(*T) = value
@@ -42,7 +42,7 @@ func (k truth) read(v value, into any) problem {
 	return v.unlike("true or false", k.legal(), truths[strings.ToLower(v.string())])
 }
 
-// truths are the words of other programs for true and false.
+// truths maps the words that other programs use for true and false to their TOML form.
 var truths = map[string]string{
 	"true": "true", "yes": "true", "on": "true", "enabled": "true", "1": "true",
 	"false": "false", "no": "false", "off": "false", "disabled": "false", "0": "false",
@@ -93,7 +93,7 @@ func (k oneOf) read(v value, into any) problem {
 	return cmp.Or(v.plain(k.legal()), problem{"unknown " + cmp.Or(v.node.key, "flag"), k.legal(), suggestion})
 }
 
-// either is one of two words. The second sets a flag.
+// either is one of two words. It is stored as a bool, which is true for the second word.
 type either [2]string
 
 func (k either) legal() string { return list(k[:]) }
@@ -135,7 +135,7 @@ func (k parsed[T]) read(v value, into any) problem {
 	return store(into, got)
 }
 
-// matching is a string that valid accepts. message is the error for any other.
+// matching returns the kind for strings that the function valid accepts. Any other string gets message as its error.
 func matching(legal, message string, valid func(string) bool) parsed[string] {
 	return parsed[string]{legal, func(text string) (string, problem) {
 		if !valid(text) {

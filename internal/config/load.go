@@ -31,7 +31,7 @@ func Load(path string, opt Options) (*Config, error) {
 	return c, nil
 }
 
-// LoadTexts is Load for texts that were read before, such as Config.Texts. It reads no files.
+// LoadTexts is like Load, for texts that were read before, such as Config.Texts. It reads no files.
 func LoadTexts(texts []Text, opt Options) (*Config, error) {
 	if len(texts) == 0 {
 		return nil, errors.New("the configuration has no files")
@@ -93,8 +93,8 @@ type document struct {
 	interfaces []string
 	unlisted   error
 
-	// An error can hide names and addresses. Rules then do not report these as missing, so that one
-	// mistake causes only one message.
+	// These flags are set if an error may have hidden virtual addresses or node names. Rules then do not report
+	// addresses or names as missing, so that one mistake causes only one message.
 	vipsUnknown  bool
 	nodesUnknown bool
 	readErrors   bool // whether reading has found any error

@@ -17,7 +17,7 @@ type Range struct {
 	FromPort, ToPort uint16     // 1..65535
 }
 
-// String formats the range for the key listen.
+// String formats the range as an element of the key "listen".
 func (r Range) String() string {
 	text := r.From.String()
 	if r.To != r.From {
@@ -49,8 +49,8 @@ func (s Service) MarkedAt(listen netip.AddrPort) []Range {
 	return only(s.Marked, func(r Range) bool { return r.From.Is4() == listen.Addr().Is4() })
 }
 
-// Endpoints returns the addresses and ports that s listens on. For a firewall-mark service, it returns
-// one of each range.
+// Endpoints returns the addresses and ports that s listens on. For a firewall-mark service, it returns the first
+// address and port of each range.
 func (s Service) Endpoints() []netip.AddrPort {
 	if s.FWMark == 0 {
 		return s.Listen
@@ -60,9 +60,9 @@ func (s Service) Endpoints() []netip.AddrPort {
 
 const (
 	rangeLegal = `addresses and ports, as in "192.0.2.100:80", "192.0.2.100-192.0.2.109:80", "192.0.2.100:8000-8099"`
-	// maxListen limits the listeners of one element of listen.
+	// maxListen limits the number of listeners in one element of the key "listen".
 	maxListen = 64
-	// maxRange limits the addresses of one element.
+	// maxRange limits the number of addresses in one element.
 	maxRange = 4096
 )
 
@@ -112,7 +112,8 @@ func (r Range) addresses() iter.Seq[netip.Addr] {
 	}
 }
 
-// bounded reports whether r has at most maxRange addresses. With a single port, each of them is one listener.
+// bounded reports whether r has at most maxRange addresses. It counts them as the listeners of a range
+// with a single port.
 func (r Range) bounded() bool { return Range{From: r.From, To: r.To}.listeners(maxRange) != nil }
 
 // listeners returns every address and port of r, or nil if there are more than limit.
@@ -154,8 +155,7 @@ func (l *loader) decodeListeners(t *table, b *serviceBlock) {
 }
 
 // finishMark gives a firewall-mark service the form that the kernel needs: one listener for each
-// family, without a port. Checks still need a port. If the key listen has only one port, they use
-// that.
+// family, without a port. Checks still need a port. If the key "listen" names only one port, the checks use that port.
 func (b *serviceBlock) finishMark() {
 	s := &b.Service
 	if !b.isSet("fwmark") || len(b.listen) == 0 {

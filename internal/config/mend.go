@@ -25,7 +25,8 @@ type mender struct {
 
 var leadingDigits = lazy.Regexp(`^\d+`)
 
-// mend returns the corrected value of a key, or an empty string, and what is wrong with it.
+// mend returns the corrected value of a key, and what was wrong with the original text. The value is empty if mend
+// cannot correct the text.
 func mend(text, key string) (string, problem) {
 	m := &mender{in: html.UnescapeString(text)}
 	if m.in != text {
@@ -136,7 +137,7 @@ func (m *mender) quote(text string) {
 	m.value = true
 }
 
-// quoted copies a string. It corrects a missing quote and backslashes that are no escapes.
+// quoted copies a string. It corrects a missing quote and backslashes that do not start a valid escape.
 func (m *mender) quoted(quote byte, rest string) {
 	end := 0
 	for end < len(rest) && rest[end] != quote {

@@ -8,13 +8,14 @@ import (
 	"github.com/haldir-lb/haldir/internal/secret"
 )
 
-// Move is how the API of a cloud moves the addresses of a virtual router to its master.
+// Move describes how a cloud API moves the addresses of a virtual router to its master.
 type Move struct {
 	// Addresses are the addresses that clients use. Nil means those of the router.
 	Addresses []netip.Addr
-	// Take moves the addresses to this node. Here reports whether they are here; it may be nil.
+	// Take is the program that moves the addresses to this node. Here is the program that reports whether this node has
+	// them; it may be nil.
 	Take, Here secret.Command
-	// User runs the programs, and Timeout limits each of them.
+	// User is the user that runs the programs. Timeout limits each run.
 	User    string
 	Timeout time.Duration
 }
@@ -32,7 +33,7 @@ func (v VRRP) Moved() []netip.Addr {
 
 const movedLegal = `an address without prefix length, as in "203.0.113.10"`
 
-// decodeMove reads the table move. own is true if the block has addresses of its own.
+// decodeMove reads the table "move". The argument own is true if the block has addresses of its own.
 func (l *loader) decodeMove(t *table, own bool) *Move {
 	c := t.table("move")
 	if c == nil {
@@ -59,7 +60,7 @@ func parseMoved(text string) (netip.Addr, problem) {
 	return address, checkHost(address, movedLegal)
 }
 
-// canonicalMove returns the form of the file.
+// canonicalMove returns m in the form that it has in a configuration file.
 func canonicalMove(m *Move) map[string]any {
 	if m == nil {
 		return nil

@@ -30,7 +30,7 @@ func (doc *document) warnLacking(at place, name, consequence string) {
 	}
 }
 
-// lacks reports whether an address is neither a virtual one nor one of this host.
+// lacks reports whether an address is neither a virtual address nor an address of this host.
 func (h *host) lacks(address netip.Addr) bool {
 	return !h.vips[address] && !slices.ContainsFunc(h.addresses, func(a HostAddress) bool { return a.Prefix.Addr() == address })
 }

@@ -9,8 +9,8 @@ import (
 	"strconv"
 )
 
-// ownNetworks returns the addresses of this host that are in a network, if it is a director. It
-// returns nil if they are unknown.
+// ownNetworks returns this host's addresses that belong to a network. It returns nil if the host is not a director or
+// its addresses are unknown.
 func (doc *document) ownNetworks() []HostAddress {
 	if !doc.here {
 		return nil
@@ -84,8 +84,8 @@ func (doc *document) warnRoute(b *vrrpBlock, f listed[Route], networks []HostAdd
 	}
 }
 
-// warnLength warns of a virtual address whose prefix length differs from its network. The
-// prefix gives the master a route.
+// warnLength warns of a virtual address whose prefix length differs from that of its network. The length matters
+// because the master gets a route for the prefix.
 func (doc *document) warnLength(f listed[ExtraAddress], here []HostAddress) {
 	own, prefix := here[0].Prefix, f.is.Prefix
 	if prefix.IsSingleIP() || slices.ContainsFunc(here, func(a HostAddress) bool { return a.Prefix.Bits() == prefix.Bits() }) {
@@ -109,8 +109,8 @@ func (doc *document) warnLength(f listed[ExtraAddress], here []HostAddress) {
 	doc.report.warn(f.place, what)
 }
 
-// warnForeignNetwork warns of a block without any address in a network of this host. It accepts public
-// addresses on a host with private ones, and single addresses, which a router may have a route to.
+// warnForeignNetwork warns of a block without any address in a network of this host. It accepts public addresses on a
+// host with private ones. It also accepts single addresses (/32 or /128), because a router might have a route to them.
 func (doc *document) warnForeignNetwork(b *vrrpBlock, networks []HostAddress) {
 	for _, f := range b.addresses {
 		iface, prefix := cmp.Or(f.is.Interface, b.VRRP.Interface), f.is.Prefix
@@ -127,8 +127,8 @@ func (doc *document) warnForeignNetwork(b *vrrpBlock, networks []HostAddress) {
 	}
 }
 
-// checkTrackedAddress finds virtual routers that depend on their own address. All nodes would ask the master there, so
-// they would fail together, with or without a weight.
+// checkTrackedAddress finds virtual routers that track one of their own addresses. Every node would then check the
+// master, so the tracker would fail on all nodes together, with or without a weight.
 func (doc *document) checkTrackedAddress(b *vrrpBlock) {
 	own := slices.Concat(b.Moved(), b.VIPs())
 	track := slices.Clone(b.track)
@@ -152,8 +152,8 @@ func (doc *document) checkTrackedAddress(b *vrrpBlock) {
 	}
 }
 
-// warnUnreachableReals warns of real servers that DR cannot reach, or whose answers do not return through
-// the master with NAT. Each service gets only one warning.
+// warnUnreachableReals warns of real servers that DR cannot reach, and of NAT real servers whose replies do not return
+// through the master. Each service gets only one warning.
 func (doc *document) warnUnreachableReals(b *serviceBlock) {
 	networks := doc.networks
 	reals := b.real
@@ -234,7 +234,7 @@ func (doc *document) grouped(a, b string) bool {
 	return slices.ContainsFunc(doc.groups, func(g *groupBlock) bool { return slices.Contains(g.Members, a) && slices.Contains(g.Members, b) })
 }
 
-// isDirect reports whether the block has a route to an address without a gateway.
+// isDirect reports whether the block has a route that reaches an address directly, without a gateway.
 func (b *vrrpBlock) isDirect(a netip.Addr) bool {
 	return slices.ContainsFunc(b.Routes, func(r Route) bool { return !r.Gateway.IsValid() && r.Destination.Contains(a) })
 }

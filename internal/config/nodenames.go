@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// roleNames are roles that people take for nodes.
+// roleNames lists role names that users mistake for node names.
 var roleNames = []string{"master", "backup", "primary", "secondary", "active", "passive", "standby", "main", "slave"}
 
 // warnNodes finds node names in priorities that do not match any host.
@@ -55,16 +55,16 @@ func (doc *document) warnNodes() {
 // names reports whether this host has a priority in a block.
 func (doc *document) names(b *vrrpBlock) bool { return b.Priorities.For(doc.node) != 0 }
 
-// near reports whether this host is on the network of a virtual router and can only be one of its directors. With services,
-// it may be a real server.
+// near reports whether this host is on the network of a virtual router and can only be one of its directors. If the
+// configuration has services, the host might be a real server instead, so the result is false.
 func (doc *document) near(b *vrrpBlock) bool {
 	return len(doc.services) == 0 && slices.ContainsFunc(doc.host.addresses, func(a HostAddress) bool {
 		return a.Interface.Name == b.VRRP.Interface && slices.ContainsFunc(b.VRRP.Addresses, func(p netip.Prefix) bool { return a.Prefix.Contains(p.Addr()) })
 	})
 }
 
-// warnPart reports an error if no priority names this host although it is on the network of the addresses, and
-// warns if a priority for all nodes is probably meant for one.
+// warnPart reports a fault if this host is on the network of the virtual addresses, but no priority names it. It also
+// warns if a priority that applies to all nodes is probably meant for only one node.
 func (doc *document) warnPart(names []string) {
 	for _, b := range doc.vrrp {
 		if p := b.Priorities.All; b.isSet("priority") && p != 0 && p != defaultPriority && p != 255 {
@@ -112,8 +112,8 @@ func sameHost(a, b string) bool {
 	return strings.EqualFold(a, b) || strings.EqualFold(a, short(b)) || strings.EqualFold(short(a), b)
 }
 
-// mistyped reports whether typed is meant with a missing letter or with two letters swapped. It
-// ignores digits and the first and last letter, which usually tell hosts apart.
+// mistyped reports whether the name typed equals the name meant, except for one missing letter or two swapped letters.
+// It ignores digits and the first and last letter, which usually tell hosts apart.
 func mistyped(typed, meant string) bool {
 	letter := func(i int) bool { return i > 0 && i+1 < len(meant) && (meant[i] < '0' || meant[i] > '9') }
 	for i := range meant {
@@ -124,7 +124,7 @@ func mistyped(typed, meant string) bool {
 	return false
 }
 
-// warnOwnName warns if [node] name makes this host a different node than its host name.
+// warnOwnName warns if [node] name overrides a host name that has a priority of its own.
 func (doc *document) warnOwnName() {
 	if doc.head == nil || !doc.head.isSet("name") || doc.opt.Node != "" || doc.opt.Hostname == nil && doc.opt.Addresses == nil {
 		return

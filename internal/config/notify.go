@@ -12,9 +12,9 @@ import (
 
 // Notify lists the hooks to run when a virtual router, a group or a service changes its state.
 type Notify struct {
-	// On has the hooks by state, which is one of NotifyStates or ServiceNotifyStates.
+	// On maps states to their hooks. NotifyStates and ServiceNotifyStates list the possible states.
 	On map[string]NotifyHook
-	// User runs the programs.
+	// User is the user that runs the programs.
 	User string
 	// Timeout limits a program, and each attempt to reach a URL: 1s..5m. Zero means no limit for
 	// programs.
@@ -115,7 +115,7 @@ func (l *loader) decodeProgram(t *table, key, user string) (command []string) {
 	return command
 }
 
-// canonicalNotify returns the form of the file.
+// canonicalNotify returns n in the form that it has in a configuration file.
 func canonicalNotify(n *Notify) map[string]any {
 	if n == nil {
 		return nil

@@ -13,8 +13,8 @@ import (
 type Options struct {
 	// Node overrides [node] name and the host name, unless it is empty.
 	Node string
-	// Known has the values of this host that the configuration was loaded with before. They replace
-	// the present ones, so that a restarted director continues with the same configuration.
+	// Known holds the host values from an earlier load of the configuration. They replace the host's current values, so
+	// that a restarted director continues with the same configuration.
 	Known HostValues
 	// Addresses lists this host's addresses for templates. If it is nil, templates are errors.
 	Addresses func() ([]HostAddress, error)
@@ -27,26 +27,27 @@ type Options struct {
 	// KernelName returns the main name of the interface with this main or alternative name. Nil means
 	// that there are no alternative names.
 	KernelName func(ifname string) string
-	// Awaited reports whether a director may wait for a missing interface. Then this is only a
+	// Awaited reports whether a director may wait for a missing interface. If so, the missing interface is only a
 	// warning. Nil makes every missing interface an error.
 	Awaited func(ifname string) bool
 	// Program returns an error if it is unsafe to run a program with these arguments as this
 	// user. Nil skips this check.
 	Program func(command []string, user string) error
-	// Runnable returns an error if a user cannot run a program on this host, or does not exist.
+	// Runnable returns an error if the user does not exist or cannot run the program on this host.
 	// Nil skips this check.
 	Runnable func(program, user string) error
 	// Hostname returns this host's name. Nil means os.Hostname.
 	Hostname func() (string, error)
-	// RequireDirector makes it an error if this node cannot be a director because no priority
-	// lists it, or because an interface of its virtual routers is missing and not awaited.
+	// RequireDirector makes it an error if this node cannot be a director. That is the case if no priority lists the
+	// node, or if one of its virtual routers needs an interface that is missing and not awaited.
 	RequireDirector bool
-	// Candidate is a file to check before it is installed. It is read in place of the file As, which need not exist yet.
+	// Candidate is a file to check before it is installed. It is read in place of the file that the field As names,
+	// which need not exist yet.
 	Candidate, As string
-	// Ahead is for files that haldir.service does not run with yet. A credential that systemd does not pass to the
-	// service now is then only a warning.
+	// Ahead is set if haldir.service might not be running with these files yet. It is then only a warning if systemd
+	// does not currently pass a credential to the service.
 	Ahead bool
-	// Begins is for a node that starts. If the files in conf.d cause errors, Load uses only
+	// Begins is set when a node starts. If the files in conf.d cause errors, Load then uses only
 	// haldir.toml; see Config.LeftOut.
 	Begins bool
 }
@@ -55,7 +56,7 @@ type Options struct {
 type HostValues struct {
 	Node      string            `json:"node"`
 	Templates map[string]string `json:"templates,omitempty"` // results by template
-	Secrets   secret.Values     `json:"-"`                   // from files; no file may have them
+	Secrets   secret.Values     `json:"-"`                   // read from files; never written to a file
 }
 
 // HostAddress is an address of this host with its interface.
@@ -77,7 +78,7 @@ func HostAddresses() ([]HostAddress, error) {
 			return nil, fmt.Errorf("listing addresses of %s: %w", ifi.Name, err)
 		}
 		for _, addr := range addrs {
-			if prefix, err := netip.ParsePrefix(addr.String()); err == nil { // others are no IP addresses
+			if prefix, err := netip.ParsePrefix(addr.String()); err == nil { // skip anything that is not an IP address
 				all = append(all, HostAddress{Interface: ifi, Prefix: prefix})
 			}
 		}

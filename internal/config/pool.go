@@ -36,7 +36,7 @@ func (share) read(v value, into any) problem {
 	}
 }
 
-// checkPool checks the keys about the pool against its real servers and the scheduler.
+// checkPool checks the pool settings against the real servers and the scheduler.
 func (doc *document) checkPool(b *serviceBlock) {
 	if b.readWhole() {
 		doc.checkQuorum(b, uint64(b.Pool.Quorum), uint64(b.Pool.Hysteresis), b.totalWeight())

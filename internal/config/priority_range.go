@@ -13,11 +13,11 @@ type PriorityRange struct {
 	// Low and High bound the effective priority.
 	Low  uint8 `json:"low"`
 	High uint8 `json:"high"`
-	// Healthy is the priority while all trackers are up and no tracked file has a number.
+	// Healthy is the priority while all trackers are up and no tracked file contains a number.
 	Healthy uint8 `json:"healthy"`
-	// Out is true if the node can become not eligible.
+	// Out is true if the node can become ineligible.
 	Out bool `json:"out"`
-	// Worst has the worst effect of each tracker: "out", or the change of the priority.
+	// Worst lists the worst effect of each tracker: "out", or the change of the priority.
 	Worst []TrackerEffect `json:"worst,omitempty"`
 }
 
@@ -57,7 +57,7 @@ func (c *Config) PriorityRange(v VRRP, base uint8) PriorityRange {
 	return s
 }
 
-// ineffective returns which weights of the trackers of v can never have an effect.
+// ineffective returns warnings about the tracker weights of v that can never have an effect.
 func (c *Config) ineffective(v VRRP) (out []string) {
 	if !slices.ContainsFunc(c.Trackers(v), func(t Tracker) bool { return t.Weight != 0 || t.Kind == TrackNumber }) {
 		return nil

@@ -26,8 +26,8 @@ const (
 // routeKinds are the words that a route may begin with.
 var routeKinds = []netif.RouteKind{netif.Unicast, netif.Blackhole, netif.Unreachable, netif.Prohibit}
 
-// option is an option of the ip command with the function that reads its value. If that returns a
-// problem whose field legal is empty, readOptions adds the name and value of the option.
+// option is an option of the ip command with the function that reads its value. If the function returns a problem with
+// an empty field "legal", readOptions adds the name and value of the option.
 type option struct {
 	name string
 	read func(value string) problem
@@ -162,7 +162,7 @@ func hostAddress(value string) (netip.Addr, problem) {
 	return addr, problem{}
 }
 
-// network reads a network, or an address as a network of one.
+// network reads a network, or a single address as a /32 or /128 network.
 func network(value string) (netip.Prefix, problem) {
 	p, err := netip.ParsePrefix(value)
 	if addr, addrErr := netip.ParseAddr(value); addrErr == nil && addr.Zone() == "" {
@@ -208,7 +208,8 @@ func routingTable(value string) (int, problem) {
 	return numberFrom(1, 1<<31-1)(value)
 }
 
-// given formats an optional part of a text, such as an option for readOptions. It returns an empty string if that is not set.
+// given formats an optional part of a text, such as an option for readOptions. It returns an empty string if the
+// argument set is false.
 func given(set bool, name, value string) string {
 	if !set {
 		return ""

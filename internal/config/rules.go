@@ -11,7 +11,7 @@ import (
 // so the order of the rules has no effect.
 type rule func(*document)
 
-// rules are all checks that need more than one block, or this host.
+// rules returns all checks that involve more than one block or depend on this host.
 //
 // A rule reports each problem with one of three severities:
 //
@@ -21,9 +21,8 @@ type rule func(*document)
 //     Otherwise an upgrade and a reboot would take a working pair down.
 //   - warn: legal, but probably a mistake.
 //
-// So a new rule about existing keys reports faults, not errors. The test files of errors are in
-// testdata/bad, those of faults in testdata/fault, and TestReleasedVersionsRefuseBadFiles
-// finds a file that is in the wrong folder.
+// So a new rule about existing keys reports faults, not errors. Test files for errors are in testdata/bad, and test
+// files for faults are in testdata/fault. TestReleasedVersionsRefuseBadFiles finds a file that is in the wrong folder.
 func rules() []rule {
 	return []rule{
 		(*document).checkNames, (*document).checkRouterIDs, (*document).checkVIPs, (*document).checkRouting, (*document).checkListeners,
@@ -50,7 +49,7 @@ func (doc *document) check(rules []rule) findings {
 	return doc.report
 }
 
-// routers makes a rule of a check of one [[vrrp]] block.
+// routers returns a rule that applies a check to each [[vrrp]] block.
 func routers(check func(*document, *vrrpBlock)) rule {
 	return func(doc *document) {
 		for _, b := range doc.vrrp {
@@ -59,7 +58,7 @@ func routers(check func(*document, *vrrpBlock)) rule {
 	}
 }
 
-// services makes a rule of a check of one [[service]] block.
+// services returns a rule that applies a check to each [[service]] block.
 func services(check func(*document, *serviceBlock)) rule {
 	return func(doc *document) {
 		for _, b := range doc.services {
@@ -96,8 +95,8 @@ func (doc *document) checkNames() {
 	check("[[sync_group]]", each(doc.groups, func(b *groupBlock) *table { return b.table }))
 }
 
-// checkRouterIDs finds virtual routers with the same ID on the same interface. Those of IPv4 and
-// IPv6 are different ones (RFC 9568, section 1).
+// checkRouterIDs finds virtual routers with the same ID on the same interface. An IPv4 router and an IPv6 router are
+// distinct, so they may share an ID (RFC 9568, section 1).
 func (doc *document) checkRouterIDs() {
 	type router struct {
 		iface string
@@ -164,7 +163,7 @@ func (doc *document) checkVIPs() {
 	}
 }
 
-// checkRouting finds routes and rules that the kernel can have only once.
+// checkRouting finds duplicate routes and rules, which the kernel can hold only once.
 func (doc *document) checkRouting() {
 	type slot struct {
 		destination   netip.Prefix
@@ -182,8 +181,8 @@ func (doc *document) checkRouting() {
 	}
 }
 
-// warnEqual warns of nodes with the same priority. That is legal, because the higher source address
-// decides then (RFC 9568, section 6.4.3), but rarely intended.
+// warnEqual warns of nodes with the same priority. That is legal, because the higher source address breaks the tie (RFC
+// 9568, section 6.4.3), but it is rarely intended.
 func (doc *document) warnEqual(b *vrrpBlock) {
 	first := map[int64]string{}
 	for _, node := range b.Priorities.Nodes() {

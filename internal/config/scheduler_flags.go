@@ -12,7 +12,7 @@ import (
 // schedulerFlags are the legal values of scheduler_flags. Each begins with the name of its scheduler.
 var schedulerFlags = oneOf{"sh-fallback", "sh-port", "mh-fallback", "mh-port"}
 
-// schedulerBits are the flags of the kernel.
+// schedulerBits maps flag names to the kernel's bits.
 var schedulerBits = map[string]ipvsctl.SchedFlags{
 	"sh-fallback": ipvsctl.SchedFallback, "mh-fallback": ipvsctl.SchedFallback,
 	"sh-port": ipvsctl.SchedPort, "mh-port": ipvsctl.SchedPort,

@@ -17,16 +17,17 @@ type key struct {
 	name   string
 	kind   kind
 	preset string // the default in TOML; empty if there is none or it depends on other keys
-	// in returns a pointer to the value in a block. If it is nil, other code reads the key, and value
-	// returns its canonical value.
+	// in returns a pointer to the key's value within a block. If this function is nil, other code reads the key, and
+	// the function value returns the key's canonical value.
 	in    func(block any) any
 	value func(block any) any
-	// parts returns the value for Changes, if it has named parts or its canonical form differs from the file.
+	// parts returns the value that Changes compares. It is set if the value has named parts, or if the canonical form
+	// differs from the form in the file.
 	parts func(block any) any
 	traits
 	help   string
 	sample string // the value in the reference if there is no preset
-	digest string // the name in the digest, if it does not follow from name
+	digest string // the name in the digest, if it is not derived from the field name
 }
 
 // traits are further properties of a key.
@@ -54,7 +55,7 @@ func valueOf[T any](text func(*T) any) func(any) any {
 type section struct {
 	header string // as in a file: [[service]]
 	keys   []key
-	// names has the names of all keys, and required those of the required ones.
+	// names lists the names of all keys. The list required holds only the names of the required keys.
 	names, required []string
 }
 
@@ -64,7 +65,7 @@ func newSection(header string, keys ...key) *section {
 	return &section{header, keys, each(keys, name), each(required, name)}
 }
 
-// find returns the key of a name, or nil.
+// find returns the key with the given name, or nil.
 func (s *section) find(name string) *key {
 	i := slices.Index(s.names, name)
 	if i < 0 {
@@ -93,7 +94,7 @@ func defaults[T any](s *section) func() T {
 	})
 }
 
-// fill reads the keys of a table into a block, which has the defaults. It reports unknown keys and
+// fill reads the keys of a table into a block that already holds the defaults. It reports unknown keys and
 // missing ones.
 func (t *table) fill(s *section, block any) {
 	t.section, t.known, t.needed = s, s.names, s.required
@@ -106,7 +107,7 @@ func (t *table) fill(s *section, block any) {
 	t.finish()
 }
 
-// canonicalBlock has the canonical values of a block for the keys of its section, in order.
+// canonicalBlock holds the canonical values of a block, in the order of the section's keys.
 type canonicalBlock struct {
 	*section
 	values []any
@@ -185,7 +186,7 @@ func homeOf(key string) string {
 	return checkHome(key)
 }
 
-// described returns the description of the key of n, which is in a table, or nil.
+// described returns the description of n's key, or nil if there is none. The parent of n must be a table.
 func (n *node) described() *key {
 	header := place{node: n.parent}.header()
 	if s, found := lists.Find(sections(), func(s *section) bool { return strings.Trim(s.header, "[]") == header }); found {
@@ -194,7 +195,7 @@ func (n *node) described() *key {
 	return nil
 }
 
-// keyCalled returns the first key with a name, or nil.
+// keyCalled returns the first key with the given name, or nil.
 func keyCalled(name string) *key {
 	for _, s := range sections() {
 		if k := s.find(name); k != nil {
@@ -204,7 +205,7 @@ func keyCalled(name string) *key {
 	return nil
 }
 
-// repeats reports whether there may be several tables with a name.
+// repeats reports whether a configuration may contain several tables with the given name.
 func repeats(name string) bool {
 	return slices.Contains([]string{"vrrp", "service", "sync_group", "service.real", "service.check", "service.real.check", "vrrp.track", "sync_group.track"}, name)
 }

@@ -26,8 +26,8 @@ func (n *node) mayBeSecret() bool {
 	return false
 }
 
-// keyIsSecret reports whether the value of n's key may be a secret. If that is a table, its keys
-// decide.
+// keyIsSecret reports whether the value of n's key may be a secret. If the value is a table, the answer
+// depends on the table's own keys.
 func (n *node) keyIsSecret() bool {
 	if k := n.described(); k != nil && k.traits&secretive != 0 && !n.holds(formTable) {
 		return true
@@ -44,8 +44,8 @@ func partIsSecret(kind, key string) bool {
 	return slices.Contains([]string{"url", "script", "send", "take", "here"}, key) || healthcheck.MayBeSecret(kind, key)
 }
 
-// showable reports whether messages may show the value of a key. An unknown key may be a misspelt
-// one with a password.
+// showable reports whether messages may show the value of a key. An unknown key might be a misspelt key
+// that holds a password.
 func showable(key string) bool {
 	k := keyCalled(key)
 	return (k != nil || checkHome(key) != "") && !partIsSecret("", key) && (k == nil || k.traits&secretive == 0)
@@ -59,7 +59,7 @@ func (n *node) holds(f form) bool {
 // credential matches keys whose value is almost always a secret.
 var credential = lazy.Regexp(`(?i)\b(url|authentication|[\w-]*(authorization|cookie|password|secret|token|api-?key))["']?[ \t]*=[ \t]*["']`)
 
-// warnExposed warns of files with a password or token that all users can read.
+// warnExposed warns of world-readable files that contain a password or token.
 func warnExposed(sources []*source) (warnings Diagnostics) {
 	for _, src := range sources {
 		if src.mode.Perm()&0o004 != 0 && src.hasCredential() {
@@ -73,7 +73,7 @@ func warnExposed(sources []*source) (warnings Diagnostics) {
 	return warnings
 }
 
-// hasCredential reports whether the file has such a key outside of comments.
+// hasCredential reports whether the file contains a key that matches the pattern credential, outside of comments.
 func (s *source) hasCredential() bool {
 	if !slices.ContainsFunc([]string{"authentication", "headers", "url"}, func(word string) bool { return strings.Contains(s.text, word) }) {
 		return false // much cheaper than the regular expression, and enough for most files
@@ -87,7 +87,7 @@ func (s *source) hasCredential() bool {
 	return false
 }
 
-// takesReference reports whether n may refer to a file with its value, instead of containing it.
+// takesReference reports whether n may name a file that holds its value, instead of containing the value itself.
 func (n *node) takesReference() bool {
 	if n.parent.form != formTable {
 		return false
@@ -98,8 +98,8 @@ func (n *node) takesReference() bool {
 	return slices.Contains([]string{"url", "send", "body"}, n.key) || n.parent.key == "headers"
 }
 
-// reference reads the secret that { file = "..." } or { credential = "..." } names, unless it is known, and returns its
-// placeholder. It returns an empty string if the reference is wrong.
+// reference returns the placeholder for the secret that { file = "..." } or { credential = "..." } names. It also reads
+// the secret, unless the secret is already known. It returns an empty string if the reference is wrong.
 func (v value) reference() string {
 	placeholder := v.placeholder()
 	if placeholder == "" {
@@ -143,14 +143,15 @@ func (r *reading) resolve(placeholder string, read func(string) (string, error))
 	return text, nil
 }
 
-// reveal returns the text that a value stands for. It is unknown if that is a secret that could not be read.
+// reveal returns the text that a value stands for. The result known is false if the value is a secret
+// that could not be read.
 func (r *reading) reveal(text string) (revealed string, known bool) {
 	revealed = r.secrets.Reveal(text)
 	return revealed, revealed != "" || text == ""
 }
 
 // checkSecrets reports secrets that this director needs and could not read. Without its password, a virtual router
-// would be a second master. A node can start without other secrets.
+// would become a second master, so a missing password is an error. A node can start without the other secrets.
 func (doc *document) checkSecrets() (found findings) {
 	for _, f := range doc.unread {
 		if !doc.here {

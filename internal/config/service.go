@@ -97,8 +97,8 @@ func (l *loader) finishService(b *serviceBlock) {
 	b.finishMark()
 }
 
-// finishReals adds the real servers to the result, and reports what is wrong with them. It returns
-// their places by their addresses in IPVS.
+// finishReals adds the real servers to the result, and reports what is wrong with them. It returns a map from each
+// server's address in IPVS to its place in the file.
 func (l *loader) finishReals(b *serviceBlock) firsts[netip.AddrPort] {
 	seen := make(firsts[netip.AddrPort], len(b.real)*len(b.listen))
 	b.Service.Real = make([]Real, 0, len(b.real))
@@ -121,8 +121,8 @@ func (l *loader) finishReals(b *serviceBlock) firsts[netip.AddrPort] {
 	return seen
 }
 
-// finishReal removes a port that equals that of the listeners, so that each meaning has one
-// form. It returns what is wrong with the server.
+// finishReal removes the server's port if it equals the listeners' port, so that equivalent configurations have the
+// same form. It returns what is wrong with the server.
 func (b *serviceBlock) finishReal(h *host, r *realField) problem {
 	if h.vips[r.Address] {
 		return problem{
@@ -169,8 +169,8 @@ const (
 // mapsPorts reports whether real servers may have a port of their own.
 func (b *serviceBlock) mapsPorts() bool { return b.Service.Forward == "nat" || b.Service.Redirect }
 
-// inKernel returns the address and port of a real server in IPVS. A server that redirects has the port of the
-// listener there.
+// inKernel returns the address and port of a real server in IPVS. For a server that redirects, IPVS
+// uses the listener's port.
 func (b *serviceBlock) inKernel(r Real, listen netip.AddrPort) netip.AddrPort {
 	if r.Port == 0 || b.Service.Redirect {
 		r.Port = listen.Port()

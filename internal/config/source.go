@@ -16,14 +16,14 @@ type source struct {
 	rank int
 	text string
 	mode fs.FileMode // zero if the text is not from a file
-	// unread is the error of reading the file, if any.
+	// unread is the error from reading the file, if any.
 	unread error
 
 	lines []int // the offset of each line, computed when first used
 }
 
-// line returns the line, from 1, that has the byte at offset. A file of 16 MiB may have 100,000 findings, so it does not
-// read the text each time.
+// line returns the number of the line that contains the byte at offset, counted from 1. It caches the line offsets,
+// because a file of 16 MiB can have 100,000 findings.
 func (s *source) line(offset int) int {
 	if s.lines == nil {
 		s.lines = make([]int, 1, 1+strings.Count(s.text, "\n"))
@@ -51,7 +51,7 @@ type part uint8
 const (
 	theValue part = iota
 	theKey
-	theBlock // its value, which messages do not show
+	theBlock // like theValue, but messages do not show the value
 )
 
 // place is a position in a file.
@@ -85,11 +85,11 @@ func (p place) seenFrom(q place) string {
 	return p.src.name + ":" + strconv.Itoa(line)
 }
 
-// firsts has the first place of each thing.
+// firsts maps each thing to the place where it first occurs.
 type firsts[K comparable] map[K]place
 
-// claim records the place of a thing. If the thing already has one, claim reports what, followed by that place, and
-// returns false.
+// claim records the place of a thing. If the thing already has a place, claim reports the given problem, mentions the
+// earlier place in it, and returns false.
 func (f firsts[K]) claim(thing K, at place, report *findings, what problem) bool {
 	first, again := f[thing]
 	if again {
@@ -132,8 +132,8 @@ func (f findings) haveErrors() bool {
 	return slices.ContainsFunc(f, func(f finding) bool { return f.severity == isError })
 }
 
-// diagnose returns the findings of one severity in the order of the files, each once: a
-// table that others inherit from is read several times.
+// diagnose returns the findings of one severity in the order of the files. It removes duplicates, which occur because a
+// table is read again for each table that inherits from it.
 func (f findings) diagnose(severity severity) Diagnostics {
 	all := Diagnostics(each(only(f, func(f finding) bool { return f.severity == severity }), finding.diagnostic))
 	all.sort()
@@ -156,7 +156,7 @@ func (r *reading) add(p place, what problem) {
 	r.findings.add(p, what)
 }
 
-// accept reports whether what is the zero value. If it is not, accept adds it as an error.
+// accept returns true if the given problem is the zero value. Otherwise it adds the problem as an error.
 func (r *reading) accept(p place, what problem) bool {
 	if what.message != "" {
 		r.add(p, what)

@@ -12,7 +12,7 @@ func nearestQuoted(word string, candidates []string) string {
 	return ""
 }
 
-// Nearest returns the candidate that word is probably a misspelt form of, or an empty string.
+// Nearest returns the candidate that the user probably meant by a misspelt word, or an empty string if none is close.
 func Nearest(word string, candidates []string) string {
 	best, bestDistance := "", 1+max(1, len(word)/3)
 	for _, c := range candidates {
