@@ -10,7 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/netif"
 )
 
-// announcements announces addresses, and remembers when the mastership of each one began.
+// announcements announces addresses, and remembers when this node became master for each address.
 type announcements struct {
 	host   Host
 	epochs map[arp.Target]time.Time // see desired.State.Epochs; nil before the first call of set
@@ -34,8 +34,8 @@ func (n *announcements) continuing(d desired.State) map[arp.Target]arp.Schedule 
 	return kept
 }
 
-// add announces addresses as soon as they were added, before they are read back: clients are
-// waiting. With links or routes it does nothing, because those have to exist first.
+// add announces newly added addresses before they are read back, because clients are waiting. It does nothing if the
+// desired state includes links or routes, because those have to exist first.
 func (n *announcements) add(d desired.State, added []netif.Address) {
 	if len(d.Links) > 0 || !d.Routing.Empty() {
 		return
@@ -51,7 +51,7 @@ func (n *announcements) add(d desired.State, added []netif.Address) {
 	runtime.Gosched() // as in Applier.Set
 }
 
-// set announces the addresses that the host has. A new mastership starts the announcements over.
+// set announces the addresses that the host has. If this node has become master again, the announcements start over.
 func (n *announcements) set(d desired.State, out *Outcome) {
 	announced, epochs := d.Announce, d.Epochs
 	unknown := out.AddressErr != nil || out.LinkErr != nil // it is unknown which addresses the host has

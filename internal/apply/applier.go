@@ -61,24 +61,24 @@ type Applier struct {
 	last  Work      // of the last application
 	swept time.Time // when the last sweep began
 
-	// mayExist is true for the kinds of our objects that the host may have. The Applier does not
+	// mayExist records which kinds of our objects might exist on the host. The Applier does not
 	// read the other kinds, because the kernel may lack support for them.
 	mayExist struct{ links, routes, marks bool }
 
 	announcements announcements
 	conflicts     conflicts[netif.Address]
 	table         tableState
-	// routeConflicts has routes and rules by their text in netif.RoutingResult.
+	// routeConflicts identifies routes and rules by their text in netif.RoutingResult.
 	routeConflicts conflicts[string]
-	schedulers     map[string]bool // those that the kernel has, as far as is known
+	schedulers     map[string]bool // the schedulers that the kernel supports, as far as is known
 	services       *serviceRecord
 	syncs          []ipvsctl.SyncDaemon // the content of syncsPath
 	watchesRules   bool                 // see watchRules
 }
 
-// New returns an Applier that starts with the records of a previous process in the run directory.
-// It calls damaged for each record that is unreadable, with the consequence. The function record
-// adds an event to the journal and must not block.
+// New returns an Applier that starts with the records that a previous process left in the run directory. For each
+// unreadable record, New calls the function damaged with a description of the consequence. The function record adds an
+// event to the journal and must not block.
 func New(host Host, runDir string, log *slog.Logger, record func(journal.Event), damaged func(consequence string, err error)) *Applier {
 	services, err := openServiceRecord(runDir)
 	if err != nil {
@@ -226,15 +226,15 @@ func (a *Applier) applyLatest(ctx context.Context) time.Duration {
 	return max(0, time.Until(a.swept.Add(a.sweepEvery())))
 }
 
-// sweepEvery is the time between two sweeps. It grows with the time that reading the IPVS table takes.
+// sweepEvery is the time between two sweeps. It grows if the IPVS table is slow to read.
 func (a *Applier) sweepEvery() time.Duration { return max(SweepEvery, costShare*a.table.readTook) }
 
-// apply follows the order of a takeover: stop announcing and remove lost addresses, IPVS table,
-// marks, add new addresses, routes, links, announce. Links with a virtual MAC address that are no
-// longer desired go down first.
+// apply makes the changes in the order that a takeover needs. It stops announcing lost addresses and removes them, sets
+// the IPVS table and the marks, adds new addresses and routes, brings links up, and announces the addresses. Links with
+// a virtual MAC address that are no longer desired go down first.
 //
-// An address without its IPVS service would make the kernel reset the connections of clients: it
-// would reject their packets, and forward the replies of NAT real servers untranslated.
+// An address without its IPVS service would make the kernel reset the connections of clients. The kernel would reject
+// the clients' packets, and would forward the replies of NAT real servers untranslated.
 //
 // Without a sweep, the IPVS table, kernel parameters and timeouts are compared with the host only where
 // the desired state has changed or another program may have interfered.
@@ -299,8 +299,8 @@ func (a *Applier) publish(outcome Outcome) {
 	}
 }
 
-// logFailures logs the failures of an application unless they are those of the previous one. It reports whether
-// they have changed.
+// logFailures logs the failures of an application unless the previous application had the same failures. It reports
+// whether the failures have changed.
 func (a *Applier) logFailures(before, now error) (changed bool) {
 	switch {
 	case now == nil && before != nil:

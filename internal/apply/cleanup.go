@@ -18,8 +18,8 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// CleanupPlan lists the virtual routers to resign for if all processes of this node die, and the units of
-// systemd to stop. It is a file in the run directory.
+// CleanupPlan lists the virtual routers to resign for if all processes of this node die, and the systemd units to stop.
+// It is stored as a file in the run directory.
 type CleanupPlan struct {
 	Routers []vrrp.RouterConfig `json:"routers"`
 	Units   []string            `json:"units,omitempty"`
@@ -41,10 +41,9 @@ func SavePlan(runDir string, routers []vrrp.RouterConfig, units []string) error 
 }
 
 // Cleanup cleans up after a node whose processes have died. For each virtual router whose addresses
-// are still on the host, it resigns with priority 0. It also calls stop with the units that may run only
-// on a master. It removes the addresses when a successor advertises and the units have stopped, or after a
-// time limit. IPVS entries stay, because the next start adopts them. Cleanup is safe to call at any time
-// while no director runs.
+// are still on the host, it resigns with priority 0. It also calls the function stop with the units that must run only
+// on a master. It removes the addresses when a successor advertises and the units have stopped, or after a time limit.
+// IPVS entries stay, because the next start adopts them. Cleanup is safe to call at any time while no director runs.
 func Cleanup(ctx context.Context, runDir string, host Host, network vrrp.Network, stop func(context.Context, []string) error, log *slog.Logger) error {
 	present, err := host.Addresses(ctx)
 	if err != nil {
@@ -70,7 +69,7 @@ func Cleanup(ctx context.Context, runDir string, host Host, network vrrp.Network
 	return errors.Join(append(errs, removeLeftovers(ctx, host, log), restoreHost(ctx, runDir, host))...)
 }
 
-// stopUnits stops the units of a crashed master, which may need its addresses.
+// stopUnits stops the units of a crashed master. They might need the master's addresses until they have stopped.
 func stopUnits(ctx context.Context, units []string, stop func(context.Context, []string) error) error {
 	if len(units) == 0 {
 		return nil
@@ -80,8 +79,8 @@ func stopUnits(ctx context.Context, units []string, stop func(context.Context, [
 	return stop(bounded, units)
 }
 
-// RemoveLeftovers removes what a crashed node left on the host if Cleanup has not run. If a unit does not stop, it logs
-// that and continues.
+// RemoveLeftovers removes what a crashed node left on the host, in case Cleanup has not run. If a unit does not stop,
+// RemoveLeftovers logs the error and continues.
 func RemoveLeftovers(ctx context.Context, runDir string, host Host, stop func(context.Context, []string) error, log *slog.Logger) error {
 	var last CleanupPlan
 	if err := errors.Join(statefile.Load(planPath(runDir), &last), stopUnits(ctx, last.Units, stop)); err != nil {
@@ -118,8 +117,8 @@ func removeLeftovers(ctx context.Context, host Host, log *slog.Logger) error {
 	return errors.Join(failed("virtual interfaces", linkErr, links.Err()), failed("addresses", addressErr, addresses.Err()), failed("routes", routingErr, routing.Err()))
 }
 
-// restoreHost restores the original settings of the kernel, and deletes the CleanupPlan, because
-// all of it is done.
+// restoreHost restores the original kernel settings. It also deletes the CleanupPlan, which has been
+// carried out by now.
 func restoreHost(ctx context.Context, runDir string, host Host) error {
 	_, err := setTimeouts(ctx, runDir, host.IPVS(), ipvsctl.Timeouts{})
 	return errors.Join(host.RestoreSysctls(), err, statefile.Remove(planPath(runDir)))

@@ -26,8 +26,9 @@ type conflicts[T comparable] struct {
 	removed map[T][]time.Time
 }
 
-// applied records the result of an application. It returns the added objects that another program had removed: the host
-// already had them after the previous application. The argument held reports whether the host has an object now.
+// applied records the result of an application. It returns the added objects that the host already had
+// after the previous application, because another program must have removed those. The function held
+// reports whether the host has an object now.
 func (f *conflicts[T]) applied(now time.Time, added []T, held func(T) bool) []T {
 	var back []T
 	for _, a := range added {
@@ -44,7 +45,7 @@ func (f *conflicts[T]) applied(now time.Time, added []T, held func(T) bool) []T 
 	return back
 }
 
-// heldAddress returns which addresses were desired and are present after an application.
+// heldAddress returns a function that reports whether an address was desired and is present after an application.
 func heldAddress(desired []netif.Address, result netif.AddressResult) func(netif.Address) bool {
 	return func(a netif.Address) bool {
 		_, present := slices.BinarySearchFunc(result.Present, a, func(p netif.PresentAddress, a netif.Address) int { return p.Compare(a) })
@@ -52,7 +53,7 @@ func heldAddress(desired []netif.Address, result netif.AddressResult) func(netif
 	}
 }
 
-// heldRouting returns which routes and rules were desired and are present after an application.
+// heldRouting is like heldAddress, for routes and rules.
 func heldRouting(desired netif.Routing, result netif.RoutingResult, err error) func(string) bool {
 	return func(what string) bool {
 		return err == nil && desired.Has(what) && !slices.ContainsFunc(result.Failed, func(f *netif.ChangeError) bool { return f.What == what })
@@ -95,7 +96,7 @@ func (f *conflicts[T]) counts(now time.Time) map[T]int {
 }
 
 // noteConflicts logs the addresses, routes and rules that another program had removed, and adds them to the
-// journal. It adds at most conflictMost events within a minute for each of them.
+// journal. Each address, route or rule gets at most conflictMost events within a minute.
 func (a *Applier) noteConflicts(w Work, out *Outcome) {
 	now := time.Now()
 	record := func(kind journal.Kind, subject, from string, times int) {

@@ -22,7 +22,7 @@ import (
 
 // Kernel is the Host that this process runs on.
 type Kernel struct {
-	sysctls   string // path of the record of original kernel parameters
+	sysctls   string // path of the file that records the original kernel parameters
 	addresses *netif.Addresses
 	netif.Director
 	*arp.Announcer
@@ -34,7 +34,7 @@ type Kernel struct {
 // parameters in the run directory.
 func NewKernel(runDir string, log *slog.Logger) *Kernel {
 	addresses := netif.NewAddresses()
-	// One host may be a director and a real server. The addresses of the real server are on
+	// One host can be both a director and a real server. The addresses of the real server are on
 	// interfaces that the director does not touch.
 	addresses.Interfaces = func(name string) bool { return !realserver.Owns(name) }
 	return &Kernel{

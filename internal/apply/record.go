@@ -10,7 +10,7 @@ import (
 )
 
 // serviceRecord is the record of our IPVS services, including those that are no longer configured.
-// It is a file in the run directory, so that a later process can remove them.
+// It is a file in the run directory, so that a later process can remove those services.
 type serviceRecord struct {
 	path    string
 	current map[ipvsctl.ServiceKey]bool // the content of the file; never modified, only replaced

@@ -14,9 +14,9 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// keepSysctls sets the kernel parameters if they may have changed: another program may have done
-// so, or an interface or a module may have been loaded again. The director has already set them
-// once, so that a reload can be refused if that fails.
+// keepSysctls sets the kernel parameters if they might have changed. Another program can change them, and so can
+// recreating an interface or reloading a module. The director has already set them once, so that it can refuse a reload
+// if setting them fails.
 func (a *Applier) keepSysctls(w Work, sweep bool) error {
 	linkUp := a.linkUp.Swap(false)
 	if !linkUp && !sweep && a.applied.SysctlErr == nil && slices.Equal(w.Sysctls, a.last.Sysctls) {
@@ -25,8 +25,8 @@ func (a *Applier) keepSysctls(w Work, sweep bool) error {
 	return a.host.SetSysctls(w.Sysctls)
 }
 
-// keepTimeouts sets the timeouts of connections if they may have changed: another program may have
-// done so, or the module may have been loaded again.
+// keepTimeouts sets the connection timeouts if they might have changed. Another program can change them, and so can
+// reloading the module.
 func (a *Applier) keepTimeouts(ctx context.Context, w Work, sweep bool) error {
 	if !sweep && a.applied.TimeoutErr == nil && w.Timeouts == a.last.Timeouts {
 		return nil
@@ -77,7 +77,7 @@ func (a *Applier) setMarks(ctx context.Context, rules []mark.Rule) error {
 }
 
 // watchRules starts to watch nftables as soon as we have rules there. Other programs flush all tables when they load
-// theirs, and firewall-mark services get no packets until our rules are restored.
+// their own rules, and firewall-mark services get no packets until our rules are restored.
 func (a *Applier) watchRules(ctx context.Context) {
 	if !a.mayExist.marks || a.watchesRules {
 		return
@@ -88,8 +88,8 @@ func (a *Applier) watchRules(ctx context.Context) {
 	})
 }
 
-// repairMarks restores the rules that mark packets, and nothing else. It publishes an outcome only if that
-// has failed, or has failed before.
+// repairMarks restores the rules that mark packets, and nothing else. It publishes an outcome only if this attempt
+// fails or the previous attempt to set the rules failed.
 func (a *Applier) repairMarks(ctx context.Context) error {
 	bounded, cancel := context.WithTimeout(ctx, Bound)
 	defer cancel()
@@ -101,7 +101,8 @@ func (a *Applier) repairMarks(ctx context.Context) error {
 	return err
 }
 
-// syncsPath returns the record of our synchronisation daemons, including those that are no longer configured.
+// syncsPath returns the path of the file that records our synchronisation daemons, including those that
+// are no longer configured.
 func syncsPath(runDir string) string { return filepath.Join(runDir, "connection-sync.json") }
 
 // ownsSync reports whether a running daemon is in the record.
@@ -123,8 +124,8 @@ func (a *Applier) recordSyncs(daemons []ipvsctl.SyncDaemon) error {
 }
 
 // RestartSync restarts the synchronisation daemons. That is necessary when their interface was
-// replaced or got a new address: the kernel binds their sockets to the index and the address that
-// the interface has when they start, and lists them as running even if those are gone.
+// replaced or got a new address. When the daemons start, the kernel binds their sockets to the interface's index and
+// address. It lists the daemons as running even after that index or address is gone.
 func (a *Applier) RestartSync() {
 	a.staleSync.Store(true)
 	a.Kick()

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// DriftEvery is how often the fingerprint of the IPVS table is read. It costs a small part
-	// of a comparison.
+	// DriftEvery is how often the fingerprint of the IPVS table is read. Reading it is much cheaper
+	// than comparing the table.
 	DriftEvery = time.Second
 	// costShare limits periodic work to 1/costShare of the time.
 	costShare = 50
@@ -27,12 +27,12 @@ const (
 type Drift struct {
 	At    time.Time // of the last repair; zero if there was none since the start
 	Times int       // number of repairs since the start
-	// Repairs lists the first operations of the last repair; Operations is their total number.
+	// Repairs lists the first few operations of the last repair. Operations counts all operations of that repair.
 	Repairs    []string
 	Operations int
 }
 
-// tableState is what the Applier knows about the kernel's IPVS table. It is no copy of the table:
+// tableState is what the Applier knows about the kernel's IPVS table. It is not a copy of the table:
 // a service is read again before it is changed, and each sweep reads them all.
 type tableState struct {
 	asDesired bool // after the last application; false without services
@@ -41,7 +41,7 @@ type tableState struct {
 	// read. It stays true after a repair, until a comparison finds nothing to repair,
 	// because that program may still be at work.
 	suspect     bool
-	fingerprint uint64        // the last one of the table; zero if haldir has changed the table since
+	fingerprint uint64        // as last read; zero if haldir has changed the table since
 	readTook    time.Duration // duration of the last comparison of the whole table
 	drift       Drift
 }

@@ -27,7 +27,8 @@ func (a *Applier) raiseLinks(ctx context.Context, w Work, out *Outcome) {
 	out.LinkErr = err
 }
 
-// removeAddresses removes lost addresses. It returns the change, which addAddresses continues.
+// removeAddresses removes the addresses that are no longer desired. It returns the unfinished change, which
+// addAddresses continues.
 func (a *Applier) removeAddresses(ctx context.Context, w Work, out *Outcome) netif.AddressChange {
 	change, err := a.host.ChangeAddresses(ctx, w.State.Addresses, w.State.Attributes)
 	if err == nil {
@@ -37,7 +38,7 @@ func (a *Applier) removeAddresses(ctx context.Context, w Work, out *Outcome) net
 	return change
 }
 
-// addAddresses adds new addresses, and announces each batch at once.
+// addAddresses adds new addresses, and announces each batch immediately.
 func (a *Applier) addAddresses(ctx context.Context, w Work, change netif.AddressChange, out *Outcome) {
 	var all, added []netif.Address
 	for out.AddressErr == nil {

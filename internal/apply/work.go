@@ -19,7 +19,7 @@ type Work struct {
 	Sysctls    []netif.Sysctl
 	Timeouts   ipvsctl.Timeouts
 	Schedulers []string // of all configured services, also on a backup
-	Generation uint64   // grows with each change; zero only before the first
+	Generation uint64   // grows with each change; zero only before the first change
 }
 
 // Outcome is the result of the latest application.
@@ -38,7 +38,7 @@ type Outcome struct {
 	Sync           ipvsctl.SyncResult
 	// Drift is the last change of the IPVS table by another program.
 	Drift Drift
-	// NoSchedulers are those of Work.Schedulers that the kernel cannot load.
+	// NoSchedulers lists the schedulers in Work.Schedulers that the kernel cannot load.
 	NoSchedulers []string
 	// These errors report that a kind of object could not be read or changed at all. The
 	// results above list single objects that failed.

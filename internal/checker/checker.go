@@ -1,6 +1,6 @@
 // Package checker implements the process that checks real servers. It controls a healthcheck.Runner as
-// the director requests, and reports verdicts to the director. It may die at any time: the director
-// keeps the last verdicts and sends them to the successor.
+// the director requests, and reports verdicts to the director. The process can safely die at any time, because the
+// director keeps the last verdicts and sends them to the next checker.
 package checker
 
 import (
@@ -42,7 +42,7 @@ func Run(ctx context.Context, director process.Link, pulse *process.Pulse, log *
 		case err := <-ended:
 			return err
 		case <-beat:
-			if _, err := s.runner.History(loop, nil); err == nil { // the runner responds as well
+			if _, err := s.runner.History(loop, nil); err == nil { // send a heartbeat only if the runner responds too
 				pulse.Beat(process.Checker, beatEvery*5/2)
 			}
 		case m, ok := <-director.Receive():

@@ -23,11 +23,11 @@ const (
 // Targets is the complete set of targets.
 type Targets struct {
 	Targets []healthcheck.Target `json:"targets"`
-	// Known has the last verdicts by target, for a checker that was restarted.
+	// Known maps target IDs to their last verdicts, for a checker that was restarted.
 	Known map[string]healthcheck.Verdict `json:"known,omitempty"`
 }
 
-// Verdicts has all verdicts by target.
+// Verdicts holds all verdicts, keyed by target ID.
 type Verdicts struct {
 	Verdicts map[string]healthcheck.Verdict `json:"verdicts"`
 }
@@ -38,8 +38,7 @@ type HistoryRequest struct {
 	Targets []string `json:"targets"`
 }
 
-// History has the recent results by target, the newest last. Those of a previous checker process are
-// lost.
+// History holds the recent results of each target, the newest last. The results of a previous checker process are lost.
 type History struct {
 	ID      uint64                          `json:"id"`
 	Records map[string][]healthcheck.Record `json:"records"`

@@ -40,17 +40,17 @@ type Host struct {
 	Announcing   map[arp.Target]arp.Schedule
 	Sysctls      []netif.Sysctl
 	Marks        []mark.Rule
-	Flushed      chan struct{} // send a value after a test has changed Marks like another program
+	Flushed      chan struct{} // a test sends a value here after changing Marks, to simulate another program
 	ConnTimeouts ipvsctl.Timeouts
-	Refuse       error // the error of SetSysctls
+	Refuse       error // the error that SetSysctls returns
 	// RefuseSome returns the error with which SetSysctls fails after it has set the first parameter.
 	RefuseSome func([]netif.Sysctl) error
-	NoMarks    error // the error of SetMarks with rules
-	NoRoutes   error // the error of adding each route
+	NoMarks    error // the error that SetMarks returns if it is given any rules
+	NoRoutes   error // the error with which adding any route fails
 	NoModules  map[string]bool
-	// NoAddress returns the error of adding an address; nil adds all of them.
+	// NoAddress returns the error with which adding an address fails. If NoAddress is nil, all addresses are added.
 	NoAddress func(netif.Address) error
-	// HeardOn and AskedOn have the interfaces for which Claims and Claimants were called.
+	// HeardOn and AskedOn record the interfaces for which Claims and Claimants were called.
 	HeardOn, AskedOn map[string]bool
 }
 
@@ -75,10 +75,10 @@ func (h *Host) ipvs() ipvsctl.Handle {
 	return h.FakeTable
 }
 
-// IPVS records the changes of the table and of the synchronisation daemons.
+// IPVS returns a handle that records changes to the table and to the synchronisation daemons.
 func (h *Host) IPVS() IPVS { return &ipvs{Handle: h.ipvs(), FakeSync: h.FakeSync, Host: h} }
 
-// IPVS is the same as apply.IPVS. The tests of package apply import this package, so it cannot import apply.
+// IPVS is the same as apply.IPVS. This package cannot import apply, because the tests of apply import this package.
 type IPVS = interface {
 	ipvsctl.Handle
 	ipvsctl.SyncHandle
@@ -137,7 +137,7 @@ func (h *Host) Did() []string {
 	return calls
 }
 
-// Hang makes ChangeAddresses block until release is closed, whatever its context.
+// Hang makes ChangeAddresses block until the channel release is closed, even if the context of the call ends.
 func (h *Host) Hang(release <-chan struct{}) {
 	h.Mu.Lock()
 	defer h.Mu.Unlock()
@@ -506,7 +506,7 @@ func (h *Host) Run(ctx context.Context, _ func(netif.Event)) error {
 // ErrTest is an error for tests to return.
 var ErrTest = errors.New("refused by the test")
 
-// Meddle changes the table like another program.
+// Meddle changes the table as another program would.
 func Meddle(t *testing.T, h *Host, ops ...ipvsctl.Op) {
 	t.Helper()
 	for i, err := range h.FakeTable.Apply(t.Context(), ops) {
