@@ -17,7 +17,7 @@ const (
 	abandonAfter = 250 * time.Millisecond
 )
 
-// scheduler has the state of all targets and their schedule. It is pure: the time is an argument, and
+// scheduler holds the state of all targets and their schedule. It is pure: the time is an argument, and
 // the Runner starts the checks.
 type scheduler struct {
 	base    time.Time // slots are counted from here
@@ -29,7 +29,7 @@ type scheduler struct {
 	light   lane // checks that the connector makes
 	isLight func(Target) bool
 	local   map[string]bool // types whose checks only read this host
-	// digests makes the scheduler collect unchanged verdicts in confirmed instead of returning them.
+	// If digests is set, the scheduler collects unchanged verdicts in the list confirmed instead of returning them.
 	digests   bool
 	confirmed []*entry
 }
@@ -62,13 +62,13 @@ type entry struct {
 	check     Checker // nil if refused
 	verdict   Verdict
 	published time.Time // when the verdict was last returned
-	unsent    bool      // the verdict has changed since then, not only the time of its check
+	unsent    bool      // the verdict has changed since then, in more than the time of its check
 	confirmed bool      // in scheduler.confirmed
 	run       uint64    // number of the running check, or of the last one
 	state     entryState
 	stuck     bool      // an abandoned check has not returned yet
 	begun     time.Time // start of the running check, or of the last one
-	troubled  time.Time // when a check last did not pass
+	troubled  time.Time // time of the last check that did not pass
 	history   history
 	light     bool   // the connector can make the check
 	lane      *lane  // of the running check, or of the last one
@@ -130,7 +130,8 @@ func (b *scheduler) set(now time.Time, targets []Target, known map[string]Verdic
 	return out
 }
 
-// add adds a new target, one of count. It is refused if err is the reason why it has no checker.
+// add adds a new target; count is the total number of targets. If err is not nil, it explains why the target has no
+// checker, and the target is refused.
 func (b *scheduler) add(now time.Time, t Target, check Checker, err error, known Verdict, count int) *entry {
 	e := &entry{target: t, check: check, light: b.isLight(t), state: idle}
 	e.verdict = Verdict{ID: t.ID, Status: Unknown, Since: now}
@@ -216,8 +217,8 @@ func (b *scheduler) advance(now time.Time) (start []*entry, out []Verdict) {
 	return start, out
 }
 
-// late returns the result of a check that did not return in time. If it only reads this host, the host is
-// busy, which shows nothing about the target.
+// late returns the result of a check that did not return in time. If the check only reads this host, the delay means
+// that the host is busy, so the result is inconclusive.
 func (b *scheduler) late(e *entry, detail string) Result {
 	if b.local[e.target.Type] {
 		return Result{Outcome: Inconclusive, Reason: ReasonCannot, Detail: detail}
@@ -225,7 +226,7 @@ func (b *scheduler) late(e *entry, detail string) Result {
 	return failure(ReasonTimeout, detail)
 }
 
-// begin records that the check of e starts at now. After limit it is abandoned.
+// begin records that the check of e starts at now. The check is abandoned if it takes longer than limit.
 func (b *scheduler) begin(now time.Time, e *entry, limit time.Duration) *entry {
 	e.run++
 	e.state = running

@@ -12,14 +12,14 @@ import (
 // patience is the time that a server has to close its side of a connection.
 const patience = time.Second
 
-// session is a connection to a server that ends in the background, so that neither the check nor the server
-// has to wait.
+// session is a connection to a server. It is closed in the background, so that neither the check nor
+// the server has to wait.
 type session struct {
 	*net.TCPConn
 	reset  bool
 	closed atomic.Bool
 	secure *tls.Conn // TLS on the connection, if any
-	// last is called by Close and may take lastFor; nil if there is nothing left to do.
+	// last is the final step, which Close runs with the time limit lastFor. It is nil if there is nothing left to do.
 	last    func()
 	lastFor time.Duration
 }
@@ -56,7 +56,7 @@ func (s *session) Close() error {
 	return nil
 }
 
-// within calls f, and ends its reading and writing on the connection after limit.
+// within calls f, and interrupts reads and writes on the connection once limit has passed.
 func (s *session) within(limit time.Duration, f func()) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()

@@ -1,7 +1,7 @@
 package healthcheck
 
-// Share is the part of its configured weight that a server requests through its agent or a script. The zero
-// value is the configured weight.
+// Share is a percentage of a server's configured weight. The server requests it through its agent or a script. The zero
+// value means the configured weight.
 type Share struct {
 	// Asked is true if the server has requested a share.
 	Asked bool `json:"asked"`

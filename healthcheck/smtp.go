@@ -47,8 +47,8 @@ func (s SMTP) checker() (Checker, error) {
 	}), nil
 }
 
-// begin reads the banner and sends EHLO. If the server delays unknown clients, it passes with a warning, and the
-// check must not continue the dialogue.
+// begin reads the banner and sends EHLO. If the server delays unknown clients, the result is a pass with a warning, and
+// the caller must not continue the dialogue.
 func (s SMTP) begin(conn *session) (Result, *dialogue) {
 	if s.Helo == "" {
 		s.Helo = addressLiteral(conn.LocalAddr())
@@ -75,7 +75,7 @@ func (s SMTP) greet(talk *dialogue) Result {
 	return s.ehlo(talk)
 }
 
-// smtpPatience is the longest delay of a server for unknown clients.
+// smtpPatience is how long to wait for a server that delays unknown clients.
 const smtpPatience = 15 * time.Second
 
 // addressLiteral formats an address for use in place of a host name (RFC 5321, section 4.1.3).
@@ -124,7 +124,8 @@ type dialogue struct {
 	secure bool
 }
 
-// smtpLimit is the number of bytes that are read of a server's replies. It is small because net/textproto is slow with long replies.
+// smtpLimit limits how many bytes of a server's replies are read. It is small because net/textproto is
+// slow with long replies.
 const smtpLimit = 8 << 10
 
 func newDialogue(conn io.ReadWriter, helo string) *dialogue {
@@ -132,7 +133,7 @@ func newDialogue(conn io.ReadWriter, helo string) *dialogue {
 	return &dialogue{limit: limit, reader: textproto.NewReader(bufio.NewReader(limit)), writer: conn, helo: helo}
 }
 
-// finish continues from within the banner to the end of the dialogue, whatever the server replies.
+// finish reads the rest of the banner and completes the dialogue, whatever the server replies.
 func (d *dialogue) finish() {
 	for _, next := range []string{"EHLO " + d.helo, "QUIT", ""} {
 		for more := true; more; {

@@ -33,7 +33,7 @@ func (c *connector) connect(t Target) (socket int, err error) {
 	return socket, c.poller.add(socket)
 }
 
-// reset ends the connection to t and keeps the socket for later.
+// reset ends the connection to t and keeps the socket for reuse.
 func (c *connector) reset(socket int, t Target) {
 	family, _ := addressOf(t.Address)
 	same := pool{family, t.Reset}

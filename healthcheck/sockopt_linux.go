@@ -7,15 +7,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// resetOnClose makes the close of a socket reset its connection, whatever state it is in. Call it before the
-// socket connects.
+// resetOnClose makes a socket reset its connection when it is closed, whatever the state of the connection. Call it
+// before the socket connects.
 func resetOnClose(socket uintptr) error {
 	return unix.SetsockoptLinger(int(socket), unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1})
 }
 
 // neverComplete makes the socket send a reset instead of the last packet of the handshake if the server's host
 // accepts the connection. The server program never sees the connection, so it does not log or count it, and
-// neither host keeps an entry. If the reset is lost, the server's host repeats its packet and gets another one.
+// neither host keeps an entry. If the reset is lost, the server's host repeats its SYN-ACK and gets another reset.
 // Call it before the socket connects.
 func neverComplete(socket uintptr) error {
 	// On a client, TCP_DEFER_ACCEPT delays the last packet by up to 200 ms. The check closes the socket before that.
@@ -30,8 +30,8 @@ func markSocket(socket uintptr, mark uint32) error {
 	return bindSocket(socket, "")
 }
 
-// bindSocket binds the socket to an interface, if one is given. It also delays the choice of the local port
-// until the socket connects, even if its address is bound before, so that one port can serve many targets.
+// bindSocket binds the socket to an interface, if one is given. It also delays the choice of the local port until the
+// socket connects, even if the socket is bound to an address first. One port can then serve many targets.
 func bindSocket(socket uintptr, iface string) error {
 	err := unix.SetsockoptInt(int(socket), unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1)
 	if iface != "" {

@@ -9,7 +9,7 @@ import (
 )
 
 // These are the system calls of every connect check. They never block, so they bypass Go's scheduler, which
-// would otherwise wake a thread for each burst of checks. That costs more than the checks.
+// would otherwise wake a thread for each burst of checks. Waking the thread costs more than the checks themselves.
 
 // socketAddress is an address in the format of the kernel.
 type socketAddress [unix.SizeofSockaddrInet6]byte

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// TCP passes if the server's host accepts a connection. The server program does not see it. With Expect, the
-// server must also send a certain text.
+// TCP passes if the server's host accepts a connection. The server program does not see the connection. With Expect,
+// the server must also send a certain text.
 type TCP struct {
 	// Send is sent after the connection is established.
 	Send Hex `json:"send_hex,omitempty"`
@@ -64,15 +64,14 @@ func dialResult(err error) Result {
 	return connectResult(err)
 }
 
-// connectResult returns the result for an error of connecting.
+// connectResult returns the result for a connection error.
 func connectResult(err error) Result {
 	switch {
 	case errors.Is(err, errCannot):
 		return cannotCheck(err)
 	case errors.Is(err, syscall.ECONNRESET):
-		// The server accepted the connection and then reset it. A reset without acceptance is
-		// ECONNREFUSED. This one can also arrive after the check has closed the connection and is
-		// then not seen, so it must not change the outcome.
+		// The server accepted the connection and then reset it. (A reset without acceptance is ECONNREFUSED.) The check
+		// misses such a reset if it has already closed the connection, so the reset must not change the outcome.
 		return Result{Outcome: Pass, Reason: ReasonConnected, Detail: "then reset by the server"}
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return Result{Outcome: Fail, Reason: ReasonRefused}

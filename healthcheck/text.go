@@ -19,7 +19,7 @@ func quoted(got []byte) string {
 	return `"` + shorten(string(got[:min(len(got), detailLimit+utf8.UTFMax)])) + `"`
 }
 
-// isHost reports whether text may be the value of the Host header, or of the :authority pseudo-header.
+// isHost reports whether text is a valid value for the Host header or the :authority pseudo-header.
 func isHost(text string) bool {
 	return !strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r >= 0x7f || strings.ContainsRune(`/?#@\"<>`, r) })
 }

@@ -15,9 +15,9 @@ import (
 	"time"
 )
 
-// TLS has the TLS options of a check. It is part of all Specs that use TLS.
+// TLS holds the TLS options of a check. It is part of all Specs that use TLS.
 type TLS struct {
-	// SNI is the server name that is sent, and that the certificate must have. It defaults to the host name
+	// SNI is the server name to send. The certificate must be valid for this name. It defaults to the host name
 	// of the check, or else to the target's address. An address is not sent, but must be in the certificate.
 	SNI string `json:"sni,omitempty"`
 	// SkipVerify accepts any certificate.
@@ -50,8 +50,8 @@ type tlsClient struct {
 	roots  *pemFiles[*x509.CertPool]
 }
 
-// client compiles the options for the given application protocols. host is the default of SNI, and may have a
-// port.
+// client compiles the options for the given application protocols. The argument host is the default for
+// SNI, and may include a port.
 func (s TLS) client(host string, protocols ...string) (*tlsClient, error) {
 	name, _, err := net.SplitHostPort(host)
 	if err != nil {
@@ -151,7 +151,8 @@ func (c *tlsClient) verify(state tls.ConnectionState, names []string) error {
 	return nil
 }
 
-// checkExpiry returns r or, if the check passed and the certificate expires soon, the result for that.
+// checkExpiry turns a passing result r into a warning or a failure if the certificate expires soon. Otherwise it
+// returns r unchanged.
 func (c *tlsClient) checkExpiry(now time.Time, state tls.ConnectionState, r Result) Result {
 	if r.Outcome != Pass || len(state.PeerCertificates) == 0 {
 		return r
@@ -171,7 +172,7 @@ func (c *tlsClient) checkExpiry(now time.Time, state tls.ConnectionState, r Resu
 	return r
 }
 
-// handshakeResult returns the result for an error of the handshake with a server.
+// handshakeResult returns the result for a TLS handshake error.
 func handshakeResult(err error) Result {
 	if errors.Is(err, errCannot) {
 		return cannotCheck(err)

@@ -19,7 +19,7 @@ type UDP struct {
 	SilencePasses bool `json:"silence_passes,omitempty"`
 }
 
-// datagramLimit is the number of bytes that are read of a UDP reply.
+// datagramLimit limits how many bytes of a UDP reply are read.
 const datagramLimit = 4 << 10
 
 func (s UDP) checker() (Checker, error) {
@@ -48,8 +48,8 @@ func (s UDP) receive(ctx context.Context, conn net.Conn) Result {
 	return r
 }
 
-// overUDP sends a datagram to the target and then calls receive. The socket receives only datagrams of the target,
-// and ICMP errors about the datagram. All reading and writing ends with ctx.
+// overUDP sends a datagram to the target and then calls receive. The socket receives only datagrams from the target,
+// and ICMP errors about the sent datagram. All reading and writing stops when ctx ends.
 func overUDP(ctx context.Context, t Target, datagram []byte, receive func(net.Conn) Result) Result {
 	conn, err := connect(ctx, "udp", t, nil)
 	if err != nil {
@@ -62,7 +62,7 @@ func overUDP(ctx context.Context, t Target, datagram []byte, receive func(net.Co
 	return receive(conn)
 }
 
-// datagramResult returns the result for an error of sending or receiving a datagram.
+// datagramResult returns the result for an error while sending or receiving a datagram.
 func datagramResult(err error) Result {
 	r := connectResult(err)
 	if r.Reason == ReasonTimeout {

@@ -10,12 +10,12 @@ import (
 	"time"
 )
 
-// explainWithin is the timeout of the second check of a server that does not answer at the virtual address. It
+// explainWithin is the timeout for the second check, which runs if a server does not answer at the virtual address. It
 // is less than abandonAfter.
 const explainWithin = 200 * time.Millisecond
 
-// throughVIP extends check for targets with a Mark. If a server fails, its own address is checked too. A server that
-// answers only there lacks the virtual address, or cannot be reached at it.
+// throughVIP wraps a Checker for targets with a Mark. If a server fails at the virtual address, its own address is
+// checked too. A server that answers only there lacks the virtual address, or cannot be reached at it.
 func throughVIP(check Checker) Checker {
 	return func(ctx context.Context, now time.Time, t Target) Result {
 		r := check(ctx, now, t)
@@ -38,12 +38,12 @@ func throughVIP(check Checker) Checker {
 	}
 }
 
-// connect connects a socket of the network "tcp" or "udp" to the target. Unless prepare is nil, it is called with the
-// socket before that.
+// connect connects a "tcp" or "udp" socket to the target. If prepare is not nil, connect first calls it
+// with the socket.
 //
 // With a Mark, connect marks the packets and sends them from the address that this host uses towards the real server.
-// Otherwise the source would be the virtual address, if this host has it. With a Source, it sends the packets from that
-// address or interface.
+// Otherwise the source would be the virtual address, if this host has it. With a Source, connect sends the packets from
+// that address or interface.
 func connect(ctx context.Context, network string, t Target, prepare func(socket uintptr) error) (net.Conn, error) {
 	d := &net.Dialer{KeepAlive: -1}
 	source, err := netip.ParseAddr(t.Source)
@@ -82,7 +82,7 @@ func connect(ctx context.Context, network string, t Target, prepare func(socket 
 	return d.DialContext(ctx, network, t.Address.String())
 }
 
-// sourceTo returns the source address of this host for packets to another one. It sends nothing.
+// sourceTo returns the source address that this host uses for packets to the given destination. It sends nothing.
 func sourceTo(to netip.AddrPort) (netip.Addr, error) {
 	conn, err := net.Dial("udp", to.String())
 	if err != nil {
