@@ -49,7 +49,7 @@ type Port interface {
 	// Announce sends one frame. It blocks for a fraction of a second at most.
 	Announce(form Form, addr netip.Addr) error
 	// Current reports whether the interface is still the one that was opened, with the same
-	// hardware address.
+	// hardware address and the same setting for IPv6 forwarding.
 	Current() bool
 	Close() error
 }

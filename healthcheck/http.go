@@ -144,7 +144,7 @@ func (p *httpProbe) newRequest(ctx context.Context, t Target) *http.Request {
 	return request
 }
 
-// interimLimit is the maximum number of 1xx responses before the final one.
+// interimLimit is the number of 1xx responses after which a check stops waiting for the final one.
 const interimLimit = 5
 
 // exchange sends the request over HTTP/1.1 and returns the result for the response.

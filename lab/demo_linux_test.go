@@ -123,7 +123,7 @@ func TestDemoReportsTheRateOfItsClient(t *testing.T) {
 		want          string
 	}{
 		{5000, 0, "The client sent 1000 requests a second."},
-		{1000, 4000, "the client sent 200, and did not make up"},
+		{1000, 4000, "the client sent only 200 a second"},
 	} {
 		if got := pace(1000, c.sent, c.skipped); !strings.Contains(got, c.want) {
 			t.Errorf("sent %d, skipped %d: %q, want %q", c.sent, c.skipped, got, c.want)

@@ -43,7 +43,7 @@ func (d *demo) result(reports []traffic.Report, remarks []string) string {
 	for _, remark := range remarks {
 		lines = append(lines, remark+".")
 	}
-	lines = append(lines, fmt.Sprintf("The client sent 99 %% of its requests at most %v late.", late.Round(100*time.Microsecond)))
+	lines = append(lines, fmt.Sprintf("Of the client's requests, 99 %% were sent within %v of their planned time.", late.Round(100*time.Microsecond)))
 	return table(rows) + "\n  " + strings.Join(lines, "\n  ") + "\n"
 }
 
@@ -54,7 +54,7 @@ func pace(wanted int, sent, skipped uint64) string {
 		return text + "."
 	}
 	achieved := uint64(wanted) * sent / (sent + skipped)
-	return fmt.Sprintf("This machine was too slow for %d requests a second: the client sent %d, and did not make up for the others.", wanted, achieved)
+	return fmt.Sprintf("This machine was too slow for %d requests a second: the client sent only %d a second, and skipped the rest.", wanted, achieved)
 }
 
 // outage formats the duration of an outage.

@@ -17,7 +17,7 @@ type networks struct {
 	clientSide netip.Prefix // router, client
 }
 
-// These networks are reserved for documentation (RFC 5737, RFC 3849).
+// These networks are private, or reserved for documentation (RFC 5737, RFC 3849).
 var (
 	ipv4 = networks{
 		segment:    netip.MustParsePrefix("192.0.2.0/24"),

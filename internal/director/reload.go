@@ -129,7 +129,7 @@ type candidate struct {
 	first   []string                  // directors that must apply these changes first
 	splits  config.Diagnostics        // virtual routers with a second master while only this node has the changes
 	others  map[string]desired.Others // see Director.others
-	live    ipvsctl.LiveTable         // the changed services in the kernel, or nil if all real servers have a verdict
+	live    ipvsctl.LiveTable         // the changed services in the kernel, or nil if none has changed
 	unfiled bool                      // after a rollback, the files have a different configuration
 }
 

@@ -141,7 +141,7 @@ func TestPeersFromFilesOfBothNodes(t *testing.T) {
 // Notes with the same text are merged.
 func TestSameNotes(t *testing.T) {
 	_, report := pair(t, "global_defs {\n\tsmtp_server 192.0.2.9\n}\n"+instance, "global_defs {\n\tsmtp_server 192.0.2.9\n\tnotification_email {\n\t}\n}\n"+instance)
-	if want := "a:2: smtp_server, notification_email: haldir sends no mail: a program in [vrrp.notify] can (also b:2, :3)\n"; report != want {
+	if want := "a:2: smtp_server, notification_email: haldir sends no mail: send it from a program in [vrrp.notify] (also b:2, :3)\n"; report != want {
 		t.Errorf("got\n%s\nwant\n%s", report, want)
 	}
 }

@@ -78,7 +78,7 @@ var keywords = map[string]map[string]string{
 	"authentication": textByKeyword(map[string]string{"": "auth_type auth_pass"}),
 	"auth_hmac": textByKeyword(map[string]string{
 		"": "key active_key mode",
-		"the clocks of two known nodes may differ, and recorded adverts are always dropped": "anti_replay time_window",
+		"haldir always drops replayed adverts, and nodes that know each other need no synchronised clocks": "anti_replay time_window",
 	}),
 	"vrrp_sync_group": textByKeyword(map[string]string{
 		"": `group track_interface track_script track_file track_process notify notify_master notify_backup notify_fault notify_stop
@@ -130,9 +130,9 @@ const (
 	todo = "do: "
 
 	noNeed      = "nothing changes without it"
-	noMail      = "haldir sends no mail: a program in [vrrp.notify] can"
-	noBFD       = "haldir does not support BFD: a tracker with gateway notices a broken path"
-	noFIFO      = "haldir has no FIFO: use a program for any in [vrrp.notify]"
+	noMail      = "haldir sends no mail: send it from a program in [vrrp.notify]"
+	noBFD       = "haldir does not support BFD: to detect a broken path, use a tracker with the key gateway"
+	noFIFO      = "haldir has no FIFO: set a program with the key any in [vrrp.notify] instead"
 	noGroup     = "haldir uses only the standard multicast group: remove this from keepalived on all nodes before you switch"
 	noDelay     = "haldir takes part in elections as soon as its trackers have passed"
 	noSpacing   = "spacing in [vrrp.garp] applies to each virtual router"
@@ -140,7 +140,7 @@ const (
 	noLowerGARP = "after a second master has disappeared, haldir announces the addresses as after a takeover"
 	noLowerPrio = "two masters always receive each other's adverts, and the one that remains announces the addresses"
 	noAdverts   = "a backup takes over after three missing adverts"
-	noStop      = "haldir runs stop in this case"
+	noStop      = "in this case haldir runs the stop program of [vrrp.notify]"
 	noFirst     = "haldir waits for the first result of each tracker"
 	noRegexp    = "haldir supports only a regular expression in Go syntax that must match somewhere in the page"
 )

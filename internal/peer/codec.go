@@ -106,7 +106,7 @@ func put[T any](p *packer, entries []T, list func(*Message) *[]T) {
 	}
 }
 
-// decode reads one datagram. It rejects everything that Encode does not produce.
+// decode reads one datagram. It rejects values beyond the limits of a message, and unprintable text.
 func decode(data []byte) (page, error) {
 	var p page
 	if err := json.Unmarshal(data, &p); err != nil {

@@ -21,7 +21,7 @@ import (
 // each entry. The kernel offers no other interface for this table.
 const connTable = "/proc/thread-self/net/ip_vs_conn_sync"
 
-// Connections calls fn with each entry of the connection table of the process's network namespace, until fn returns
+// Connections calls fn with each entry of the connection table of the calling thread's network namespace, until fn returns
 // false or ctx ends. Set a time limit: reading a million connections takes minutes, because the kernel searches its
 // table from the beginning for each page of text. Connections that open or close in the meantime may be missing or
 // appear twice.

@@ -10,7 +10,7 @@ import (
 // tableText is the file that shows the IPVS table of the calling thread's network namespace as text.
 const tableText = "/proc/thread-self/net/ip_vs"
 
-// Fingerprint returns a hash of the IPVS table of the process's network namespace. It covers services with their
+// Fingerprint returns a hash of the IPVS table of the calling thread's network namespace. It covers services with their
 // schedulers and persistence, and destinations with their forwarding methods and weights, but no counters,
 // thresholds or tunnel options. Use it to notice changes by other programs, because the kernel does not report
 // them. It is cheap: it reads one text file, while reading the table takes two requests for each service.

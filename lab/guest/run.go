@@ -35,7 +35,8 @@ type Options struct {
 	OnResult       func(Result) // called when a step has ended
 }
 
-// Step is one of several programs in the same guest. Its Env and Timeout override those of Options.
+// Step is one of several programs in the same guest. Its Timeout overrides that of Options, and its Env is
+// added to that of Options.
 type Step = wire.Step
 
 // Result is the result of a step.
