@@ -130,7 +130,7 @@ func (s DNS) afterTruncation(ctx context.Context, t Target, id uint16, q dnsmess
 		return r
 	}
 	return Result{Outcome: Pass, Reason: ReasonAnswered, Warning: true,
-		Detail: fmt.Sprintf("the answer is too long for UDP, and by TCP: %s", r.Reason)}
+		Detail: fmt.Sprintf("the answer is too long for UDP, and the query over TCP failed: %s", r.Reason)}
 }
 
 func (s DNS) queryTCP(ctx context.Context, t Target, id uint16, q dnsmessage.Question, query []byte) Result {
@@ -158,7 +158,7 @@ func (s DNS) queryTCP(ctx context.Context, t Target, id uint16, q dnsmessage.Que
 	return failure(ReasonMalformed, "the answer to another question")
 }
 
-// judge compares a message with the expected records. The result ours is false if the message does not answer the
+// judge compares a message with the expected records. The boolean result is false if the message does not answer the
 // question.
 func (s DNS) judge(message []byte, id uint16, q dnsmessage.Question) (r Result, ours bool) {
 	code, records, err := parseDNS(message, id, q)

@@ -42,7 +42,7 @@ type Runner struct {
 	wake    chan struct{}
 
 	mu      sync.Mutex
-	pending *assignment // the last Set that the loop has not taken yet; guarded by mu
+	pending *assignment // the arguments of the latest call of Set, until the loop takes them; guarded by mu
 }
 
 type assignment struct {

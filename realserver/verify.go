@@ -131,7 +131,7 @@ func (r *Runner) addressFindings(ctx context.Context, state State) ([]Finding, e
 		case byDirector(p) && state.Directs:
 			f.Want, f.Got, f.OK = absent+", or "+asMaster, asMaster, true
 		case byDirector(p):
-			f.Got, f.Remedy = byUs, "this host answers ARP for an address that a director did not remove: haldir cleanup"
+			f.Got, f.Remedy = byUs, "this host answers ARP for an address that a director did not remove: run haldir cleanup"
 		default:
 			f.Remedy = "this host answers ARP for the VIP instead of the director; stop the program that added it, then: " + deletion(p.Address)
 		}

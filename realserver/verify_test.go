@@ -99,7 +99,7 @@ func TestVerifyReportsFaultWithRemedy(t *testing.T) {
 				Remedy: "this host answers ARP for the VIP instead of the director; stop the program that added it, then: ip address del 192.0.2.100/24 dev eth0"}},
 		{"a VIP of a director that this host is not", func(b bench) { b.addresses = append(b.addresses, present("eth0", "192.0.2.100/24", netif.Protocol)) },
 			Finding{Item: "address 192.0.2.100/24 on eth0", Want: "absent", Got: byUs,
-				Remedy: "this host answers ARP for an address that a director did not remove: haldir cleanup"}},
+				Remedy: "this host answers ARP for an address that a director did not remove: run haldir cleanup"}},
 		{"a redirect that is gone", func(b bench) { b.redirects = nil },
 			Finding{Item: "redirect tcp 192.0.2.102:80 to port 8080", Want: "in force", Got: "absent", Remedy: repair, Services: []string{"redirect"}}},
 		{"a redirect that is not wanted", func(b bench) {

@@ -20,16 +20,16 @@ type linkKey struct {
 type link struct {
 	linkKey
 	routers [256]*router // by VRID
-	heard   VRIDs        // received before the first Set
+	heard   VRIDs        // those that were received before the first call of Speaker.Set
 	carrier bool
-	// seenDown is true if the carrier was ever lost. settled is the time from which the link is sure to forward
+	// seenDown is true if the carrier was ever lost. From the time in settled, the link is trusted to pass packets
 	// again.
 	seenDown bool
 	settled  time.Time
 	drained  uint64 // the last turn in which the waiting packets were handled
 	port     Port   // nil while it cannot be opened
-	// hearsEarly is true if the port can receive packets before the firewall. If it cannot, the field deaf holds the
-	// error, if there was one.
+	// hearsEarly is true if the port can receive packets before the firewall. An error that prevents this is stored
+	// in deaf.
 	hearsEarly bool
 	deaf       error
 	sources    []source // where adverts come from; empty while port is nil
@@ -42,8 +42,8 @@ type link struct {
 	outToOf []*router  // the sender of each
 	dropped drops      // of all VRIDs
 	limits  [dropReasons]logLimit
-	// strangers holds the VRIDs that were received but have no router here. recalled is when the port last began to
-	// accept such VRIDs again; it is zero before the first time.
+	// strangers holds the VRIDs that were received but have no router here. recalled is when the port was last opened
+	// to such VRIDs again, or zero if that has never happened.
 	strangers map[uint8]stranger
 	recalled  time.Time
 

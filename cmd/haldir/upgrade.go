@@ -30,9 +30,10 @@ stays master, and connections continue. If the new program refuses the
 configuration, nothing is changed. If it does not work, the old one returns. If the
 program on disk is still the same, this is a restart.
 
-Exit status 0: the new program runs and nothing else changed. 1: undone, or
-something changed in the meantime; the message has the details. 2: refused, nothing
-was changed.`,
+Exit status:
+  0  the new program runs, and nothing else changed
+  1  the upgrade was undone, or something changed in the meantime
+  2  the upgrade was refused, and nothing was changed`,
 		Example: "  make install && haldir upgrade",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return s.upgrade(cmd.Context()) },
 	}, s.addSocket, s.addJSON)

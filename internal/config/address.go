@@ -12,7 +12,7 @@ import (
 const (
 	vipLegal    = `an address with its prefix length, as in "192.0.2.100/24" or "2001:db8::100/64"`
 	listenLegal = `an address and a port, as in "192.0.2.100:80" or "[2001:db8::100]:80"`
-	realLegal   = `an address, with NAT also with a port: "192.0.2.11", "192.0.2.11:8080", "[2001:db8::11]:8080"; or "local" for the director itself`
+	realLegal   = `an address, which may have a port for NAT: "192.0.2.11", "192.0.2.11:8080", "[2001:db8::11]:8080"; or "local" for the director itself`
 	peerLegal   = `a director's own address: "192.0.2.2", "2001:db8::2", "fe80::2"`
 )
 

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// foreign translates the keywords of keepalived, HAProxy, ldirectord and nginx to a key, a key
-// in another table, a table, or advice.
+// foreign translates the keywords of keepalived, HAProxy, ldirectord and nginx to haldir's keys or tables, or to
+// advice if there is no equivalent.
 var foreign = map[string]string{
 	"vrrp_instance": "[[vrrp]]", "vrrp_sync_group": "[[sync_group]]", "virtual_server": "[[service]]", "real_server": "[[service.real]]",
 	"virtual_router_id": "router_id", "vrid": "router_id", "advert_int": "interval", "vrrp_version": "version",
@@ -78,7 +78,7 @@ func (t *table) unknownKey(n *node) problem {
 		}
 	}
 	if n.form == formTable && (t.section == nodeKeys || t.section == vrrpKeys && t.child("priority") != nil && t.child("priority").form == formTable && t.child("priority").child(n.key) != nil) {
-		return problem{message: "there are no tables for single nodes", legal: "priority = { lvs1 = 150, lvs2 = 100 } in [[vrrp]]; if interface or addresses differ between nodes, a template" + byNetwork}
+		return problem{message: "there are no tables for single nodes", legal: "priority = { lvs1 = 150, lvs2 = 100 } in [[vrrp]]; for an interface or address that differs between nodes, use a template" + byNetwork}
 	}
 	if opposite := t.opposite(n); opposite != "" {
 		return problem{message: "unknown key: haldir has a key for the opposite", suggestion: opposite}
@@ -88,7 +88,7 @@ func (t *table) unknownKey(n *node) problem {
 	}
 	table := t.header()
 	if keys := ofURL(n.text); n.form == formText && strings.HasSuffix("."+table, ".check") && keys != "" {
-		return problem{message: "unknown key: a check has no URL, but its parts", suggestion: keys}
+		return problem{message: "unknown key: write the parts of the URL as separate keys", suggestion: keys}
 	}
 	there := foreignByTable[table[strings.LastIndexByte(table, '.')+1:]]
 	if word := cmp.Or(there[strings.ToLower(n.key)], foreign[strings.ToLower(n.key)]); word != "" {

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// name records that f names an interface or an address that a director should have.
+// name notes the interface or address in f as one that a director should have.
 func (l *loader) name(f field[string], name, consequence string) {
 	if f.good && name != "" {
 		l.deferred = append(l.deferred, func(doc *document) { doc.warnLacking(f.place, name, consequence) })

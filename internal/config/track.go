@@ -85,7 +85,7 @@ func (l *loader) decodeTracker(t *table) (trackBlock, bool) {
 	trackDecoders[given[0]](l, t, &b)
 	t.finish()
 	if b.weight.good && b.weight.value == 0 {
-		t.found.add(b.weight.place, problem{message: "a weight of 0 has no effect", legal: "-254 to 254, or no weight to make the node not eligible while the tracker is down"})
+		t.found.add(b.weight.place, problem{message: "a weight of 0 has no effect", legal: "-254 to 254; without a weight, the node is ineligible while the tracker is down"})
 	}
 	b.Weight = int(b.weight.value)
 	return b, !t.found.findings[before:].haveErrors()
@@ -155,7 +155,7 @@ func (l *loader) decodeTrackProcess(t *table, b *trackBlock) {
 		t.found.fault(t.at("process").as(theKey), what)
 	} else if program, rest, ok := strings.Cut(name.value, " "); ok && name.good && !arguments.set {
 		t.found.warn(t.at("process").as(theKey), problem{
-			message: "the name of a program has no spaces", legal: "arguments in the key arguments",
+			message: "the name of a program has no spaces", legal: "only the name, and a separate key for the arguments",
 			suggestion: "process = " + strconv.Quote(program) + ", arguments = " + strconv.Quote(strings.TrimSpace(rest)),
 		})
 	}
@@ -289,9 +289,9 @@ func (doc *document) checkTrackedService(b trackBlock) {
 	}
 }
 
-// checkProgram checks that a user can run a program, and that no other user can change the program. The argument unsafe
-// is the severity to report if another user can. On a host that need not be a director, a problem is only a warning. In
-// a configuration that was accepted before, it is only a fault, so that the configuration stays valid.
+// checkProgram checks that a user can run a program, and that no other user can change the program. If another user can
+// change it, the last argument is the severity. Without Options.RequireDirector, a problem is only a warning. In a
+// configuration that was accepted before, it is only a fault, so that the configuration stays valid.
 func (doc *document) checkProgram(at place, command []string, user string, unsafe severity) {
 	var err error
 	if doc.opt.Program != nil {

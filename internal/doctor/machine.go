@@ -28,7 +28,7 @@ func (p *examination) time() {
 		shortest = min(cmp.Or(shortest, v.Interval), v.Interval)
 	}
 	if late := p.Segment.Late; shortest > 0 && late >= shortest {
-		p.found("scheduler-late", fmt.Sprintf("within %s a sleep of 1ms ended %s too late; adverts are due every %s",
+		p.found("scheduler-late", fmt.Sprintf("during a test of %s, a sleep of 1ms ended %s too late; adverts are due every %s",
 			p.Segment.Listened, late.Round(time.Millisecond/10), shortest),
 			"find out what uses the processors (top, or the steal time in vmstat 1), give haldir real-time priority, or raise interval",
 			"this machine delays processes by more than an advert interval")
@@ -54,7 +54,7 @@ func (p *examination) managers() {
 		six := slices.ContainsFunc(p.families(), func(v config.VRRP) bool { return v.Six() && slices.Contains(v.Interfaces(), name) })
 		if managed && !slices.Contains(yes, setting) && (six || setting != "static") {
 			p.found("networkd-drops", fmt.Sprintf("systemd-networkd has configured %s, with KeepConfiguration=%s", name, setting),
-				fmt.Sprintf("KeepConfiguration=yes in [Network] of the file that networkctl status %s names, then networkctl reload", name), "systemd-networkd manages %s, which gets virtual addresses", name)
+				fmt.Sprintf("find the .network file with `networkctl status %s`, set KeepConfiguration=yes in its [Network] section, and run `networkctl reload`", name), "systemd-networkd manages %s, which gets virtual addresses", name)
 		}
 		routed := slices.ContainsFunc(p.routers, func(v config.VRRP) bool {
 			return slices.Contains(v.Interfaces(), name) && (len(v.Routes) > 0 && !slices.Contains(no, strings.ToLower(m.ForeignRoutes)) || len(v.Rules) > 0 && !slices.Contains(no, strings.ToLower(m.ForeignRules)))

@@ -19,7 +19,7 @@ var segmentKinds = []Kind{
 	{"vip-answered-by-real-server", Fault, "clients bypass the director and use only one real server"},
 	{"vip-unanswered", Warning, "no host in the segment can reach the address"},
 	{"neighbour-wrong", Warning, "this host sends packets for the address to a station that does not have it"},
-	{"vrid-duplicate", Fault, "haldir ignores the other router, but that one may follow adverts of this pair, so that nobody has its addresses"},
+	{"vrid-duplicate", Fault, "haldir ignores the other virtual router, but that router may yield to this pair's adverts and leave its own addresses unserved"},
 	{"two-masters", Fault, "two directors have the addresses at the same time"},
 	{"vrrp-mismatch", Warning, "the directors drop each other's adverts, or use different timers"},
 	{"vrrp-foreign", Note, "none; other virtual routers may share the segment"},
@@ -67,7 +67,7 @@ func (p *examination) segmentOf(v config.VRRP, addr netip.Addr) (string, bool) {
 	return name, director && ok && link.Up && answers(link)
 }
 
-// answersOn reports whether this host answers on the interface ifname for one of its addresses. That is the case if the
+// answersOn reports whether this host answers for the given address on the interface ifname. That is the case if the
 // address is on ifname, or on a child interface of ifname with a virtual MAC address.
 func (p *examination) answersOn(ifname string, a facts.Address) bool {
 	above, ok := p.Host.Link(a.Interface)
@@ -155,7 +155,7 @@ func (p *examination) adverts(v config.VRRP) {
 		case !sameAddresses(own, a.Addresses):
 			p.found("vrid-duplicate", evidence+"; the configuration has "+anyOf(own),
 				"use another router_id for one of the two clusters, or the same configuration on both directors",
-				"%s sends adverts of virtual router %d with other addresses than %s", a.Source, a.VRID, v.Name)
+				"%s sends adverts of virtual router %d whose addresses differ from those of %s", a.Source, a.VRID, v.Name)
 			continue
 		case a.Version != v.Version || a.Interval != v.Interval:
 			p.found("vrrp-mismatch", fmt.Sprintf("%s; the configuration has version %d, every %s", evidence, v.Version, v.Interval),

@@ -180,7 +180,7 @@ var segmentFaults = []fault{
 			w.station("192.0.2.4/24")
 			w.speak("192.0.2.4", func(p *vrrp.Packet) { p.Addresses = []netip.Addr{netip.MustParseAddr("192.0.2.200")} })
 		},
-		[]string{"vrid-duplicate"}, "192.0.2.4 sends adverts of virtual router 51 with other addresses than edge", "addresses 192.0.2.200; the configuration has 192.0.2.100",
+		[]string{"vrid-duplicate"}, "192.0.2.4 sends adverts of virtual router 51 whose addresses differ from those of edge", "addresses 192.0.2.200; the configuration has 192.0.2.100",
 	},
 	{
 		"another cluster with our number over IPv6", outlook(director), "dr",
@@ -189,7 +189,7 @@ var segmentFaults = []fault{
 			w.station("fe80::4/64")
 			w.speak("fe80::4", func(p *vrrp.Packet) { p.Addresses = []netip.Addr{netip.MustParseAddr("2001:db8::200")} })
 		},
-		[]string{"vrid-duplicate"}, "fe80::4 sends adverts of virtual router 51 with other addresses than edge/ipv6", "addresses 2001:db8::200; the configuration has 2001:db8::100",
+		[]string{"vrid-duplicate"}, "fe80::4 sends adverts of virtual router 51 whose addresses differ from those of edge/ipv6", "addresses 2001:db8::200; the configuration has 2001:db8::100",
 	},
 	{
 		"a second master", outlook(master), "dr",

@@ -19,7 +19,7 @@ func ForwardIPv6(ifname string) Sysctl {
 	return Sysctl{"net/ipv6/conf/" + ifname + "/" + forceForwarding, "1"}
 }
 
-// forwardAll replaces the sysctls of ForwardIPv6 with Forwarding6 if the kernel lacks them.
+// forwardAll falls back to the global Forwarding6 if the kernel cannot enable IPv6 forwarding for single interfaces.
 func (u undo) forwardAll(want []Sysctl) ([]Sysctl, error) {
 	single := func(s Sysctl) bool { return path.Base(s.Path) == forceForwarding }
 	first := slices.IndexFunc(want, single)

@@ -116,7 +116,7 @@ func (r *undoRecord) split(want []Sysctl) (unwanted, kept []undoEntry) {
 	return unwanted, kept
 }
 
-// passes is how many times the method set goes through the values to write them. One pass is not enough, because a
+// passes is how many times undo.set goes through the values to write them. One pass is not enough, because a
 // sysctl can change another that was written earlier.
 const passes = 2
 
@@ -147,7 +147,7 @@ func (u undo) set(want []Sysctl) ([]SysctlChange, error) {
 	return changes, errors.Join(lists.Map(want, func(s Sysctl) error { return failed[s.Path] })...)
 }
 
-// gradual is a sysctl whose larger values include the effect of smaller ones.
+// gradual names a sysctl for which any value above the wanted one works too.
 const gradual = "net/ipv4/vs/conn_reuse_mode"
 
 // keepLarger keeps the administrator's value of conn_reuse_mode (see gradual) if it is larger than the wanted value.

@@ -233,7 +233,7 @@ func (s *supervisor) supervise() error {
 				s.undo(err)
 			}
 		case <-s.silent:
-			s.undo(fmt.Errorf("the new speaker was not at work within %v", s.silentBound))
+			s.undo(fmt.Errorf("the new speaker was not ready within %v", s.silentBound))
 		case <-s.late:
 			s.handleLate()
 		case <-s.children[Speaker].retry:

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Protocol is the version of everything that processes of two programs share during an upgrade:
+// Protocol is the version of everything that the old and the new binary share during an upgrade:
 // the messages on their links, the files in the run directory, the descriptors that a child
 // inherits, and the ExecState. Increase it if the meaning of one of these changes, or if something
 // that the other program needs is removed. Additions need no new version.
@@ -49,7 +49,7 @@ type upgrade struct {
 	late    <-chan time.Time // when the upgrade has taken too long; nil unless one is in progress
 	silent  <-chan time.Time // when a new speaker has taken too long; nil unless one is starting
 	problem string           // why the last upgrade was undone
-	// The constants above, except in tests.
+	// These hold the constants above. Tests set other values.
 	provenAfter, upgradeBound, silentBound time.Duration
 }
 
@@ -120,7 +120,7 @@ func (s *supervisor) handleReady(m Message) {
 // handleLate ends an upgrade, or its undoing, that takes too long.
 func (s *supervisor) handleLate() {
 	if s.program != 0 {
-		s.undo(fmt.Errorf("the new program was not at work within %v", s.upgradeBound))
+		s.undo(fmt.Errorf("the new program was not ready within %v", s.upgradeBound))
 		return
 	}
 	// The only process that knows the roles did not pass them on in time, so it may be replaced

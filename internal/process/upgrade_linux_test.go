@@ -87,9 +87,9 @@ func TestProgramThatHangsIsReplacedByTheOldOne(t *testing.T) {
 		upgrade, alone time.Duration // time limits
 		want           string
 	}{
-		{Speaker, patience, 200 * time.Millisecond, "the new speaker was not at work within"},
-		{Speaker, 200 * time.Millisecond, patience, "the new program was not at work within"},
-		{Director, 200 * time.Millisecond, patience, "the new program was not at work within"},
+		{Speaker, patience, 200 * time.Millisecond, "the new speaker was not ready within"},
+		{Speaker, 200 * time.Millisecond, patience, "the new program was not ready within"},
+		{Director, 200 * time.Millisecond, patience, "the new program was not ready within"},
 	} {
 		t.Run(string(test.victim)+", "+test.want, func(t *testing.T) {
 			t.Parallel()

@@ -49,7 +49,7 @@ func (v *View) problems(s *control.Status) []string {
 	addIf("metrics are not available: %s", v.WebProblem)
 	addIf("%s", v.KeyProblem)
 	addIf("%s", v.Ignored...)
-	addIf("cannot save the cleanup plan: after a crash of this node the backup takes over only when its timer expires: %s", v.CleanupProblem)
+	addIf("cannot save the cleanup plan: %s. If this node crashes, the backup takes over only when its timer expires", v.CleanupProblem)
 	addIf("%s", v.Lost...)
 	addIf("cannot tell whether this node is in maintenance: %s", v.MaintenanceProblem)
 	for _, r := range s.Routers {
@@ -96,9 +96,9 @@ func (v *View) problems(s *control.Status) []string {
 	if since := v.RolledBack; !since.IsZero() {
 		reload, applies := "haldir reload", "haldir reload or a restart applies the file"
 		if len(v.Partners) > 0 {
-			reload, applies = "haldir reload --pair", "haldir reload --pair applies the file on both nodes, a restart only here"
+			reload, applies = "haldir reload --pair", "haldir reload --pair applies the file on both nodes, while a restart applies it only here"
 		}
-		addf("a previous configuration has been running since %s, not that of %s: %s, %s --dry-run shows the difference", since.Format(time.DateTime), v.Path, applies, reload)
+		addf("a previous configuration has been running since %s instead of %s: %s; %s --dry-run shows the difference", since.Format(time.DateTime), v.Path, applies, reload)
 	}
 	if v.Reload != nil && !v.Reload.Applied {
 		addf("the last reload was refused, and the next start will read the files as they are now: %s", v.Reload.Errors[0])
@@ -167,7 +167,7 @@ func (v *View) routerProblems(addf func(string, ...any), r control.RouterStatus)
 	}
 	if p := r.Peer; p != nil && p.Age < 3*p.Interval {
 		if ahead, window := p.Ahead.Duration().Round(100*time.Millisecond), vrrp.ClockWindow(r.Interval.Duration()); ahead.Abs() > window/2 {
-			addf("virtual router %q: the clock of %s differs by %v: from %v on, keepalived drops the adverts of this node (remedy: synchronise the clocks)", r.Name, p.Address, ahead.Abs(), window)
+			addf("virtual router %q: the clock of %s differs by %v: keepalived drops the adverts of this node if the difference is %v or more (remedy: synchronise the clocks)", r.Name, p.Address, ahead.Abs(), window)
 		}
 	}
 	if m := r.Moved; m != nil && m.Here && m.Problem != "" { // the verdict reports a master without its addresses
@@ -179,7 +179,7 @@ func (v *View) routerProblems(addf func(string, ...any), r control.RouterStatus)
 	if second := r.SplitBrain; second != nil {
 		what := "split brain: %s is also master"
 		if v.isForeign(v.OtherMasters[r.Name]) {
-			what = "%s is no director, but has the address too"
+			what = "%s is not a director, but has the virtual address too"
 		}
 		addf("virtual router %q: "+what+", according to %s (since %s)", r.Name, second.With, second.Evidence, second.Since.Format(time.RFC3339))
 	}

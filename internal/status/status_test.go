@@ -153,8 +153,8 @@ func TestClockOfKeepalivedIsReportedInTime(t *testing.T) {
 		want     string
 	}{
 		{2 * time.Second, false, ""},
-		{3 * time.Second, false, "differs by 3s: from 5s on"},
-		{-3 * time.Second, false, "differs by 3s: from 5s on"},
+		{3 * time.Second, false, "differs by 3s: keepalived drops the adverts of this node if the difference is 5s or more"},
+		{-3 * time.Second, false, "differs by 3s: keepalived drops the adverts of this node if the difference is 5s or more"},
 		{3 * time.Second, true, ""},
 	} {
 		v := healthy()

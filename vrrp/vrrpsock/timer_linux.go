@@ -10,9 +10,9 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// timer is a timerfd. The Go runtime polls it like a socket, without the delay of its own timers.
+// timer is a timerfd. The Go runtime polls it like a socket, which avoids the delay of Go's timers.
 type timer struct {
-	fd   int // the descriptor of file, whose methods would allocate in each Set
+	fd   int // kept separately, because using it through os.File would allocate in each Set
 	file *os.File
 	c    chan time.Time
 	sleep
