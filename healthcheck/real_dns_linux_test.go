@@ -29,7 +29,7 @@ func TestDNSRepeatsTruncatedQueryOverTCP(t *testing.T) {
 		query[2] |= 0x82 // a truncated answer
 		return [][]byte{query}
 	})
-	want(t, probe(t, DNS{Name: "long.haldir.example", Record: "TXT"}, udp, patient), Pass, ReasonAnswered, "by TCP: connection refused")
+	want(t, probe(t, DNS{Name: "long.haldir.example", Record: "TXT"}, udp, patient), Pass, ReasonAnswered, "the query over TCP failed: connection refused")
 }
 
 func unbound(t *testing.T) netip.AddrPort {
