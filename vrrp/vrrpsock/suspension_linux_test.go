@@ -2,6 +2,7 @@ package vrrpsock_test
 
 import (
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,6 +14,9 @@ import (
 // of the master.
 func TestSuspensionOnTheKernelIsSilence(t *testing.T) {
 	testenv.Suspension(t)
+	if strings.HasPrefix(os.Getenv("HALDIR_GUEST"), "6.12.") {
+		t.Skip("under QEMU's emulation, Linux 6.12 sometimes resets or hangs instead of resuming")
+	}
 	a := newSegment(t).host("a", alpha).direct(config(200, 100*time.Millisecond))
 	a.await(vrrp.Master, vrrp.ReasonMasterDown)
 	began := time.Now()
