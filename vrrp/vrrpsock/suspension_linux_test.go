@@ -2,7 +2,6 @@ package vrrpsock_test
 
 import (
 	"os"
-	"strings"
 	"testing"
 	"time"
 
@@ -14,9 +13,6 @@ import (
 // of the master.
 func TestSuspensionOnTheKernelIsSilence(t *testing.T) {
 	testenv.Suspension(t)
-	if strings.HasPrefix(os.Getenv("HALDIR_GUEST"), "6.12.") {
-		t.Skip("under QEMU's emulation, Linux 6.12 sometimes resets or hangs instead of resuming")
-	}
 	a := newSegment(t).host("a", alpha).direct(config(200, 100*time.Millisecond))
 	a.await(vrrp.Master, vrrp.ReasonMasterDown)
 	began := time.Now()
