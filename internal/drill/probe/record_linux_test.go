@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"os"
 	"testing"
 	"time"
 
@@ -85,6 +86,30 @@ func TestRecordCountsDuplicateAndLateAnswers(t *testing.T) {
 	// The second answer to the last requests may come after the end.
 	if r := l.Reports()[0]; r.Lost == 0 || r.TooLate == 0 || r.Duplicates < r.Answered/2 || r.Duplicates > r.Answered {
 		t.Errorf("report %+v, want a late answer, and a duplicate for each answered request", r)
+	}
+}
+
+func TestEndedRequestsKeepALimitedNumberOfSockets(t *testing.T) {
+	target := Target{Address: netip.MustParseAddrPort("127.0.0.1:9"), Protocol: "udp", Rate: 1}
+	s, err := newStream(target, time.Minute, time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.close()
+	s.ledger = ledger.New("udp", time.Now(), time.Minute)
+	open := func() int {
+		files, err := os.ReadDir("/proc/self/fd")
+		testenv.Must(t, err)
+		return len(files)
+	}
+	before := open()
+	for range 2 * maxEnded {
+		s.ledger.Sent(0, 0, 0)
+		s.send(0, 0)
+		s.end(s.young[0], ledger.Answered, "")
+	}
+	if kept := open() - before; len(s.ended) != maxEnded || kept > maxEnded {
+		t.Errorf("%d ended requests keep %d descriptors, want %d", len(s.ended), kept, maxEnded)
 	}
 }
 
