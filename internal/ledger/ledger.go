@@ -76,6 +76,7 @@ func (l *Ledger) Sent(at, late time.Duration, skipped uint64) uint64 {
 func (l *Ledger) next() uint64 { return l.first + uint64(len(l.open)) }
 
 // Done records the outcome of request seq. server and ttl describe an answer; ttl is 0 if it is unknown.
+// Call Done once for each request, and Surplus for later answers.
 func (l *Ledger) Done(seq uint64, at time.Duration, outcome Outcome, server string, ttl uint8) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
