@@ -8,6 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/drill/report"
 	"github.com/haldir-lb/haldir/internal/ledger"
+	"github.com/haldir-lb/haldir/internal/lists"
 )
 
 const (
@@ -23,12 +24,13 @@ const (
 	maxSteps = 3000
 )
 
-// record is one request. Times are offsets from the start of the probe.
+// record is one request. Times are offsets from the start of the probe. It has no pointers, so that the garbage
+// collector need not scan the records.
 type record struct {
 	sent, late, done time.Duration
 	outcome          ledger.Outcome
-	server           string // empty if unknown
-	ttl              uint8  // of a UDP answer, if there is a ledger
+	server           uint8 // see book.server; 0 if unknown
+	ttl              uint8 // of a UDP answer, if there is a ledger
 }
 
 // book records all requests to one target.
@@ -38,17 +40,24 @@ type book struct {
 	errors  []string // one of each kind
 }
 
-// server returns the name under which to count the answers of a server. All records of that server share the returned
-// string.
-func (b *book) server(name string) string {
-	if i := slices.Index(b.servers, name); i >= 0 {
-		return b.servers[i]
+// server returns the number under which to count the answers of a server. Numbers start at 1.
+func (b *book) server(name string) uint8 {
+	if name == "" {
+		return 0
 	}
-	if name != "" && len(b.servers) >= maxServers {
-		return "others"
+	if len(b.servers) >= maxServers && !slices.Contains(b.servers, name) {
+		name = "others"
 	}
-	b.servers = append(b.servers, name)
-	return name
+	b.servers = lists.Include(b.servers, name)
+	return uint8(slices.Index(b.servers, name) + 1)
+}
+
+// serverOf returns the name of the server that answered a request, or "" if it is unknown.
+func (b *book) serverOf(r record) string {
+	if r.server == 0 {
+		return ""
+	}
+	return b.servers[r.server-1]
 }
 
 func (b *book) explain(why string) {
@@ -104,7 +113,7 @@ func (b *book) account(t Target, begin time.Time, times []blind) report.Stream {
 			s.Unmeasured++
 			continue
 		}
-		l.Done(l.Sent(r.sent, r.late, 0), r.done, r.outcome, r.server, 0)
+		l.Done(l.Sent(r.sent, r.late, 0), r.done, r.outcome, b.serverOf(r), 0)
 	}
 	s.Add(l.Reports()[0])
 	s.Sent += s.Unmeasured

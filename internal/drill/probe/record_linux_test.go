@@ -5,6 +5,8 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -89,6 +91,50 @@ func TestRecordCountsDuplicateAndLateAnswers(t *testing.T) {
 	}
 }
 
+// The server collects more requests than are polled one by one. It answers them from the latest to the oldest, and
+// leaves out every third.
+func TestAnswersInAnyOrderFindTheirRequests(t *testing.T) {
+	server, err := net.ListenPacket("udp4", "127.0.0.1:0")
+	testenv.Must(t, err)
+	defer func() { _ = server.Close() }()
+	target := Target{Address: addressOf(server.LocalAddr()), Protocol: "udp", Rate: 1, Send: []byte("?"), Who: "line"}
+	s, err := newStream(target, time.Minute, time.Now())
+	testenv.Must(t, err)
+	defer s.close()
+	clients := make([]net.Addr, 3*maxYoung)
+	for i := range clients {
+		s.send(s.elapsed(), 0)
+		_, clients[i], err = server.ReadFrom(make([]byte, 10))
+		testenv.Must(t, err)
+	}
+	want := make([]string, len(clients))
+	for i, client := range slices.Backward(clients) {
+		if i%3 == 2 {
+			continue
+		}
+		want[i] = strconv.Itoa(i)
+		_, err := server.WriteTo([]byte(want[i]), client)
+		testenv.Must(t, err)
+		testenv.Await(t, "the answer "+want[i], func() bool {
+			s.handle(s.wait(0))
+			return s.serverOf(s.records[i]) == want[i]
+		})
+	}
+	if known := time.Duration(s.counted.known.Load()); known != s.records[2].sent {
+		t.Errorf("the oldest pending request is from %v, want %v", known, s.records[2].sent)
+	}
+	s.timeout = 0
+	s.handle(nil)
+	for i, r := range s.records {
+		if s.serverOf(r) != want[i] || (r.outcome == ledger.Answered) != (want[i] != "") || r.done == 0 {
+			t.Errorf("request %d = %+v, want it ended, with the answer %q", i, r, want[i])
+		}
+	}
+	if len(s.open) != 0 {
+		t.Errorf("%d requests are open after the timeout", len(s.open))
+	}
+}
+
 func TestEndedRequestsKeepALimitedNumberOfSockets(t *testing.T) {
 	target := Target{Address: netip.MustParseAddrPort("127.0.0.1:9"), Protocol: "udp", Rate: 1}
 	s, err := newStream(target, time.Minute, time.Now())
@@ -106,7 +152,7 @@ func TestEndedRequestsKeepALimitedNumberOfSockets(t *testing.T) {
 	for range 2 * maxEnded {
 		s.ledger.Sent(0, 0, 0)
 		s.send(0, 0)
-		s.end(s.young[0], ledger.Answered, "")
+		s.end(s.open[len(s.open)-1], ledger.Answered, "")
 	}
 	if kept := open() - before; len(s.ended) != maxEnded || kept > maxEnded {
 		t.Errorf("%d ended requests keep %d descriptors, want %d", len(s.ended), kept, maxEnded)

@@ -53,10 +53,9 @@ type stream struct {
 	standby bool
 	ledger  *ledger.Ledger // for a live account; may be nil
 
-	open    map[int32]*attempt // by descriptor
-	young   []*attempt         // the latest open requests
-	poll    int                // an epoll instance with the older open requests
-	ended   []*attempt         // UDP requests that have ended and keep their socket, oldest first
+	open    []*attempt // one for each record since the oldest pending request; nil if the request has ended
+	poll    int        // an epoll instance with the pending requests that are older than the latest maxYoung
+	ended   []*attempt // UDP requests that have ended and keep their socket, oldest first
 	events  [1024]unix.EpollEvent
 	heldUp  time.Duration // how long the thread may be delayed before the stream counts as blind
 	held    []blind
@@ -71,6 +70,7 @@ type attempt struct {
 	index  int // of its record
 	fd     int
 	sent   bool
+	old    bool // epoll watches it
 	answer []byte
 }
 
@@ -103,7 +103,7 @@ func newStreamFrom(sources []netip.Addr, t Target, timeout time.Duration, begin 
 	return &stream{
 		book:   book{records: make([]record, 0, 1<<16)},
 		target: t, timeout: timeout, begin: begin, sources: sources, to: socketAddress(t.Address), request: t.request(),
-		open: make(map[int32]*attempt), poll: poll, port: uint16(firstPort + begin.UnixMicro()%(1<<16-firstPort)),
+		poll: poll, port: uint16(firstPort + begin.UnixMicro()%(1<<16-firstPort)),
 	}, nil
 }
 
@@ -147,11 +147,7 @@ func (s *stream) pace(ctx context.Context) {
 			s.held = append(s.held, blind{from: expected, to: now, why: report.HeldUp})
 		}
 		before = now
-		// Read the answers that have arrived before any request expires.
-		for _, e := range events {
-			s.event(s.open[e.Fd], e.Events)
-		}
-		s.expire()
+		s.handle(events)
 		if ctx.Err() == nil && now >= pacer.Next() {
 			late, skipped := pacer.Sent(now)
 			if s.ledger != nil {
@@ -162,14 +158,31 @@ func (s *stream) pace(ctx context.Context) {
 	}
 }
 
-// wait waits for d, or until there is an event, and returns the events. At a high rate it always waits for d, because
-// waking up for each answer would cost more than everything else. With a ledger, a UDP stream waits for d at any rate,
-// because a lab might run on an emulated processor.
+// handle reads the answers that have arrived, and only then lets requests expire.
+func (s *stream) handle(events []unix.EpollEvent) {
+	for _, e := range events {
+		s.event(*s.slot(int(e.Fd)), e.Events)
+	}
+	s.expire()
+}
+
+// slot returns the element of s.open for the request with the given index.
+func (s *stream) slot(index int) **attempt { return &s.open[index-len(s.records)+len(s.open)] }
+
+// wait waits for d, or until there is an event, and returns the events. Their field Fd is the index of the request.
+//
+// At a high rate it always waits for d, because waking up for each answer would cost more than everything else. With a
+// ledger, a UDP stream waits for d at any rate, because a lab might run on an emulated processor.
 func (s *stream) wait(d time.Duration) []unix.EpollEvent {
 	ts := unix.NsecToTimespec(int64(d))
-	polled := append(make([]unix.PollFd, 0, maxYoung+1), unix.PollFd{Fd: int32(s.poll), Events: unix.POLLIN})
-	for _, a := range s.young {
-		polled = append(polled, unix.PollFd{Fd: int32(a.fd), Events: int16(a.awaited())})
+	polled, young := make([]unix.PollFd, 0, maxYoung+1), make([]*attempt, 0, maxYoung)
+	for _, a := range s.open[max(len(s.open)-maxYoung, 0):] {
+		if a != nil {
+			polled, young = append(polled, unix.PollFd{Fd: int32(a.fd), Events: int16(a.awaited())}), append(young, a)
+		}
+	}
+	if len(s.open) > maxYoung {
+		polled = append(polled, unix.PollFd{Fd: int32(s.poll), Events: unix.POLLIN})
 	}
 	if s.target.Rate >= often || s.ledger != nil && s.target.Protocol == "udp" {
 		_ = unix.Nanosleep(&ts, nil)
@@ -177,13 +190,13 @@ func (s *stream) wait(d time.Duration) []unix.EpollEvent {
 	}
 	_, _ = unix.Ppoll(polled, &ts, nil)
 	events := s.events[:0]
-	if polled[0].Revents != 0 {
+	if len(polled) > len(young) && polled[len(young)].Revents != 0 {
 		n, _ := unix.EpollWait(s.poll, s.events[:], 0)
 		events = s.events[:max(n, 0)]
 	}
-	for _, p := range polled[1:] {
-		if p.Revents != 0 {
-			events = append(events, unix.EpollEvent{Fd: p.Fd, Events: uint32(p.Revents)})
+	for i, a := range young {
+		if polled[i].Revents != 0 {
+			events = append(events, unix.EpollEvent{Fd: int32(a.index), Events: uint32(polled[i].Revents)})
 		}
 	}
 	return events
@@ -197,29 +210,30 @@ func (a *attempt) awaited() uint32 {
 	return unix.EPOLLIN | unix.EPOLLRDHUP | unix.EPOLLOUT
 }
 
-// watch makes wait report the events of a new request.
-func (s *stream) watch(a *attempt) {
-	s.open[int32(a.fd)], s.young = a, append(s.young, a)
-	if old := s.young[0]; len(s.young) > maxYoung {
-		event := unix.EpollEvent{Events: old.awaited() | unix.EPOLLET, Fd: int32(old.fd)}
-		if unix.EpollCtl(s.poll, unix.EPOLL_CTL_ADD, old.fd, &event) == nil {
-			s.young = slices.Delete(s.young, 0, 1)
-		}
+// age passes a request that is no longer among the latest maxYoung to epoll.
+func (s *stream) age(a *attempt) {
+	a.old = true
+	event := unix.EpollEvent{Events: a.awaited() | unix.EPOLLET, Fd: int32(a.index)}
+	if err := unix.EpollCtl(s.poll, unix.EPOLL_CTL_ADD, a.fd, &event); err != nil {
+		s.end(a, ledger.Unsent, os.NewSyscallError("epoll_ctl", err).Error())
 	}
 }
 
 // send starts the next request.
 func (s *stream) send(now, late time.Duration) {
 	index := len(s.records)
-	s.records = append(s.records, record{sent: now, late: late})
+	s.records, s.open = append(s.records, record{sent: now, late: late}), append(s.open, nil)
 	s.counted.sent.Add(1)
+	if i := len(s.open) - 1 - maxYoung; i >= 0 && s.open[i] != nil {
+		s.age(s.open[i])
+	}
 	fd, err := s.connect(index)
 	if err != nil {
 		s.finish(index, outcomeOf(err), err.Error())
 		return
 	}
 	a := &attempt{index: index, fd: fd}
-	s.watch(a)
+	*s.slot(index) = a
 	if s.target.Protocol == "udp" {
 		s.write(a)
 	}
@@ -361,13 +375,11 @@ func (s *stream) event(a *attempt, events uint32) {
 
 // end stops waiting for the answer to a request, and records the outcome.
 func (s *stream) end(a *attempt, outcome ledger.Outcome, why string) {
-	if i := slices.Index(s.young, a); i >= 0 {
-		s.young = slices.Delete(s.young, i, i+1)
-	} else {
+	if a.old {
 		// A program that this process is starting may still have the socket, which would then report events.
 		_ = unix.EpollCtl(s.poll, unix.EPOLL_CTL_DEL, a.fd, nil)
 	}
-	delete(s.open, int32(a.fd))
+	*s.slot(a.index) = nil
 	s.finish(a.index, outcome, why)
 	if s.ledger == nil || s.target.Protocol != "udp" {
 		_ = unix.Close(a.fd)
@@ -398,7 +410,7 @@ func (s *stream) finish(index int, outcome ledger.Outcome, why string) {
 	r.outcome, r.done = outcome, s.elapsed()
 	if s.ledger != nil {
 		// An answer that arrived in time counts, even if this thread read it late.
-		s.ledger.Done(uint64(index), min(r.done, r.sent+s.timeout), outcome, r.server, r.ttl)
+		s.ledger.Done(uint64(index), min(r.done, r.sent+s.timeout), outcome, s.serverOf(*r), r.ttl)
 	}
 	if outcome == ledger.Answered {
 		s.counted.answered.Add(1)
@@ -410,17 +422,21 @@ func (s *stream) finish(index int, outcome ledger.Outcome, why string) {
 	s.counted.failed.Add(1)
 }
 
-// expire gives up requests without an answer after the timeout.
+// expire gives up requests without an answer after the timeout, and shortens s.open to start at a pending request.
 func (s *stream) expire() {
 	now := s.elapsed()
-	known := now
+	known, over := now, 0
 	for _, a := range s.open {
-		if sent := s.records[a.index].sent; now-sent > s.timeout {
+		if a != nil {
+			if sent := s.records[a.index].sent; now-sent <= s.timeout {
+				known = sent
+				break
+			}
 			s.end(a, ledger.Pending, fmt.Sprintf("no answer within %v", s.timeout))
-		} else {
-			known = min(known, sent)
 		}
+		over++
 	}
+	s.open = slices.Delete(s.open, 0, over)
 	s.counted.known.Store(int64(known))
 }
 
