@@ -91,7 +91,7 @@ func (a *agenda) take(now time.Time) (*entry, bool) {
 	if !ok || due.After(now) {
 		return nil, false
 	}
-	return a.queue[0], true
+	return a.queue[0].Item, true
 }
 
 // requestSeen handles another station's request for a target. If the takeover is so recent that the former master might

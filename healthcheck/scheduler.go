@@ -183,7 +183,7 @@ func (e *entry) end() {
 // started, and the verdicts to publish.
 func (b *scheduler) advance(now time.Time) (start []*entry, out []Verdict) {
 	for len(b.timers) > 0 && !b.timers[0].Due.After(now) {
-		e := b.timers[0]
+		e := b.timers[0].Item
 		b.timers.Remove(e)
 		switch {
 		case e.state == running:

@@ -22,7 +22,7 @@ func (s *Speaker) Foresee(fn func(Transition)) {
 // next returns when the loop has to run next: for the first timer, or shortly before a
 // takeover to call foresee.
 func (l *loop) next(now time.Time) time.Time {
-	r := l.timers[0]
+	r := l.timers[0].Item
 	if r.Due.Before(r.deadline) {
 		return r.Due
 	}

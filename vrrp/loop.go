@@ -169,7 +169,7 @@ func (l *loop) drain(now time.Time, k *link) {
 // timer may have expired although adverts of a running master have arrived.
 func (l *loop) advance(now time.Time) {
 	for l.due(now) {
-		r := l.timers[0]
+		r := l.timers[0].Item
 		if r.link.drained != l.turn {
 			l.drain(now, r.link)
 			continue
@@ -195,7 +195,7 @@ func (l *loop) join(now time.Time) {
 		return
 	}
 	for len(l.timers) > 0 {
-		r := l.timers[0]
+		r := l.timers[0].Item
 		actions := r.machine.Join(now)
 		if len(actions) == 0 {
 			return

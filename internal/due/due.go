@@ -2,8 +2,8 @@
 package due
 
 import (
-	"cmp"
 	"container/heap"
+	"slices"
 	"time"
 )
 
@@ -23,20 +23,24 @@ func (s *Slot) Queued() bool { return s.place > 0 }
 // Item is a pointer to a value with a Slot.
 type Item interface{ slot() *Slot }
 
-// Queue holds items, each with its own Slot. The first item is due next, and the rest are in heap order.
-type Queue[T Item] []T
+// Queue holds items, each with its own Slot. The first element is due next, and the rest are in heap order.
+type Queue[T Item] []Element[T]
+
+// Element is an item in a Queue.
+type Element[T Item] struct {
+	Item T
+	Due  time.Time // a copy, because fetching each item for a comparison is slow in a long queue
+	slot *Slot
+}
 
 // Set sets when an item is due, and adds it if it is missing.
 func (q *Queue[T]) Set(item T, at time.Time) {
-	s := item.slot()
-	moved := !at.Equal(s.Due)
-	s.Due = at
-	switch {
-	case !s.Queued():
-		heap.Push((*order[T])(q), item)
-	case moved:
-		heap.Fix((*order[T])(q), s.place-1)
+	o, s := (*order[T])(q), item.slot()
+	if !s.Queued() {
+		o.Push(item)
 	}
+	s.Due, (*o)[s.place-1].Due = at, at
+	heap.Fix(o, s.place-1)
 }
 
 // Remove removes an item, if it is there.
@@ -47,30 +51,29 @@ func (q *Queue[T]) Remove(item T) {
 }
 
 // order implements heap.Interface.
-type order[T Item] []T
+type order[T Item] []Element[T]
 
 func (o order[T]) Len() int { return len(o) }
 
 func (o order[T]) Less(i, j int) bool {
-	a, b := o[i].slot(), o[j].slot()
-	return cmp.Or(a.Due.Compare(b.Due), cmp.Compare(a.Rank, b.Rank)) < 0
+	c := o[i].Due.Compare(o[j].Due)
+	return c < 0 || c == 0 && o[i].slot.Rank < o[j].slot.Rank
 }
 
 func (o order[T]) Swap(i, j int) {
 	o[i], o[j] = o[j], o[i]
-	o[i].slot().place, o[j].slot().place = i+1, j+1
+	o[i].slot.place, o[j].slot.place = i+1, j+1
 }
 
 func (o *order[T]) Push(x any) {
-	*o = append(*o, x.(T))
-	x.(T).slot().place = len(*o)
+	item := x.(T)
+	*o = append(*o, Element[T]{Item: item, slot: item.slot()})
+	item.slot().place = len(*o)
 }
 
 func (o *order[T]) Pop() any {
-	last := len(*o) - 1
-	item := (*o)[last]
-	clear((*o)[last:])
-	*o = (*o)[:last]
-	item.slot().place = 0
-	return item
+	last := (*o)[len(*o)-1]
+	*o = slices.Delete(*o, len(*o)-1, len(*o))
+	last.slot.place = 0
+	return last.Item
 }

@@ -37,8 +37,8 @@ func TestTheFirstItemIsTheNextOneDue(t *testing.T) {
 		return int(a.Rank) - int(b.Rank)
 	})
 	for i, e := range want {
-		if len(queue) != len(want)-i || queue[0] != e || !e.Queued() {
-			t.Fatalf("item %d: %d items, the first is due at %v with rank %d, want %v with rank %d", i, len(queue), queue[0].Due, queue[0].Rank, e.Due, e.Rank)
+		if len(queue) != len(want)-i || queue[0].Item != e || !queue[0].Due.Equal(e.Due) || !e.Queued() {
+			t.Fatalf("item %d: %d items, the first is due at %v with rank %d, want %v with rank %d", i, len(queue), queue[0].Due, queue[0].Item.Rank, e.Due, e.Rank)
 		}
 		queue.Remove(e)
 		if e.Queued() {
