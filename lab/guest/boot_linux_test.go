@@ -94,7 +94,7 @@ func TestGuestRunsPrograms(t *testing.T) {
 		program(t, "suicide", nil), program(t, "orphan", nil), program(t, "processes", nil), program(t, "cpus", nil),
 		program(t, "file", func(s *guest.Step) { s.Dir = "/package" }),
 		program(t, "variables", func(s *guest.Step) { s.Env = append(s.Env, "NO_COLOR=1") }),
-		program(t, "links", nil), program(t, "modprobe", nil),
+		program(t, "links", nil), program(t, "modprobe", nil), program(t, "cpuinfo", nil),
 		program(t, "forever", func(s *guest.Step) { s.Timeout = 300 * time.Millisecond }),
 		{Name: "absent", Args: []string{"no-such-program"}},
 	}
@@ -141,6 +141,9 @@ func TestGuestRunsPrograms(t *testing.T) {
 	}
 	if got := outcomes["ipvs"]; !strings.HasPrefix(got.Stdout, "IP Virtual Server version 1.2") || got.Result.ExitStatus() != 0 {
 		t.Errorf("/proc/net/ip_vs: %+v", got)
+	}
+	if got := outcomes["cpuinfo"].Stdout; !strings.Contains(got, " cx8 ") || strings.Contains(got, " cx16 ") {
+		t.Errorf("/proc/cpuinfo = %s, want a kernel that does not use cmpxchg16b", got)
 	}
 	if got := outcomes["forever"]; !got.Result.TimedOut || got.Result.ExitStatus() != 124 || !strings.Contains(got.Stderr, "SIGQUIT") {
 		t.Errorf("a program that exceeded its timeout: %+v, want it ended by SIGQUIT, with its goroutines on stderr", got)

@@ -36,6 +36,7 @@ var programs = map[string]func() int{
 	"three":     func() int { return 3 },
 	"ipvs":      func() int { return show("/proc/net/ip_vs") },
 	"cpus":      func() int { return show("/sys/devices/system/cpu/online") },
+	"cpuinfo":   func() int { return show("/proc/cpuinfo") },
 	"file":      func() int { return show("testdata/sub/file") },
 	"streams":   streams,
 	"much":      much,

@@ -24,6 +24,11 @@ const logLines = 80
 // programs on an emulated processor.
 const quickBoot = "mitigations=off nokaslr random.trust_cpu=on cryptomgr.notests audit=0 no_timer_check tsc=reliable selinux=0 apparmor=0"
 
+// noCmpxchg16b keeps the kernel from using cmpxchg16b, its processor feature 141. QEMU 7.2 can leak the operand of an
+// earlier instruction into the flags when it emulates that one, and the kernel then panics. The processor keeps the
+// feature, because the C library of some distributions requires it.
+const noCmpxchg16b = "clearcpuid=141"
+
 // The additional file descriptors of QEMU.
 const (
 	consoleFD = "/dev/fd/3"
@@ -46,7 +51,10 @@ func (o Options) qemu(kernel Kernel) []string {
 		"-kernel", kernel.Image, "-initrd", initrdFD,
 		// A panic resets the machine, and -no-reboot then ends QEMU. The root is a ramfs,
 		// because a tmpfs is limited to half of the memory.
-		"-append", strings.Join([]string{"console=ttyS0 panic=-1 rootfstype=ramfs", verbosity, quickBoot, clock(), wire.MarkVariable + "=" + kernel.Release}, " "),
+		"-append", strings.Join([]string{
+			"console=ttyS0 no_console_suspend panic=-1 rootfstype=ramfs", verbosity, quickBoot, noCmpxchg16b, clock(),
+			wire.MarkVariable + "=" + kernel.Release,
+		}, " "),
 	}
 }
 
