@@ -417,7 +417,7 @@ func (s *stream) finish(index int, outcome ledger.Outcome, why string) {
 		return
 	}
 	s.explain(why)
-	s.counted.why.Store(&why)
+	s.counted.why.Store(new(why))
 	s.counted.troubled.Store(max(s.counted.troubled.Load(), int64(r.sent)))
 	s.counted.failed.Add(1)
 }
