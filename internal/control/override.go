@@ -10,7 +10,7 @@ import (
 // Override is an operator's order for one real server. It lasts across restarts and reloads, until it is
 // revoked.
 type Override struct {
-	// What names the kind of override: "drain", "disable" or "weight".
+	// The kind of override: "drain", "disable" or "weight".
 	What string `json:"what"`
 	// Weight replaces the configured weight. It is set only if What is "weight".
 	Weight uint32    `json:"weight,omitempty"`

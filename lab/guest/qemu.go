@@ -49,8 +49,9 @@ func (o Options) qemu(kernel Kernel) []string {
 		"-device", "virtio-serial-pci", "-device", "virtserialport,chardev=frames",
 		"-chardev", "file,id=console,path=" + consoleFD, "-serial", "chardev:console",
 		"-kernel", kernel.Image, "-initrd", initrdFD,
-		// A panic resets the machine, and -no-reboot then ends QEMU. The root is a ramfs,
-		// because a tmpfs is limited to half of the memory.
+		// A panic resets the machine, and -no-reboot then ends QEMU. The console stays on during a
+		// suspension, so that it shows such a panic. The root is a ramfs, because a tmpfs is limited to
+		// half of the memory.
 		"-append", strings.Join([]string{
 			"console=ttyS0 no_console_suspend panic=-1 rootfstype=ramfs", verbosity, quickBoot, noCmpxchg16b, clock(),
 			wire.MarkVariable + "=" + kernel.Release,
