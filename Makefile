@@ -2,10 +2,10 @@
 # make test       the whole product, in some minutes
 # make test-all   every test, on four kernels, and the linters
 # make            build bin/haldir
+# make dist       build the packages
 
 GO          ?= go
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
-VERSION     ?= development
 BIN         := bin/haldir
 
 export CGO_ENABLED = 0
@@ -17,7 +17,7 @@ export PATH := $(PATH):/usr/sbin:/sbin
 .PHONY: build demo test test-all tools tools-all lint lint-all fuzz bench-checks bench-vrrp bench-ipvs install clean
 
 build:
-	$(GO) build -ldflags '-s -w -X main.versionName=$(VERSION)' -o $(BIN) ./cmd/haldir
+	$(GO) build -ldflags '-s -w$(if $(VERSION), -X main.versionName=$(VERSION))' -o $(BIN) ./cmd/haldir
 
 # If this kernel has no ip_vs, the demonstration needs a guest kernel, which is fetched during the build.
 demo:
@@ -39,6 +39,7 @@ lint:
 		if [ -n "$$files" ]; then echo "not formatted:"; echo "$$files"; exit 1; fi
 	$(GO) vet ./...
 	$(GO) run $(STATICCHECK) ./...
+	GO=$(GO) scripts/apidiff
 
 # What is for Linux alone must say so, the public packages build everywhere, and integers may have 32 bits.
 lint-all: lint
@@ -95,11 +96,11 @@ install: build
 	install -D -m 644 -t $(DESTDIR)/usr/share/haldir/monitoring etc/monitoring/*
 	test -e $(DESTDIR)/etc/haldir/haldir.toml || install -D -m 644 etc/haldir.toml $(DESTDIR)/etc/haldir/haldir.toml
 
-# Builds the packages and a container image in dist/. Without VERSION their version is that of the last tag.
+# Builds the packages and a container image in dist/. VERSION replaces the number in cmd/haldir/version.go.
 # MAINTAINER="Jane Doe <jane@example.org>" is who answers for them, and PLACE the URL where they will be.
 .PHONY: dist
 dist:
-	GO=$(GO) MAINTAINER='$(MAINTAINER)' PLACE='$(PLACE)' scripts/dist $(filter-out development,$(VERSION))
+	GO=$(GO) MAINTAINER='$(MAINTAINER)' PLACE='$(PLACE)' scripts/dist $(VERSION)
 
 clean:
 	rm -rf bin dist

@@ -24,10 +24,10 @@ type keyed struct {
 	phases []string // the parts of the story
 }
 
-// TestOneKeyForThePair makes a key for a pair, uses it in every way, and finally installs a version that does not
-// support keys. The client loses no request, except while no director is master because one was killed.
+// TestOneKeyForThePair makes a key for a pair, uses it in every way, and finally installs the last release on
+// one node. The client loses no request, except while no director is master because one was killed.
 func TestOneKeyForThePair(t *testing.T) {
-	earlier := testenv.Earlier(t, testenv.Released)
+	released := testenv.LastRelease(t)
 	spec := forwarded(ForwardNone)
 	spec.Client.TCP = 0 // without IPVS, connections end at a director, so a handover resets them
 	// Without IPVS this subtest is skipped, and make test-all runs the whole test in a guest.
@@ -110,16 +110,17 @@ func TestOneKeyForThePair(t *testing.T) {
 	}
 	k.reload("hmac is removed from the file", first)
 
-	k.phase("d2 returns to an earlier version")
-	k.install(d2, earlier)
+	k.phase("d2 returns to the last release")
+	k.install(d2, released)
 	_, emulated := guest.Inside()
 	if emulated { // its processes start more slowly than an upgrade allows
 		k.must(d2.StopDirector(bound(t, patience)))
 		k.must(d2.StartDirector())
 	} else {
-		k.haldir(d2, " runs, before ", "upgrade") // in the words of that version
+		k.haldir(d2, "now running haldir", "upgrade")
 	}
 	k.state(d2, "backup")
+	k.shared()
 	downgraded := len(k.phases)
 	k.failover(d1, d2)
 

@@ -9,34 +9,36 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/haldir-lb/haldir/internal/lazy"
 )
 
-// versionName is set by the linker for a release.
-var versionName = development
+// versionName is the number of this version. scripts/dist reads it from haldir --version. The linker replaces it in a
+// build with make VERSION=NAME.
+var versionName = "0.4.0"
 
-const development = "development"
-
-// release is the version and commit of this binary.
+// release returns the version of this program, and its commit if that is known.
 func release() string {
-	info, ok := debug.ReadBuildInfo()
-	if !ok {
-		return versionName
+	if info, ok := debug.ReadBuildInfo(); ok {
+		return versionName + ifSet(" %s", commitOf(info))
 	}
-	return releaseOf(versionName, info)
+	return versionName
 }
 
-// releaseOf returns the version that the linker set, with the commit if it is known. A binary built by `go install` has
-// no version from the linker, so the recorded module version is used instead.
-func releaseOf(linked string, info *debug.BuildInfo) string {
+// pseudoVersion matches the version that Go gives to a commit without a tag, and finds the commit in it.
+var pseudoVersion = lazy.Regexp(`[-.]\d{14}-([0-9a-f]{12})$`)
+
+// commitOf returns the commit from which a program was built, or an empty string if that is unknown.
+func commitOf(info *debug.BuildInfo) string {
 	for _, s := range info.Settings {
 		if s.Key == "vcs.revision" && len(s.Value) >= 12 {
-			return linked + " " + s.Value[:12]
+			return s.Value[:12]
 		}
 	}
-	if v := info.Main.Version; linked == development && v != "" && v != "(devel)" {
-		return v
+	if match := pseudoVersion().FindStringSubmatch(info.Main.Version); match != nil { // go install MODULE@COMMIT
+		return match[1]
 	}
-	return linked
+	return ""
 }
 
 type versionInfo struct {

@@ -1,26 +1,65 @@
 package main
 
 import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"regexp"
 	"runtime/debug"
+	"strings"
 	"testing"
+
+	"github.com/haldir-lb/haldir/internal/testenv"
 )
 
-func TestRelease(t *testing.T) {
+func TestCommitIsFoundInEveryKindOfBuild(t *testing.T) {
 	revision := []debug.BuildSetting{{Key: "vcs.revision", Value: "0123456789abcdef0123"}}
 	for _, test := range []struct {
-		name, linked, module string
-		settings             []debug.BuildSetting
-		want                 string
+		name, module string
+		settings     []debug.BuildSetting
+		want         string
 	}{
-		{"go install of a tag", development, "v1.2.3", nil, "v1.2.3"},
-		{"go install of a commit", development, "v0.0.0-20260102030405-0123456789ab", nil, "v0.0.0-20260102030405-0123456789ab"},
-		{"make", development, "(devel)", revision, "development 0123456789ab"},
-		{"make, with a version that Go makes up", development, "v0.0.0-20260102030405-0123456789ab+dirty", revision, "development 0123456789ab"},
-		{"a release", "v1.2.3", "(devel)", nil, "v1.2.3"},
+		{"go install of a tag", "v1.2.3", nil, ""},
+		{"go install of a commit", "v0.0.0-20260102030405-0123456789ab", nil, "0123456789ab"},
+		{"go install of a commit after a tag", "v1.2.4-0.20260102030405-0123456789ab", nil, "0123456789ab"},
+		{"make in a clone", "v0.0.0-20260102030405-0123456789ab+dirty", revision, "0123456789ab"},
+		{"make without git", "(devel)", nil, ""},
 	} {
 		info := &debug.BuildInfo{Main: debug.Module{Version: test.module}, Settings: test.settings}
-		if got := releaseOf(test.linked, info); got != test.want {
+		if got := commitOf(info); got != test.want {
 			t.Errorf("%s: %q, want %q", test.name, got, test.want)
+		}
+	}
+}
+
+// This test binary is built without any help from make or git.
+func TestVersionIsThatOfTheDocuments(t *testing.T) {
+	read := func(name string) string {
+		text, err := os.ReadFile(filepath.Join("..", "..", name))
+		testenv.Must(t, err)
+		return string(text)
+	}
+	var out bytes.Buffer
+	if status := run([]string{"version"}, &out, &out); status != exitDone {
+		t.Fatalf("exit status %d: %s", status, &out)
+	}
+	number := strings.Fields(out.String())[1]
+
+	rows := regexp.MustCompile(`(?m)^\| (\d+\.\d+\.\d+) \|`).FindAllStringSubmatch(read("docs/compatibility.md"), -1)
+	if len(rows) == 0 || rows[len(rows)-1][1] != number {
+		t.Errorf("the table of releases has %q, want %s in its last row", rows, number)
+	}
+	if _, newest, _ := strings.Cut(read("CHANGELOG.md"), "\n## "); !strings.HasPrefix(newest, number+"\n") {
+		t.Errorf("the changelog does not begin with %s", number)
+	}
+	packages := regexp.MustCompile(`haldir[_:-](\d+\.\d+\.\d+)`)
+	for _, name := range []string{
+		"README.md", "docs/install.md", "etc/examples/cloud-init.yaml", "etc/examples/compose.yaml", "etc/examples/playbook.yml", "etc/examples/pod.yaml",
+	} {
+		for _, found := range packages.FindAllStringSubmatch(read(name), -1) {
+			if found[1] != number {
+				t.Errorf("%s names %s, want version %s", name, found[0], number)
+			}
 		}
 	}
 }

@@ -1,7 +1,8 @@
 #cloud-config
 # Makes two new machines a pair. Give both this file as user data, and the host names web1
-# and web2. Change the URL of the package, and the address and the interface. HAProxy must
-# listen on port 80 of all addresses: add /etc/haproxy/haproxy.cfg to write_files.
+# and web2. Put the package on a web server of yours, and write its URL below. Change the
+# address and the interface. HAProxy must listen on port 80 of all addresses: add
+# /etc/haproxy/haproxy.cfg to write_files.
 packages: [curl, haproxy]
 
 write_files:
@@ -18,6 +19,6 @@ write_files:
       keep_if_all_down = true
 
 runcmd:
-  - curl --fail --silent --show-error --location --retry 5 --output /var/cache/haldir.deb https://packages.example.org/haldir_1.2.3_amd64.deb
+  - curl --fail --silent --show-error --location --retry 5 --output /var/cache/haldir.deb https://packages.example.org/haldir_0.4.0_amd64.deb
   - apt-get install --yes /var/cache/haldir.deb
   - systemctl enable --now haldir

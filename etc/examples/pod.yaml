@@ -12,7 +12,7 @@ spec:
   terminationGracePeriodSeconds: 300
   containers:
     - name: haldir
-      image: localhost/haldir:1.2.3
+      image: localhost/haldir:0.4.0
       securityContext:
         capabilities:
           drop: [ALL]

@@ -30,10 +30,7 @@ func TestFaultsStart(t *testing.T) {
 	}
 }
 
-// released lists the versions whose configurations must stay valid, according to docs/compatibility.md.
-var released = []string{"32a9bfe", "1dde6dd"}
-
-// inRelease is the source of a test that prints which files of a folder a released version accepts.
+// inRelease is the source of a test that prints with which of some files a node of the last release starts.
 const inRelease = `package config
 
 import (
@@ -42,49 +39,40 @@ import (
 	"testing"
 )
 
-func TestAccepted(t *testing.T) {
-	files, _ := filepath.Glob(os.Getenv("BAD_FILES"))
+func TestStarts(t *testing.T) {
+	files, _ := filepath.Glob(os.Getenv("FILES"))
 	for _, file := range files {
-		if _, err := Load(file, testHost()); err == nil {
-			os.Stdout.WriteString("accepted " + filepath.Base(file) + "\n")
+		opt := testHost()
+		opt.Begins = true
+		if _, err := Load(file, opt); err == nil {
+			os.Stdout.WriteString("starts with " + file + "\n")
 		}
 	}
 }
 `
 
-// TestReleasedVersionsRefuseBadFiles loads testdata/bad with the released versions. If one of them accepts a file,
-// move the file to testdata/fault, and let its rule report a fault.
-func TestReleasedVersionsRefuseBadFiles(t *testing.T) {
-	testenv.Long(t)
-	bad, err := filepath.Abs("testdata/bad/*.toml")
-	if err != nil {
-		t.Fatal(err)
+// A node starts with every file of testdata with which the last release starts, and so with those of all releases. If
+// it does not, let the rule report a fault instead of an error, and move the file to testdata/fault.
+func TestFilesOfLastReleaseStillStart(t *testing.T) {
+	source, number := testenv.LastReleaseSource(t)
+	files, err := filepath.Abs("testdata/*/*.toml")
+	testenv.Must(t, err)
+	testenv.Must(t, os.WriteFile(filepath.Join(source, "internal/config/starts_test.go"), []byte(inRelease), 0o644))
+	cmd := exec.Command("go", "test", "-count=1", "-vet=off", "-run=^TestStarts$", "-v", "./internal/config")
+	cmd.Dir, cmd.Env = source, append(os.Environ(), "CGO_ENABLED=0", "FILES="+files)
+	out, err := cmd.CombinedOutput()
+	if err != nil || !strings.Contains(string(out), "starts with ") {
+		t.Fatalf("%v: %v: %s", cmd, err, out)
 	}
-	for _, version := range released {
-		folder := t.TempDir()
-		run := func(name string, args ...string) string {
-			t.Helper()
-			cmd := exec.Command(name, args...)
-			cmd.Dir, cmd.Env = folder, append(os.Environ(), "CGO_ENABLED=0", "BAD_FILES="+bad)
-			out, err := cmd.CombinedOutput()
-			if err != nil {
-				t.Fatalf("%v: %v: %s", cmd, err, out)
-			}
-			return string(out)
+	for line := range strings.Lines(string(out)) {
+		file, starts := strings.CutPrefix(strings.TrimSpace(line), "starts with ")
+		if !starts {
+			continue
 		}
-		archive := filepath.Join(folder, "source.tar")
-		if err := exec.Command("git", "-C", "../..", "archive", "-o", archive, version).Run(); err != nil {
-			t.Skipf("needs the commit %s, and git: %v", version, err)
-		}
-		run("tar", "xf", archive)
-		if err := os.WriteFile(filepath.Join(folder, "internal/config/accepted_test.go"), []byte(inRelease), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		for line := range strings.Lines(run("go", "test", "-count=1", "-run=^TestAccepted$", "-v", "./internal/config")) {
-			name, accepted := strings.CutPrefix(strings.TrimSpace(line), "accepted ")
-			if accepted && otherHosts[strings.TrimSuffix(name, ".toml")] == nil {
-				t.Errorf("%s accepts %s: move it to testdata/fault, and report a fault", version, name)
-			}
+		opt := testHost()
+		opt.Begins = true
+		if _, err := Load(file, opt); err != nil {
+			t.Errorf("haldir %s starts with %s, but this version does not:\n%v", number, file, err)
 		}
 	}
 }

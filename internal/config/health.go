@@ -243,7 +243,7 @@ func (c Check) ofReal() map[string]any {
 func (c Check) canonical() map[string]any {
 	keys := canonicalOptions(c.Options)
 	if c.Type == "smtp" && keys["helo"] == nil {
-		keys["helo"] = "localhost" // the default of the first release (32a9bfe): all releases must compute the same digest
+		keys["helo"] = "localhost" // the default of 0.1.0: all releases must compute the same digest
 	}
 	keys["type"] = c.Type
 	keys["every"] = plain.Duration(c.Every)

@@ -22,7 +22,7 @@ type rule func(*document)
 //   - warn: legal, but probably a mistake.
 //
 // So a new rule about existing keys reports faults, not errors. Test files for errors are in testdata/bad, and test
-// files for faults are in testdata/fault. TestReleasedVersionsRefuseBadFiles finds a file that is in the wrong folder.
+// files for faults are in testdata/fault. TestFilesOfLastReleaseStillStart finds an error that has to be a fault.
 func rules() []rule {
 	return []rule{
 		(*document).checkNames, (*document).checkRouterIDs, (*document).checkVIPs, (*document).checkRouting, (*document).checkListeners,

@@ -49,7 +49,7 @@ func contains(all, part any) bool {
 	return all == part
 }
 
-// testdata/earlier has files of commit 32a9bfe, see docs/compatibility.md.
+// testdata/earlier has files of haldir 0.1.0, see docs/compatibility.md.
 func TestFilesOfEarlierVersionsAreRead(t *testing.T) {
 	for name, reopen := range map[string]func(*testing.T, string) []byte{
 		"run/connection-sync.json": reopened[[]ipvsctl.SyncDaemon],

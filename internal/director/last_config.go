@@ -127,7 +127,7 @@ func (l lastConfig) save(path string) error {
 
 func (d *Director) lastConfigPath() string { return filepath.Join(d.RunDir, "in-force") }
 
-// Versions up to 1dde6dd kept the previous configuration in further files. They are read after an
+// Versions up to 0.2.0 kept the previous configuration in further files. They are read after an
 // upgrade, and removed as soon as the file "in-force" contains everything.
 const (
 	oldRollback = "undo.json"        // until and rolled_back

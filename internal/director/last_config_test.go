@@ -226,7 +226,7 @@ func TestRestartedDirectorKeepsSecrets(t *testing.T) {
 	})
 }
 
-// The files are those that commit 1dde6dd leaves while a change waits to be confirmed.
+// The files are those that haldir 0.2.0 leaves while a change waits to be confirmed.
 func TestUpgradeKeepsUnconfirmedChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := running(t)
@@ -262,7 +262,7 @@ func TestUpgradeKeepsUnconfirmedChange(t *testing.T) {
 	})
 }
 
-// Commit 1dde6dd renames in-force if it cannot save a change.
+// Version 0.2.0 renames in-force if it cannot save a change.
 func TestUpgradeOnFullDiskReturnsToSavedConfiguration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := running(t)

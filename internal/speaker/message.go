@@ -28,7 +28,7 @@ const (
 	KindStopped = "stopped"
 	// KindTransition reports a change of state: vrrp.Transition.
 	KindTransition = "transition"
-	// KindForeseen is ignored. Speakers up to 1dde6dd send it shortly before a takeover.
+	// KindForeseen is ignored. Speakers up to 0.2.0 send it shortly before a takeover.
 	KindForeseen = "foreseen"
 	// KindBlocked reports that the firewall of this host begins or ceases to drop adverts: Blocked.
 	KindBlocked = "blocked"

@@ -231,7 +231,7 @@ func Concerns(c *config.Config, masters []netip.Addr, p peer.Peer) bool {
 }
 
 // related reports whether a director belongs to the same cluster according to its message. If the configuration names
-// no nodes, the two directors must have a virtual address in common. Version 32a9bfe does not send its addresses, and
+// no nodes, the two directors must have a virtual address in common. Version 0.1.0 does not send its addresses, and
 // other directors might have too many to send them all. In these cases the names of the virtual routers decide.
 func related(c *config.Config, p peer.Peer) bool {
 	if named := c.Nodes(); len(named) > 0 {

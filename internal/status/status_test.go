@@ -468,7 +468,7 @@ func TestTrusted(t *testing.T) {
 
 var noon = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
 
-// Without priorities by name, directors with a common virtual address belong together. Version 32a9bfe does not send its
+// Without priorities by name, directors with a common virtual address belong together. Version 0.1.0 does not send its
 // addresses, so the names of its virtual routers decide.
 func TestDirectorsConcernEachOtherWithoutNames(t *testing.T) {
 	c := &config.Config{Node: "lvs1", VRRP: []config.VRRP{{Name: "edge", Priorities: config.Priorities{All: 100}, Addresses: []netip.Prefix{configtest.VIP.Prefix}}}}

@@ -23,9 +23,7 @@ import (
 // guestPrograms are copied to the guest, where tests always run without the race detector.
 var (
 	guestPrograms = []string{"ipvsadm", "ip", "nft"}
-	guestEnv      = []string{
-		"HALDIR_BINARY=/data/haldir", "HALDIR_EARLIER=/data/earlier", "HALDIR_TEST_REQUIRE=root,ipvs,ipvsadm,vlan,suspension",
-	}
+	guestEnv      = []string{"HALDIR_BINARY=/data/haldir", "HALDIR_TEST_REQUIRE=root,ipvs,ipvsadm,vlan,suspension"}
 )
 
 // inGuest runs tests in a guest with a kernel of this series.
@@ -46,12 +44,14 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 			return nil, err
 		}
 	}
-	if !g.short { // the short tests run no earlier version
-		earlier := filepath.Join(dir, testenv.Released)
-		switch err := testenv.BuildEarlier(ctx, testenv.Released, earlier); {
+	env := append(guest.Environment(), guestEnv...)
+	if !g.short { // the short tests do not run the last release
+		const inside = "/data/last-release"
+		program := filepath.Join(dir, "last-release")
+		switch err := testenv.BuildLastRelease(ctx, program); {
 		case err == nil:
-			files["/data/earlier/"+testenv.Released] = earlier
-		case !errors.Is(err, testenv.ErrNoCommit): // without the commit, the tests that need that version skip
+			files[inside], env = program, append(env, testenv.ReleaseVariable+"="+inside)
+		case !errors.Is(err, testenv.ErrNoRelease): // without the release, the tests that need it skip
 			return nil, err
 		}
 	}
@@ -88,7 +88,7 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 	go func() {
 		ended <- c.follow(steps, func(steps []guest.Step) ([]guest.Result, error) {
 			return guest.RunAll(ctx, guest.Options{
-				Kernel: g.kernel, Files: files, Env: append(guest.Environment(), guestEnv...), Timeout: bound,
+				Kernel: g.kernel, Files: files, Env: env, Timeout: bound,
 				Stdout: c, Stderr: c, Progress: r.progress, OnStart: c.begin, OnResult: c.end,
 			}, steps)
 		}, r.printf)

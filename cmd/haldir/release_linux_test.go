@@ -11,14 +11,11 @@ import (
 	"github.com/haldir-lb/haldir/internal/testenv"
 )
 
-// earliest is the oldest compatible version, according to docs/compatibility.md.
-const earliest = "32a9bfe"
-
-// TestEarlierVersion runs both versions as a pair, hands over in both directions, and upgrades each node
-// to the other version and back.
-func TestEarlierVersion(t *testing.T) {
+// TestPairWithLastRelease runs this version and the last release as a pair, hands over in both directions, and
+// upgrades each node to the other version and back.
+func TestPairWithLastRelease(t *testing.T) {
 	testenv.Root(t)
-	old := testenv.Earlier(t, earliest)
+	old := testenv.LastRelease(t)
 	s := newNetwork(t, "192.0.2.100")
 	config := strings.Replace(router, `"lo"`, `"eth0"`, 1)
 	program := map[string]string{}
