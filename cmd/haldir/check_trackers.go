@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -25,9 +26,8 @@ type failedTracker struct {
 	router string // the vrrp block that contains the tracker
 	name   string
 	text   string // why it fails, and what to write or to change
-	// required is true if the tracker has no weight. Then any node on which the tracker is up takes over,
-	// whatever the priorities are.
-	required bool
+	// effect is what the tracker does to its virtual router while it is down, if it was never up.
+	effect track.Factor
 }
 
 // trialBound limits how long the trial of a tracker may take.
@@ -38,14 +38,14 @@ const trialBound = 2 * time.Second
 // they have no check.
 func tryTrackers(ctx context.Context, cfg *config.Config, wanted func(config.Tracker) bool, servers []facts.Server) []failedTracker {
 	type use struct {
-		router string
+		router config.VRRP
 		config.Tracker
 	}
 	uses := make(map[string]use)
 	for _, v := range cfg.VRRP {
 		for _, t := range cfg.Trackers(v) {
 			if _, known := uses[t.Target()]; v.Priority != 0 && t.Check != nil && !known && wanted(t) {
-				uses[t.Target()] = use{v.Name, t}
+				uses[t.Target()] = use{v, t}
 			}
 		}
 	}
@@ -64,7 +64,9 @@ func tryTrackers(ctx context.Context, cfg *config.Config, wanted func(config.Tra
 			return
 		}
 		u := uses[t.ID]
-		failed = append(failed, failedTracker{u.router, u.Name(), describeFailure(u.Tracker, r, servers), u.Weight == 0})
+		effect := desired.TrackerStates{}.Factor(cfg, u.router, u.Tracker)
+		effect.Status = track.Down
+		failed = append(failed, failedTracker{u.router.Name, u.Name(), describeFailure(u.Tracker, r, servers), effect})
 	})
 	slices.SortFunc(failed, func(a, b failedTracker) int {
 		return cmp.Or(strings.Compare(a.router, b.router), strings.Compare(a.name, b.name))
@@ -225,12 +227,21 @@ func (s *settings) tryNewTrackers(ctx context.Context) (trackers []string, warni
 		}
 	}
 	servers, _ := facts.Servers() // only for better advice
-	var lines, moves []string
+	var lines []string
+	moves := make(map[string]string) // by block
 	for _, f := range tryTrackers(ctx, cfg, func(t config.Tracker) bool { return !known[t.Target()] && !known[t.Name()] }, servers) {
 		lines = append(lines, f.text)
-		if f.required && master[f.router] {
-			moves = append(moves, fmt.Sprintf("this node is master of %s: its addresses move to another node if one is ready and does not have this problem", f.router))
+		switch {
+		case f.effect.Fails():
+			moves[f.router] = "it gives up its addresses, and no node has them while all have this problem"
+		case f.effect.Lasts() && moves[f.router] == "":
+			moves[f.router] = "its addresses move to another node if one is ready and does not have this problem"
 		}
 	}
-	return append(lines, slices.Compact(moves)...), cfg.Warnings
+	for _, block := range slices.Sorted(maps.Keys(moves)) {
+		if master[block] {
+			lines = append(lines, fmt.Sprintf("this node is master of %s: %s", block, moves[block]))
+		}
+	}
+	return lines, cfg.Warnings
 }

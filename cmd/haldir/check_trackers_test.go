@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -157,6 +158,26 @@ func TestReloadTriesNewTrackers(t *testing.T) {
 	status, out, errs := haldir("reload", "--run-dir", dir)
 	if status != exitDone || out != want {
 		t.Errorf("exit status %d, %q, %q; want %q", status, out, errs, want)
+	}
+}
+
+// A failing tracker that may be down on purpose takes the addresses from the last master too, so the reload warns of it.
+func TestReloadNamesTheEffectOfFailingTracker(t *testing.T) {
+	const drained = `track = [{ process = "no-such-program" }, { file = "/no/such/file" }]` + "\n"
+	for _, test := range []struct{ name, keys, state, want string }{
+		{"master", drained, "master", "this node is master of edge: it gives up its addresses, and no node has them while all have this problem"},
+		{"keep_if_all_down", drained + "keep_if_all_down = true\n", "master",
+			"this node is master of edge: its addresses move to another node if one is ready and does not have this problem"},
+		{"backup", drained, "backup", ""},
+		{"weight", `track = [{ file = "/no/such/file", weight = -60 }]` + "\n", "master", ""},
+	} {
+		running := control.Status{
+			Node: "lvs1", Config: control.ConfigStatus{Path: write(t, router+test.keys)}, Routers: []control.RouterStatus{{Name: "edge", State: test.state}},
+		}
+		_, out, _ := haldir("reload", "--run-dir", serve(t, running, control.ReloadResult{Applied: true, Changes: []string{"one"}}))
+		if got := regexp.MustCompile(`this node is master.*`).FindAllString(out, -1); strings.Join(got, "\n") != test.want {
+			t.Errorf("%s: the output is %q, want %q in it", test.name, out, test.want)
+		}
 	}
 }
 

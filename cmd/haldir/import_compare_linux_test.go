@@ -226,6 +226,10 @@ var importCases = []importCase{
 		name: "start while a tracker is down", definitions: checkedBy("killall -0 haproxy"), inside: trackList("script", "chk"),
 		steps: "run lvs2: -\nstart lvs2: lvs2\nstart lvs1: lvs2 but lvs2\nrun lvs1: lvs1", report: "until this was up once",
 	},
+	{
+		name: "start while a script fails", definitions: checkedBy("/etc/keepalived/check.sh"), inside: trackList("script", "chk"),
+		steps: "fail lvs1: -\nstart lvs1: -\nstart lvs2: lvs2\nstop lvs2: -\nheal lvs1: lvs1",
+	},
 }
 
 var alternatives = regexp.MustCompile(`\{([^{}|\n]*)\|([^{}|\n]*)\}`)

@@ -90,7 +90,7 @@ func TestExitStatusAndMessages(t *testing.T) {
 		{"realserver that no service lists", []string{"realserver", "verify", "-c", good, "--node", "lvs1", "--run-dir", nowhere}, exitUsage, "", []string{"haldir: "}},
 
 		{"a role by hand", []string{"internal-speaker"}, exitProblem, "", []string{"started by haldir run, not by hand"}},
-		{"version", []string{"version"}, exitDone, "haldir development", nil},
+		{"version", []string{"version"}, exitDone, "haldir " + versionName, nil},
 		{"version as JSON", []string{"version", "--json"}, exitDone, `"ip_vs":`, nil},
 	} {
 		t.Run(test.name, func(t *testing.T) {

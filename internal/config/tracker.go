@@ -132,6 +132,17 @@ func (t Tracker) OfServer() bool {
 	return t.Kind == TrackProcess || t.Kind == TrackCheck && t.Address.IsLoopback()
 }
 
+// OnlyFindsServer reports whether the tracker only looks for a server, by the name of its process or by an open TCP
+// port. That is expected to succeed on every node. Any other tracker may be down on purpose, such as on the replica of
+// a database, or on a node that a file drains.
+func (t Tracker) OnlyFindsServer() bool {
+	if t.Kind != TrackCheck || t.Check.Type != "tcp" {
+		return t.Kind == TrackProcess
+	}
+	dialogue, err := t.Check.Options.Keys()
+	return err == nil && len(dialogue) == 0
+}
+
 // KnowsServers reports whether a [[vrrp]] block has a check or a service that shows whether its clients are served. A
 // process tracker does not count, because a process might run without listening on the address.
 func (c *Config) KnowsServers(v VRRP) bool {

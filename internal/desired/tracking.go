@@ -56,16 +56,16 @@ func EffectivePriorities(c *config.Config, routers []config.VRRP, r TrackerState
 
 // Factor returns the current effect of a tracker on the priority of a virtual router.
 //
-// A tracker that was never up on this node may be misconfigured, for example with a wrong port. All nodes have the
-// same file, so if such a tracker made its router not eligible, no node would keep the addresses. Instead it makes
-// the router one of last resort: a node where the tracker is up takes over, and if it is up on no node, the
-// addresses stay. No node has to know the trackers of the others for that. Once the tracker has been up, even
-// before a reboot, its failure makes the router not eligible.
+// A tracker that only looks for a server, and has never found it on this node, probably has a typo in its name or port.
+// All nodes have the same file, so if it made its router not eligible, no node would keep the addresses. Instead it
+// makes the router one of last resort: a node where the tracker is up takes over, and if it is up on no node, the
+// addresses stay. No node has to know the trackers of the others for that. Once the tracker has been up, even before a
+// reboot, its failure makes the router not eligible, as that of every other tracker does from the start.
 func (r TrackerStates) Factor(c *config.Config, v config.VRRP, t config.Tracker) track.Factor {
 	f := t.Factor()
 	f.Status, f.Number = r.status(c, t)
 	f.NeverUp = !r.Proven[t.ID()]
-	f.LastResort = f.NeverUp || c.KeepsIfAllDown(v)
+	f.LastResort = f.NeverUp && t.OnlyFindsServer() || c.KeepsIfAllDown(v)
 	return f
 }
 

@@ -41,8 +41,7 @@ func TestHindranceNamesTheMemberThatCannotRun(t *testing.T) {
 }
 
 // TestLocalServerDecidesEligibility follows a tracked check from the configuration file to a server on this host,
-// and from the response of the server to the eligibility of the router. Before the server has ever answered, the
-// check may be wrong, and costs only the priority.
+// and from the response of the server to the eligibility of the router.
 func TestLocalServerDecidesEligibility(t *testing.T) {
 	var broken atomic.Bool
 	broken.Store(true)
@@ -92,13 +91,50 @@ track = [{ check = { type = "http", port = ` + port + `, path = "/healthz" }, ev
 		}
 	}
 	down := "http 127.0.0.1:" + port + "/healthz down"
-	wait(true, track.LastResort, down)
+	wait(false, 100, down)
 	broken.Store(false)
 	wait(true, 100, "")
 	broken.Store(true)
 	wait(false, 100, down)
 	broken.Store(false)
 	wait(true, 100, "")
+}
+
+// A replica, or a node that its file drains, must not become master just because it has never been anything else.
+func TestOnlyMissingServerIsExcusedUntilItWasUp(t *testing.T) {
+	for tracker, excused := range map[string]bool{
+		`{ process = "haproxy" }`:                                           true,
+		`{ check = { port = 80 } }`:                                         true,
+		`{ check = { type = "tcp", port = 80, address = "192.0.2.1" } }`:    true,
+		`{ check = { port = 6379, send = "ROLE\r\n", expect = "master" } }`: false,
+		`{ check = { port = 22, expect = "SSH" } }`:                         false,
+		`{ check = { type = "http", port = 8008, path = "/primary" } }`:     false,
+		`{ check = { type = "tls", port = 443, skip_verify = true } }`:      false,
+		`{ script = ["/usr/local/bin/leader"] }`:                            false,
+		`{ file = "/run/leader" }`:                                          false,
+		`{ file = "/etc/haldir/drain", up_when = "absent" }`:                false,
+		`{ gateway = "192.0.2.254" }`:                                       false,
+		`{ gateway = "192.0.2.254", by = "arp", interface = "eth0" }`:       false,
+		`{ interface = "eth1" }`:                                            false,
+	} {
+		text := "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\naddresses = [\"192.0.2.100/24\"]\ntrack = [" + tracker + "]\n"
+		c, err := config.LoadTexts([]config.Text{{Name: "haldir.toml", Text: text}}, config.Options{Node: "lvs1"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		down := c.VRRP[0].Track[0]
+		r := TrackerStates{
+			Links:  map[InterfaceTracker]track.Status{InterfaceTrackerOf(down): track.Down},
+			Health: map[string]healthcheck.Verdict{down.Target(): {Status: healthcheck.Down}},
+		}
+		if s := EffectivePriorities(c, c.VRRP, r, nil)["edge"]; s.Eligible != excused || s.LastResort != excused {
+			t.Errorf("%s was never up: %+v, want a last resort: %v", tracker, s, excused)
+		}
+		r.Proven = map[string]bool{down.ID(): true}
+		if s := EffectivePriorities(c, c.VRRP, r, nil)["edge"]; s.Eligible {
+			t.Errorf("%s was up before: %+v, want not eligible", tracker, s)
+		}
+	}
 }
 
 // A tracker is forgotten when it leaves the configuration.

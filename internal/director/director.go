@@ -253,10 +253,12 @@ func (d *Director) Run(ctx context.Context, orphaned <-chan struct{}, reload <-c
 	}
 
 	d.serveWeb(d.config.API.Listen)
+	saving, stopSaving := context.WithCancel(background)
+	var saver sync.WaitGroup
 	err = d.begin(ctx)
 	if err == nil {
 		d.parts.Go(func() { d.countDraining(background) })
-		d.parts.Go(func() { d.saveHealth(background) })
+		saver.Go(func() { d.saveHealth(saving) })
 		d.parts.Go(func() { d.countConnections(background) })
 		if d.Streams != nil {
 			d.parts.Go(func() { d.share(background) })
@@ -266,6 +268,11 @@ func (d *Director) Run(ctx context.Context, orphaned <-chan struct{}, reload <-c
 		err = d.loop(ended)
 	}
 	d.closeNotifier()
+	stopSaving()
+	saver.Wait()
+	if err == nil {
+		d.saveHealthAtStop() // before the API closes, because haldir cleanup takes that for the end of this process
+	}
 	end()
 	d.parts.Wait()
 	close(ended)

@@ -157,6 +157,21 @@ func (d *Director) loadHealth(restarted bool) {
 	}
 }
 
+// healthToSave returns the present content of the health cache.
+func (d *Director) healthToSave() healthCache {
+	return healthCache{At: time.Now(), Health: maps.Clone(d.health.verdicts), Proven: d.tracking.proven, Adverts: d.advertNumbers.all()}
+}
+
+// saveHealthAtStop saves what has changed since the last regular save, such as that a tracker was up. The loop must
+// have ended. A disk that does not answer delays the stop only briefly.
+func (d *Director) saveHealthAtStop() {
+	last := d.healthToSave()
+	_, err := statefile.Within(statefile.ReadBound, func() (any, error) { return nil, statefile.Save(healthCachePath(d.StateDir), last) })
+	if err != nil {
+		d.Log.Warn("cannot save the health of the real servers", "error", err)
+	}
+}
+
 // saveHealth saves the verdicts regularly until ctx ends.
 func (d *Director) saveHealth(ctx context.Context) {
 	var saved time.Time
@@ -164,10 +179,10 @@ func (d *Director) saveHealth(ctx context.Context) {
 	var last wake.LastError
 	for pause := cacheEvery; wake.After(ctx, pause) == nil; {
 		pause = cacheEvery
-		next, now := healthCache{At: time.Now()}, changes
+		next, now := healthCache{}, changes
 		err := d.do(ctx, func() {
-			if now = d.health.changes; now != changes || next.At.Sub(saved) >= cacheAgain {
-				next.Health, next.Proven, next.Adverts = maps.Clone(d.health.verdicts), d.tracking.proven, d.advertNumbers.all()
+			if now = d.health.changes; now != changes || time.Since(saved) >= cacheAgain {
+				next = d.healthToSave()
 			}
 		})
 		if err != nil || next.Health == nil {

@@ -24,7 +24,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/process"
 	"github.com/haldir-lb/haldir/internal/script"
 	"github.com/haldir-lb/haldir/internal/speaker"
-	"github.com/haldir-lb/haldir/internal/statefile"
 	"github.com/haldir-lb/haldir/vrrp"
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
@@ -223,10 +222,6 @@ func TestFaultAtTheStartIsReported(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			n := alone(t, func(n *node) {
 				n.config = notifying(trackedBy("lvs1", scripted))
-				earlier := healthCache{Proven: map[string]bool{scripted.ID(): true}} // the tracker was up once
-				if err := statefile.Save(healthCachePath(n.state), earlier); err != nil {
-					t.Fatal(err)
-				}
 				fail(n)
 			})
 			defer n.end()

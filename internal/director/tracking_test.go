@@ -23,6 +23,8 @@ var (
 		Check: &config.Check{Type: "exec", Options: `{"command":["/uplink"]}`, Every: time.Second, Timeout: time.Second, Rise: 1, Fall: 1}}
 	checked = config.Tracker{Kind: config.TrackCheck, Subject: "http 127.0.0.1:6443/healthz", Address: netip.MustParseAddr("127.0.0.1"),
 		Check: &config.Check{Type: "http", Port: 6443, Every: time.Second, Timeout: time.Second, Rise: 1, Fall: 1}}
+	listening = config.Tracker{Kind: config.TrackCheck, Subject: "tcp 127.0.0.1:80", Address: netip.MustParseAddr("127.0.0.1"),
+		Check: &config.Check{Type: "tcp", Port: 80, Every: time.Second, Timeout: time.Second, Rise: 1, Fall: 1}}
 	shift = config.Tracker{Kind: config.TrackNumber, Subject: "/shift",
 		Check: &config.Check{Type: track.TypeNumber, Options: `{"path":"/shift"}`, Every: time.Second, Timeout: time.Second, Rise: 1, Fall: 1}}
 	pool = config.Tracker{Kind: config.TrackService, Subject: "web"}
@@ -207,7 +209,7 @@ func TestUnknownTrackerCostsNoRole(t *testing.T) {
 	})
 }
 
-// A misconfigured tracker is down on every node. It takes the address from none of them, even after a
+// A check of the wrong port is down on every node. It takes the address from none of them, even after a
 // crash of the director. Once a tracker has been up on a node, its failure takes the address from that
 // node.
 func TestTrackerThatWasNeverUpTakesNoAddress(t *testing.T) {
@@ -215,7 +217,7 @@ func TestTrackerThatWasNeverUpTakesNoAddress(t *testing.T) {
 		n := alone(t, nil)
 		defer n.end()
 		settle(election)
-		n.file(trackedBy("lvs1", scripted), nil)
+		n.file(trackedBy("lvs1", listening), nil)
 		if result, err := n.director.Reload(t.Context()); err != nil || !result.Applied {
 			t.Fatalf("reload: %+v, %v", result, err)
 		}
@@ -226,23 +228,23 @@ func TestTrackerThatWasNeverUpTakesNoAddress(t *testing.T) {
 				t.Errorf("%v with %+v %s, want %v with priority %d", got, n.standing(), when, state, priority)
 			}
 		}
-		n.judge(scripted.Target(), healthcheck.Down)
+		n.judge(listening.Target(), healthcheck.Down)
 		want("after the first judgement", vrrp.Master, track.LastResort)
 		status, err := n.director.Status(t.Context())
-		if problems := strings.Join(status.Problems, "\n"); err != nil || !strings.Contains(problems, "script /uplink was never up here") {
+		if problems := strings.Join(status.Problems, "\n"); err != nil || !strings.Contains(problems, "tcp 127.0.0.1:80 was never up here") {
 			t.Errorf("problems %q, error %v, want the tracker", problems, err)
 		}
 		n.killDirector()
 		n.startDirector()
 		settle(time.Minute)
 		want("after the director's death", vrrp.Master, track.LastResort)
-		n.judge(scripted.Target(), healthcheck.Up)
+		n.judge(listening.Target(), healthcheck.Up)
 		want("while it is up", vrrp.Master, 150)
 		settle(2 * cacheEvery) // until it is saved
 		n.killDirector()
 		n.startDirector()
 		settle(time.Second)
-		n.judge(scripted.Target(), healthcheck.Down)
+		n.judge(listening.Target(), healthcheck.Down)
 		want("once it was up", vrrp.Leaving, 150)
 	})
 }
@@ -256,20 +258,20 @@ func TestNodeWithTheTrackerUpRelievesTheOther(t *testing.T) {
 				defer one.end()
 				defer two.end()
 				for _, n := range []*node{one, two} {
-					c := trackedBy(n.config.Node, scripted)
+					c := trackedBy(n.config.Node, listening)
 					c.VRRP[0].Preempt = preempt
 					n.file(c, nil)
 					if result, err := n.director.Reload(t.Context()); err != nil || !result.Applied {
 						t.Fatalf("reload: %+v, %v", result, err)
 					}
 				}
-				one.judge(scripted.Target(), healthcheck.Down)
-				two.judge(scripted.Target(), healthcheck.Down)
+				one.judge(listening.Target(), healthcheck.Down)
+				two.judge(listening.Target(), healthcheck.Down)
 				settle(10 * election)
 				if one.holds() == two.holds() {
 					t.Errorf("with the tracker down on both nodes the address is on both: %v", one.holds())
 				}
-				two.judge(scripted.Target(), healthcheck.Up)
+				two.judge(listening.Target(), healthcheck.Up)
 				settle(election)
 				if one.holds() || !two.holds() {
 					t.Errorf("with the tracker up on lvs2, the address is on lvs1: %v, on lvs2: %v", one.holds(), two.holds())
@@ -277,6 +279,42 @@ func TestNodeWithTheTrackerUpRelievesTheOther(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A replica of a database does not get the address while there is no leader, although it has never been the leader.
+func TestNodeStaysOutWhileTrackerIsDownFromTheStart(t *testing.T) {
+	for _, tracker := range []config.Tracker{scripted, checked} {
+		synctest.Test(t, func(t *testing.T) {
+			n := alone(t, func(n *node) { n.config = trackedBy("lvs1", tracker) })
+			defer n.end()
+			n.judge(tracker.Target(), healthcheck.Down)
+			settle(time.Minute)
+			if state, reason := n.why(); n.holds() || state != vrrp.Init || reason != vrrp.ReasonTracker {
+				t.Errorf("%s: %v (%s), holds the address: %v, want init because of the tracker", tracker.Name(), state, reason, n.holds())
+			}
+		})
+	}
+}
+
+// The node stops before the first regular save.
+func TestStopSavesThatTrackerWasUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		first := alone(t, func(n *node) { n.config = trackedBy("lvs1", listening) })
+		defer first.end()
+		began := time.Now()
+		first.judge(listening.Target(), healthcheck.Up)
+		settle(10 * time.Millisecond)
+		if err := first.stopDirector(); err != nil || time.Since(began) >= cacheEvery {
+			t.Fatalf("the stop took %v: %v", time.Since(began), err)
+		}
+		second := alone(t, func(n *node) { n.config, n.state = trackedBy("lvs1", listening), first.state })
+		defer second.end()
+		second.judge(listening.Target(), healthcheck.Down)
+		settle(time.Minute)
+		if state, reason := second.why(); state != vrrp.Init || reason != vrrp.ReasonTracker {
+			t.Errorf("%v (%s) after the start, want init because of the tracker", state, reason)
+		}
+	})
 }
 
 // The effective priority outlives the speaker and the director.

@@ -65,8 +65,13 @@ func TestScripts(t *testing.T) {
 		{"/opt/ask.sh", `{ script = ["/opt/ask.sh"], every = "1s", fall = 1, rise = 1, user = "root" }`},
 	} {
 		text, report := imported(t, strings.Replace(tracked, "COMMAND", test.command, 1), map[string]string{"/opt/ask.sh": "#!/bin/sh\nkillall -0 haproxy\n"})
-		if !strings.Contains(text, "track = ["+test.want) || strings.Count(report, "\n") != 1 || !strings.Contains(report, "until this was up once") {
-			t.Errorf("%s: no %s in\n%s\n%s", test.command, test.want, text, report)
+		if !strings.Contains(text, "track = ["+test.want) {
+			t.Errorf("%s: no %s in\n%s", test.command, test.want, text)
+		}
+		// Only a process that was never seen has a different effect than with keepalived.
+		differences := strings.Count(test.want, "{ process")
+		if strings.Count(report, "\n") != differences || strings.Count(report, "until this was up once") != differences {
+			t.Errorf("%s: want %d differences in the report:\n%s", test.command, differences, report)
 		}
 	}
 }

@@ -171,7 +171,7 @@ const noWeight = "keepalived ignores this tracker, because its weight does not c
 // does not support its weight.
 func (t *translator) weigh(s *statement, kind string, k *tracker, use, definition *statement) *tracker {
 	at, weight, reverse := t.weight(use, definition, 0)
-	if weight == 0 && kind != "interface" {
+	if weight == 0 && strings.HasPrefix(k.subject, "process = ") {
 		t.notes.differs(k.Place, use.name, "until this was up once on a node, its failure may be a mistake in the tracker, so the node still serves if no better one can. With keepalived, no node would have the addresses")
 	}
 	switch {
