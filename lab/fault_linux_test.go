@@ -1,8 +1,6 @@
 package lab
 
 import (
-	"fmt"
-	"syscall"
 	"testing"
 	"time"
 
@@ -143,13 +141,4 @@ func TestPartitionSeparatesOnlyTheDirectors(t *testing.T) {
 		t.Fatal(err)
 	}
 	reaches(t, d1, d2)
-}
-
-// Carrier reports whether the node's interface has carrier.
-func (n *Node) Carrier() (bool, error) {
-	link, err := n.ns.links.LinkByName(Interface)
-	if err != nil {
-		return false, fmt.Errorf("finding %s of %s: %w", Interface, n.Name, err)
-	}
-	return link.Attrs().RawFlags&syscall.IFF_RUNNING != 0, nil
 }

@@ -87,6 +87,15 @@ func (n *Node) addresses(name string) ([]netip.Addr, error) {
 	}), nil
 }
 
+// Carrier reports whether the node's interface has carrier.
+func (n *Node) Carrier() (bool, error) {
+	link, err := n.ns.links.LinkByName(Interface)
+	if err != nil {
+		return false, fmt.Errorf("finding %s of %s: %w", Interface, n.Name, err)
+	}
+	return link.Attrs().RawFlags&unix.IFF_RUNNING != 0, nil
+}
+
 func (n *Node) close() error {
 	var err error
 	if n.director.running() {

@@ -32,14 +32,6 @@ func answersARP(t *testing.T, a, b *Node) bool {
 	return len(answers) > 0
 }
 
-// VerifyRealServer runs haldir realserver verify on the node.
-func (n *Node) VerifyRealServer(ctx context.Context) error {
-	return n.realServer(ctx, "verify", "-c", n.cluster.ConfigPath, "--node", n.Name)
-}
-
-// RemoveRealServer undoes ApplyRealServer.
-func (n *Node) RemoveRealServer(ctx context.Context) error { return n.realServer(ctx, "remove") }
-
 func readSysctl(t *testing.T, n *Node, path string) string {
 	t.Helper()
 	var value []byte

@@ -10,6 +10,14 @@ func (n *Node) ApplyRealServer(ctx context.Context) error {
 	return n.realServer(ctx, "apply", "-c", n.cluster.ConfigPath, "--node", n.Name)
 }
 
+// VerifyRealServer runs haldir realserver verify on the node.
+func (n *Node) VerifyRealServer(ctx context.Context) error {
+	return n.realServer(ctx, "verify", "-c", n.cluster.ConfigPath, "--node", n.Name)
+}
+
+// RemoveRealServer undoes ApplyRealServer.
+func (n *Node) RemoveRealServer(ctx context.Context) error { return n.realServer(ctx, "remove") }
+
 func (n *Node) realServer(ctx context.Context, args ...string) error {
 	args = append(append([]string{"realserver"}, args...), "--run-dir", n.RunDir())
 	if _, err := n.Haldir(ctx, args...); err != nil {
