@@ -46,6 +46,8 @@ type ARPOwner struct {
 	Node       string // empty if the station is not in the lab
 	Answers    int    // to probes
 	Gratuitous int    // unsolicited announcements
+	// First and Last are the times of its first and its last answer or announcement.
+	First, Last time.Time
 	// LastAnswer and LastGratuitous are zero if there was none.
 	LastAnswer, LastGratuitous time.Time
 }
@@ -153,9 +155,10 @@ func (w *ARPWatch) note(mac net.HardwareAddr, asked bool) {
 	i := slices.IndexFunc(w.report.Owners, func(o ARPOwner) bool { return bytes.Equal(o.MAC, mac) })
 	if i < 0 {
 		i = len(w.report.Owners)
-		w.report.Owners = append(w.report.Owners, ARPOwner{MAC: slices.Clone(mac)})
+		w.report.Owners = append(w.report.Owners, ARPOwner{MAC: slices.Clone(mac), First: now})
 	}
 	o := &w.report.Owners[i]
+	o.Last = now
 	if asked {
 		o.Answers++
 		o.LastAnswer = now
