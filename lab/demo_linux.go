@@ -28,6 +28,8 @@ type DemoOptions struct {
 	Kernel string
 	// Report, if not nil, is filled with a report about the demonstration.
 	Report *report.Report
+	// HTML, if not nil, receives that report as one page.
+	HTML io.Writer
 }
 
 // Demo demonstrates a cluster: the election, and the crash and the return of the master. A pair without real servers
@@ -46,6 +48,9 @@ func Demo(ctx context.Context, o DemoOptions) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, d.cluster.Close()) }()
+	if o.HTML != nil && o.Report == nil {
+		o.Report = new(report.Report)
+	}
 	if d.recorder, err = d.cluster.record(o.Report != nil); err != nil {
 		return err
 	}
@@ -66,6 +71,9 @@ func Demo(ctx context.Context, o DemoOptions) (err error) {
 		return fault
 	}
 	*o.Report, err = d.recorder.finish(ctx, reports)
+	if err == nil && o.HTML != nil {
+		err = o.Report.HTML(o.HTML)
+	}
 	return errors.Join(fault, err)
 }
 

@@ -17,35 +17,45 @@ import (
 func TestDemonstrationOfBalancing(t *testing.T) {
 	testenv.IPVS(t)
 	testenv.Long(t)
-	demonstrated(t, ForwardDR,
+	var page report.Report
+	demonstrated(t, DemoOptions{Spec: DefaultSpec(ForwardDR), Report: &page},
 		"Election. d1 becomes master", "All real servers answer",
 		"The master crashes.", "d2 is master, and all requests are answered again", "d1 is master again",
 		"what happened", "d1 crashes", "a backup waits 3 x 100ms and a skew of 2ms",
 	)
+	if !slices.ContainsFunc(page.Timeline, func(m report.Moment) bool { return m.Text == "Step: crash d1." }) {
+		t.Error("the report does not mention the crash")
+	}
+	if page.Result != report.Passed || page.Title != DefaultSpec(ForwardDR).title() {
+		t.Errorf("the report %q has the result %q: %s", page.Title, page.Result, page.Reason)
+	}
 }
 
 func TestDemonstrationOfAPair(t *testing.T) {
 	testenv.Root(t)
 	testenv.Long(t)
-	demonstrated(t, ForwardNone,
+	var page strings.Builder
+	demonstrated(t, DemoOptions{Spec: DefaultSpec(ForwardNone), HTML: &page},
 		"Election. d1 becomes master", "d1 answers all of them", "A process dies.", "The master crashes.",
 		"d2 is master, and all requests are answered again", "d1 is master again", "d2 is master, and d1 has removed the address",
 	)
+	for _, want := range []string{"<html", DefaultSpec(ForwardNone).title(), "Step: crash d1.", ">Passed</h1>"} {
+		if !strings.Contains(page.String(), want) {
+			t.Errorf("the page lacks %q", want)
+		}
+	}
 }
 
 // demonstrated runs a demonstration whose output must have these texts.
-func demonstrated(t *testing.T, forward string, wanted ...string) {
+func demonstrated(t *testing.T, o DemoOptions, wanted ...string) {
 	t.Helper()
 	out, err := os.Create(filepath.Join(t.TempDir(), "out"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = out.Close() }()
-	var page report.Report
-	err = Demo(bound(t, 2*demoBound), DemoOptions{
-		Options: Options{Haldir: haldirBinary(t)}, Spec: DefaultSpec(forward), Out: out, Kernel: "a test", Report: &page,
-	})
-	if err != nil {
+	o.Haldir, o.Out, o.Kernel = haldirBinary(t), out, "a test"
+	if err := Demo(bound(t, 2*demoBound), o); err != nil {
 		t.Error(err)
 	}
 	text, err := os.ReadFile(out.Name())
@@ -57,12 +67,6 @@ func demonstrated(t *testing.T, forward string, wanted ...string) {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("the output lacks %q", want)
 		}
-	}
-	if !slices.ContainsFunc(page.Timeline, func(m report.Moment) bool { return m.Text == "Step: crash d1." }) {
-		t.Error("the report does not mention the crash")
-	}
-	if page.Result != report.Passed || page.Title != DefaultSpec(forward).title() {
-		t.Errorf("the report %q has the result %q: %s", page.Title, page.Result, page.Reason)
 	}
 	if strings.Contains(string(text), "\x1b") {
 		t.Error("escape codes in a file")
