@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -28,10 +29,11 @@ type Cluster struct {
 	// ConfigPath is the configuration of every node.
 	ConfigPath string
 
-	options Options
-	lease   *lease
-	order   []*Node // all nodes, in the order of their creation
-	clients []*ClientRun
+	options   Options
+	lease     *lease
+	order     []*Node // all nodes, in the order of their creation
+	clients   []*ClientRun
+	downloads []net.Conn
 }
 
 // New builds a lab: namespaces, links, addresses and the configuration. It
@@ -132,6 +134,9 @@ func (c *Cluster) Close() error {
 	var errs []error
 	for _, client := range c.clients {
 		client.Close()
+	}
+	for _, conn := range c.downloads {
+		errs = append(errs, conn.Close())
 	}
 	for _, n := range slices.Backward(c.order) {
 		errs = append(errs, n.close())

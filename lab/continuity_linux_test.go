@@ -70,7 +70,8 @@ func TestDownloadsOutliveDirectorsWithoutState(t *testing.T) {
 // can take over the connections.
 func outlive(t *testing.T, spec Spec, ready func(*pair, *Node)) {
 	p := newPair(t, spec)
-	all := p.startDownloads(downloads)
+	all, err := p.StartDownloads(bound(t, patience), downloads)
+	p.must(err)
 	p.continued(all)
 	p.awaitAllUp(p.d2)
 	ready(p, p.d2)
@@ -88,6 +89,15 @@ func outlive(t *testing.T, spec Spec, ready func(*pair, *Node)) {
 	p.state(p.d1, "master")
 	p.continued(all)
 	p.continued(all)
+}
+
+// continued checks that each download receives more data.
+func (p *pair) continued(all *Downloads) {
+	p.t.Helper()
+	if err := all.GoOn(bound(p.t, patience)); err != nil {
+		p.dump()
+		p.t.Fatal(err)
+	}
 }
 
 // learned waits until a director's kernel has count downloads, and checks the status of the

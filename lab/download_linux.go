@@ -1,0 +1,102 @@
+package lab
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/lab/traffic"
+)
+
+// Downloads are connections of the client on which real servers send data until the cluster is closed. The methods are
+// safe for concurrent use.
+type Downloads struct{ all []*download }
+
+type download struct {
+	mu    sync.Mutex
+	state traffic.Download
+	last  time.Time // of the latest read
+}
+
+// StartDownloads opens count connections in each IP family to the first streaming service.
+func (c *Cluster) StartDownloads(ctx context.Context, count int) (*Downloads, error) {
+	service, ok := lists.Find(c.Spec.Services, func(service Service) bool { return service.Stream })
+	if !ok || count < 1 {
+		return nil, errors.New("downloads need a service with stream = true, and a count of at least 1")
+	}
+	var all []*download
+	for _, f := range c.Spec.families() {
+		target, sources := netip.AddrPortFrom(host(f.segment, hostVIP), service.Port), f.clientSources()
+		for n := range count {
+			dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: sources[n%len(sources)].AsSlice()}, Timeout: 10 * time.Second}
+			var conn net.Conn
+			err := c.Node(Client).Do(func() (err error) {
+				conn, err = dialer.DialContext(ctx, "tcp", target.String())
+				return err
+			})
+			if err != nil {
+				return nil, fmt.Errorf("starting a download: %w", err)
+			}
+			c.downloads = append(c.downloads, conn)
+			d := &download{state: traffic.Download{Source: conn.LocalAddr().(*net.TCPAddr).AddrPort()}, last: time.Now()}
+			all = append(all, d)
+			go d.read(conn)
+		}
+	}
+	return &Downloads{all}, nil
+}
+
+func (d *download) read(conn net.Conn) {
+	r := bufio.NewReader(conn)
+	name, err := r.ReadString('\n')
+	for buffer := make([]byte, 2048); err == nil; {
+		var n int
+		n, err = r.Read(buffer)
+		d.mu.Lock()
+		d.state.Server, d.state.Bytes = strings.TrimSuffix(name, "\n"), d.state.Bytes+int64(n)
+		d.state.Silence, d.last = max(d.state.Silence, time.Since(d.last)), time.Now()
+		d.mu.Unlock()
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.state.Broken = err.Error()
+}
+
+// State returns the state of each connection.
+func (d *Downloads) State() []traffic.Download {
+	return lists.Map(d.all, func(one *download) traffic.Download {
+		one.mu.Lock()
+		defer one.mu.Unlock()
+		state := one.state
+		if state.Broken == "" {
+			state.Silence = max(state.Silence, time.Since(one.last))
+		}
+		return state
+	})
+}
+
+// GoOn waits until each connection has received more data. It returns an error as soon as a connection is broken.
+func (d *Downloads) GoOn(ctx context.Context) error {
+	before := d.State()
+	var broken error
+	err := Await(ctx, "data on each download", func(context.Context) (waiting error) {
+		for i, one := range d.State() {
+			if one.Broken != "" {
+				broken = fmt.Errorf("the download by %s from %q broke after %d bytes: %s", one.Source, one.Server, one.Bytes, one.Broken)
+				return nil
+			}
+			if one.Bytes == before[i].Bytes {
+				waiting = fmt.Errorf("%s has received %d bytes", one.Source, one.Bytes)
+			}
+		}
+		return waiting
+	})
+	return errors.Join(err, broken)
+}
