@@ -31,14 +31,15 @@ type Client struct {
 // Start starts a client in the network namespace with this path. It calls watch, which may be nil, for each tick in
 // order; watch must not block.
 func Start(cfg ClientConfig, namespace string, watch func(Tick)) (*Client, error) {
-	if len(cfg.Streams) == 0 {
+	streams := cfg.streams()
+	if len(streams) == 0 {
 		return nil, errors.New("the client has no requests to send")
 	}
 	c := &Client{ended: make(chan struct{}), latest: make(map[string]Tick), ticked: make(chan struct{})}
 	c.sending, c.end = context.WithCancelCause(context.Background())
 	begin := time.Now()
 	var running sync.WaitGroup
-	for _, to := range cfg.Streams {
+	for _, to := range streams {
 		// The probe applies the timeout. The ledger allows more time, because a delayed probe reads answers late.
 		s := ledger.New(to.Name(), begin, 2*cfg.Timeout)
 		c.streams = append(c.streams, s)

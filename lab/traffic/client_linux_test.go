@@ -1,11 +1,15 @@
 package traffic
 
 import (
+	"context"
+	"net"
+	"net/netip"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/ledger"
+	"github.com/haldir-lb/haldir/internal/testenv"
 )
 
 // Mark waits for pending requests, so that a fault after it does not count for the previous phase.
@@ -35,5 +39,32 @@ func TestMarkWaitsForPendingRequests(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestClientConnectsToTheTargetsInTCP(t *testing.T) {
+	testenv.Root(t)
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = listener.Close() }()
+	go func() {
+		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+			greet(conn, "a")
+			_ = conn.Close()
+		}
+	}()
+	target := netip.MustParseAddrPort(listener.Addr().String())
+	cfg := ClientConfig{TCP: []TCPConfig{{Target: target, Rate: 50, Sources: []netip.Addr{target.Addr()}}}, Timeout: time.Second}
+	client, err := Start(cfg, "/proc/thread-self/ns/net", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
+	defer cancel()
+	if err := client.Until(ctx, "tcp", "an answer", func(tick Tick) bool { return tick.Answered["a"] > 0 }); err != nil {
+		t.Error(err)
 	}
 }
