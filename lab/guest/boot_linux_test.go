@@ -85,6 +85,7 @@ func TestGuestRunsPrograms(t *testing.T) {
 		Env:      []string{"COMMON=common", "NO_COLOR=0"},
 		Timeout:  time.Minute,
 		Begin:    begin,
+		Modules:  []string{"sch_tbf", "sch_sfq"},
 		Progress: func(step string) { t.Log(step) },
 	}
 	observe(&o, outcomes)
@@ -94,7 +95,8 @@ func TestGuestRunsPrograms(t *testing.T) {
 		program(t, "suicide", nil), program(t, "orphan", nil), program(t, "processes", nil), program(t, "cpus", nil),
 		program(t, "file", func(s *guest.Step) { s.Dir = "/package" }),
 		program(t, "variables", func(s *guest.Step) { s.Env = append(s.Env, "NO_COLOR=1") }),
-		program(t, "links", nil), program(t, "modprobe", nil), program(t, "cpuinfo", nil),
+		program(t, "terminal", func(s *guest.Step) { s.Terminal = &guest.Terminal{Columns: 101, Rows: 33} }),
+		program(t, "modules", nil), program(t, "links", nil), program(t, "modprobe", nil), program(t, "cpuinfo", nil),
 		program(t, "forever", func(s *guest.Step) { s.Timeout = 300 * time.Millisecond }),
 		{Name: "absent", Args: []string{"no-such-program"}},
 	}
@@ -124,6 +126,7 @@ func TestGuestRunsPrograms(t *testing.T) {
 		"cpus":      {Stdout: "0-1\n"},
 		"file":      {Stdout: "from the host\n"},
 		"variables": {Stdout: "common 1 /root true false\n"},
+		"terminal":  {Stdout: "&{101 33} <nil>\nwarning\n"},
 		"links":     {Stdout: "added <nil>\nlo is up true\n"},
 		"modprobe":  {Stdout: "<nil>\n"},
 		"absent":    {Result: guest.Result{Problem: `exec: "no-such-program": executable file not found in $PATH`}},
@@ -141,6 +144,9 @@ func TestGuestRunsPrograms(t *testing.T) {
 	}
 	if got := outcomes["ipvs"]; !strings.HasPrefix(got.Stdout, "IP Virtual Server version 1.2") || got.Result.ExitStatus() != 0 {
 		t.Errorf("/proc/net/ip_vs: %+v", got)
+	}
+	if got := outcomes["modules"].Stdout; !strings.Contains(got, "sch_tbf ") || !strings.Contains(got, "sch_sfq ") {
+		t.Errorf("/proc/modules = %s, want %v", got, o.Modules)
 	}
 	if got := outcomes["cpuinfo"].Stdout; !strings.Contains(got, " cx8 ") || strings.Contains(got, " cx16 ") {
 		t.Errorf("/proc/cpuinfo = %s, want a kernel that does not use cmpxchg16b", got)
@@ -177,14 +183,23 @@ func TestCancelEndsTheGuest(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	o := guest.Options{Memory: 512, OnStart: func(guest.Step) { cancel() }}
-	if _, err := guest.RunAll(ctx, o, []guest.Step{program(t, "forever", nil)}); !errors.Is(err, context.Canceled) {
-		t.Errorf("RunAll = %v, want context.Canceled", err)
+	forever := program(t, "forever", nil)
+	o.Args, o.Env = forever.Args, forever.Env
+	if _, err := guest.Run(ctx, o); !errors.Is(err, context.Canceled) {
+		t.Errorf("Run = %v, want context.Canceled", err)
+	}
+}
+
+func TestRunNeedsAProgram(t *testing.T) {
+	if _, err := guest.Run(t.Context(), guest.Options{}); err == nil || !strings.Contains(err.Error(), "no program") {
+		t.Errorf("Run = %v, want it to ask for a program", err)
 	}
 }
 
 func TestOptionsThatNoGuestCanHave(t *testing.T) {
 	for name, o := range map[string]guest.Options{
 		"little memory":     {Memory: 255},
+		"negative CPUs":     {CPUs: -1},
 		"negative time-out": {Timeout: -1},
 	} {
 		if _, err := guest.RunAll(t.Context(), o, nil); err == nil || !strings.HasPrefix(err.Error(), "guest options: ") {

@@ -2,7 +2,10 @@ package guest
 
 import (
 	"fmt"
+	"io"
 	"os"
+
+	"golang.org/x/term"
 )
 
 // passedOn lists the host's environment variables that are passed on to programs in the guest.
@@ -19,6 +22,15 @@ func Environment() []string {
 	return env
 }
 
+// TerminalOf returns the size of the terminal f, for Options.Terminal. It returns nil if f is not a terminal.
+func TerminalOf(f *os.File) *Terminal {
+	columns, rows, err := term.GetSize(int(f.Fd()))
+	if err != nil {
+		return nil
+	}
+	return &Terminal{Columns: uint16(columns), Rows: uint16(rows)}
+}
+
 // Progress is called at the beginning of each step of the preparation, which can take minutes:
 // "downloading linux-image-…". It may be nil.
 type Progress func(step string)
@@ -30,4 +42,6 @@ func (p Progress) begin(step string) {
 }
 
 // ShowProgress is a Progress that writes a line to standard error.
-func ShowProgress(step string) { fmt.Fprintln(os.Stderr, "guest:", step) }
+func ShowProgress(step string) { writeProgress(os.Stderr, step) }
+
+func writeProgress(w io.Writer, step string) { fmt.Fprintln(w, "guest:", step) }

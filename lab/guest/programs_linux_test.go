@@ -38,6 +38,8 @@ var programs = map[string]func() int{
 	"cpus":      func() int { return show("/sys/devices/system/cpu/online") },
 	"cpuinfo":   func() int { return show("/proc/cpuinfo") },
 	"file":      func() int { return show("testdata/sub/file") },
+	"modules":   func() int { return show("/proc/modules") },
+	"terminal":  terminal,
 	"streams":   streams,
 	"much":      much,
 	"suicide":   suicide,
@@ -63,6 +65,12 @@ func show(file string) int {
 func streams() int {
 	fmt.Print("\x1b[1;32mgreen\x1b[0m\r\nbar 10%\rbar 99%\r\x00\xff")
 	fmt.Fprint(os.Stderr, "warning\n")
+	return 0
+}
+
+func terminal() int {
+	fmt.Println(guest.TerminalOf(os.Stdout), guest.TerminalOf(os.Stdin))
+	fmt.Fprintln(os.Stderr, "warning")
 	return 0
 }
 

@@ -44,7 +44,7 @@ func (o Options) qemu(kernel Kernel) []string {
 	return []string{
 		qemuProgram, "-nodefaults", "-no-user-config", "-display", "none", "-no-reboot",
 		"-machine", "q35", "-accel", "tcg,thread=multi", "-cpu", "max",
-		"-smp", "2", "-m", strconv.Itoa(o.Memory),
+		"-smp", strconv.Itoa(o.CPUs), "-m", strconv.Itoa(o.Memory),
 		"-chardev", "stdio,id=frames,signal=off",
 		"-device", "virtio-serial-pci", "-device", "virtserialport,chardev=frames",
 		"-chardev", "file,id=console,path=" + consoleFD, "-serial", "chardev:console",
@@ -54,7 +54,7 @@ func (o Options) qemu(kernel Kernel) []string {
 		// half of the memory.
 		"-append", strings.Join([]string{
 			"console=ttyS0 no_console_suspend panic=-1 rootfstype=ramfs", verbosity, quickBoot, noCmpxchg16b, clock(),
-			wire.MarkVariable + "=" + kernel.Release,
+			wire.MarkVariable + "=" + kernel.Release, wire.ModulesVariable + "=" + strings.Join(o.Modules, ","),
 		}, " "),
 	}
 }

@@ -15,12 +15,20 @@ import (
 
 // Options configures the guest and its programs.
 type Options struct {
+	// Args, Dir and Terminal describe the program of Run, like the fields of a Step. RunAll ignores them.
+	Args     []string
+	Dir      string
+	Terminal *Terminal
+
 	Env     []string      // KEY=value; added to PATH, HOME and HALDIR_GUEST (the kernel's release)
 	Timeout time.Duration // for each program; 0 means no limit
 
 	Files  Files  // besides this executable (see Self) and the kernel modules
 	Kernel string // series of the kernel; default DefaultKernel
 	Memory int    // in MiB, at least 256; default 2048
+	CPUs   int    // default 2
+	// Modules lists kernel modules to load at boot, besides ip_vs and its schedulers. Others are loaded on demand.
+	Modules []string
 
 	BootTimeout time.Duration // until the first program can start; default 5 minutes
 	// Begin delays the first program until the channel is closed. Until then the guest is prepared and booted with the
@@ -39,10 +47,13 @@ type Options struct {
 // added to that of Options.
 type Step = wire.Step
 
+// Terminal is the size of a terminal, in characters.
+type Terminal = wire.Terminal
+
 // Result is the result of a step.
 type Result = wire.Result
 
-// Errors of RunAll wrap one of these, ErrUnprepared or the context's error.
+// Errors of Run and RunAll wrap one of these, ErrUnprepared or the context's error.
 var (
 	ErrPanic   = errors.New("guest kernel panicked")
 	ErrBoot    = errors.New("guest did not boot")
@@ -50,6 +61,19 @@ var (
 	ErrStopped = errors.New("guest stopped before its work was done")
 	ErrClock   = errors.New("guest's clock is wrong")
 )
+
+// Run is like RunAll for one program, that of Options.Args. An error means that the guest failed; the Result shows
+// whether the program failed.
+func Run(ctx context.Context, o Options) (Result, error) {
+	if len(o.Args) == 0 {
+		return Result{}, errors.New("guest options: no program in Args")
+	}
+	results, err := RunAll(ctx, o, []Step{{Args: o.Args, Dir: o.Dir, Terminal: o.Terminal}})
+	if err != nil {
+		return Result{}, err
+	}
+	return results[0], nil
+}
 
 // RunAll boots a guest, runs several programs in it, one after another, and ends the guest. The programs share the
 // state of the kernel. When a program ends, its remaining processes are killed. A Result shows whether a program
@@ -102,7 +126,7 @@ func untilBooted(boot func() (ready bool, results []Result, err error)) ([]Resul
 }
 
 func (o Options) withDefaults() (Options, error) {
-	o.Memory, o.BootTimeout = cmp.Or(o.Memory, 2048), cmp.Or(o.BootTimeout, 5*time.Minute)
+	o.Memory, o.CPUs, o.BootTimeout = cmp.Or(o.Memory, 2048), cmp.Or(o.CPUs, 2), cmp.Or(o.BootTimeout, 5*time.Minute)
 	o.Stdout, o.Stderr = cmp.Or(o.Stdout, io.Discard), cmp.Or(o.Stderr, io.Discard)
 	if o.OnStart == nil {
 		o.OnStart = func(Step) {}
@@ -110,8 +134,9 @@ func (o Options) withDefaults() (Options, error) {
 	if o.OnResult == nil {
 		o.OnResult = func(Result) {}
 	}
-	if o.Memory < 256 || o.Timeout < 0 || o.BootTimeout < 0 {
-		return o, fmt.Errorf("guest options: memory %d MiB (at least 256), timeouts %v and %v (not negative)", o.Memory, o.Timeout, o.BootTimeout)
+	if o.Memory < 256 || o.CPUs < 0 || o.Timeout < 0 || o.BootTimeout < 0 {
+		return o, fmt.Errorf("guest options: memory %d MiB (at least 256), %d CPUs, timeouts %v and %v (not negative)",
+			o.Memory, o.CPUs, o.Timeout, o.BootTimeout)
 	}
 	return o, nil
 }

@@ -30,10 +30,11 @@ func run() error {
 	if err := mountAll(); err != nil {
 		return err
 	}
+	modules := strings.FieldsFunc(os.Getenv(wire.ModulesVariable), func(r rune) bool { return r == ',' })
 	if err := configure(); err != nil {
 		return err
 	}
-	if err := loadModules(); err != nil {
+	if err := loadModules(modules); err != nil {
 		return err
 	}
 	port, err := openPort()
@@ -55,9 +56,10 @@ func run() error {
 	}
 }
 
-// loadModules loads ip_vs, its schedulers, and the drivers for the virtio-serial port, with their dependencies.
-func loadModules() error {
-	args := []string{"-a", "virtio_pci", "virtio_console", "ip_vs"}
+// loadModules loads ip_vs, its schedulers, the drivers for the virtio-serial port and further modules, with their
+// dependencies.
+func loadModules(further []string) error {
+	args := append([]string{"-a", "virtio_pci", "virtio_console", "ip_vs"}, further...)
 	files, _ := filepath.Glob("/lib/modules/*/kernel/net/netfilter/ipvs/*.ko") // fails only for an invalid pattern
 	for _, file := range files {
 		args = append(args, strings.TrimSuffix(filepath.Base(file), ".ko"))

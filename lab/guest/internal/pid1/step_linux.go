@@ -20,6 +20,13 @@ func runStep(host *gob.Encoder, step wire.Step) wire.Result {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // so that its process group can be signalled
 	cmd.Stdout = writer(func(data []byte) error { return host.Encode(wire.Frame{Stdout: data}) })
 	cmd.Stderr = writer(func(data []byte) error { return host.Encode(wire.Frame{Stderr: data}) })
+	if step.Terminal != nil {
+		finish, err := attachTerminal(cmd, *step.Terminal)
+		if err != nil {
+			return wire.Result{Problem: "opening a terminal: " + err.Error()}
+		}
+		defer finish()
+	}
 	started := time.Now()
 	if err := cmd.Start(); err != nil {
 		return wire.Result{Problem: err.Error()}

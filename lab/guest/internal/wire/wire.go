@@ -12,6 +12,10 @@ import (
 // guest. Init gets it from the kernel's command line.
 const MarkVariable = "HALDIR_GUEST"
 
+// ModulesVariable is the variable on the kernel's command line that lists further modules for init to load, separated
+// by commas.
+const ModulesVariable = "HALDIR_MODULES"
+
 // Step is one of several programs in the same guest. It starts when the previous one has ended.
 type Step struct {
 	Name    string
@@ -19,7 +23,12 @@ type Step struct {
 	Env     []string      // KEY=value
 	Dir     string        // working directory in the guest; default /
 	Timeout time.Duration // 0 means no limit
+	// Terminal, if not nil, makes both output streams one terminal. All output then arrives as standard output.
+	Terminal *Terminal
 }
+
+// Terminal is the size of a terminal, in characters.
+type Terminal struct{ Columns, Rows uint16 }
 
 // Frame is a message from init. Besides the frames with output, init sends one frame when it has booted and loaded its
 // modules, and one at the end of each step.

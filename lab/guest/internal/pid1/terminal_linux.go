@@ -1,0 +1,46 @@
+package pid1
+
+import (
+	"errors"
+	"io"
+	"os"
+	"os/exec"
+	"sync"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/lab/guest/internal/wire"
+)
+
+// attachTerminal puts a pseudo-terminal between a program and cmd.Stdout. Call finish after all its processes have
+// ended, to wait for the rest of the output.
+func attachTerminal(cmd *exec.Cmd, size wire.Terminal) (finish func(), err error) {
+	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+	if err != nil {
+		return nil, err
+	}
+	fd := int(master.Fd())
+	// The mode lacks OPOST, because the host's terminal translates the line ends.
+	err = errors.Join(
+		unix.IoctlSetTermios(fd, unix.TCSETS, &unix.Termios{Cflag: unix.B38400 | unix.CS8 | unix.CREAD}),
+		unix.IoctlSetWinsize(fd, unix.TIOCSWINSZ, &unix.Winsize{Row: size.Rows, Col: size.Columns}),
+		unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0),
+	)
+	if err != nil {
+		return nil, errors.Join(err, master.Close())
+	}
+	peer, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), unix.TIOCGPTPEER, unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC)
+	if errno != 0 {
+		return nil, errors.Join(errno, master.Close())
+	}
+	terminal, out := os.NewFile(peer, "terminal"), cmd.Stdout
+	cmd.Stdout, cmd.Stderr = terminal, terminal
+	cmd.SysProcAttr.Setctty, cmd.SysProcAttr.Ctty = true, 1
+	var copying sync.WaitGroup
+	copying.Go(func() { _, _ = io.Copy(out, master) }) // ends when no process has the terminal open
+	return func() {
+		_ = terminal.Close()
+		copying.Wait()
+		_ = master.Close()
+	}, nil
+}
