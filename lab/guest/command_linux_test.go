@@ -1,0 +1,69 @@
+package guest_test
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/haldir-lb/haldir/lab/guest"
+)
+
+// guestrun runs a command line, and returns its exit status and its output.
+func guestrun(ctx context.Context, t *testing.T, args ...string) (status int, stdout, stderr string) {
+	t.Helper()
+	create := func() (*os.File, func() string) {
+		f, err := os.Create(filepath.Join(t.TempDir(), "output"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return f, func() string {
+			_ = f.Close()
+			text, err := os.ReadFile(f.Name())
+			if err != nil {
+				t.Fatal(err)
+			}
+			return string(text)
+		}
+	}
+	out, readOut := create()
+	errOut, readErr := create()
+	status = guest.Main(ctx, append([]string{"guestrun"}, args...), out, errOut)
+	return status, readOut(), readErr()
+}
+
+func TestCommandRunsAProgramOfTheHost(t *testing.T) {
+	prepared(t)
+	const script = `read cpus </sys/devices/system/cpu/online; echo "$PWD $WORD $cpus"; echo warning >&2; exit 7`
+	status, stdout, stderr := guestrun(t.Context(), t, "-C", "/proc", "-cpus", "1", "-memory", "512", "-env", "WORD=hello", "--", "sh", "-c", script)
+	if want := "/proc hello 0\n"; status != 7 || stdout != want || !strings.HasSuffix(stderr, "QEMU\nwarning\n") {
+		t.Errorf("status %d, output %q and %q, want 7, %q and the warning", status, stdout, stderr, want)
+	}
+}
+
+func TestCommandEndsWithoutAGuest(t *testing.T) {
+	for _, test := range []struct {
+		args   string
+		status int
+		text   string
+	}{
+		{"", 2, "usage: guestrun [flags] -- PROGRAM"},
+		{"-help", 0, "usage: guestrun [flags] -- PROGRAM"},
+		{"-env WORD -- absent", 2, "not KEY=VALUE"},
+		{"-memory 1 -- absent", 3, "guestrun: guest options: memory 1 MiB"},
+	} {
+		status, _, stderr := guestrun(t.Context(), t, strings.Fields(test.args)...)
+		if status != test.status || !strings.Contains(stderr, test.text) {
+			t.Errorf("guestrun %s: status %d and %q, want %d and %q", test.args, status, stderr, test.status, test.text)
+		}
+	}
+}
+
+func TestInterruptedCommandReturns130(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if status, _, stderr := guestrun(ctx, t, "-test", "."); status != 130 || stderr != "" {
+		t.Errorf("status %d and %q, want 130 and no message", status, stderr)
+	}
+}
