@@ -24,13 +24,14 @@ func newDoctor(s *settings) *cobra.Command {
 		Use:   "doctor",
 		Short: "Find the classic LVS mistakes on this host, with remedies",
 		Long: `Find the classic mistakes on LVS hosts: directors, real servers, or both. The command
-reads the kernel, the configuration and the status of the daemon, if it runs. It
-changes no settings, and lists what it could not read.
+reads the kernel, the configuration and the status of the daemon, if it runs. It tests
+the firewall with packets that do not leave this host. It changes no settings, and
+lists what it could not read.
 
 For a second, or two of the longest advertisement intervals, it also looks for other
-stations with the virtual addresses, listens for VRRP adverts, tests the firewall of
-this host, and measures how punctual this machine is. Its probes do not change the MAC
-address that other machines use for an address. Use --no-probe to skip all that.
+stations with the virtual addresses, listens for VRRP adverts, and measures how punctual
+this machine is. Its probes do not change the MAC address that other machines use for
+an address. Use --no-probe to skip these observations.
 
 Exit status 0: no faults. 1: at least one. 2: wrong usage or configuration.`,
 		Example: "  haldir doctor\n  haldir doctor --json",
@@ -56,10 +57,12 @@ func (s *settings) doctor(cmd *cobra.Command, probe bool) error {
 		return usage(err)
 	}
 	unknown = append(unknown, in.Host.Unknown...)
-	if probe {
-		in.Segment = facts.LookAround(ctx, doctor.Look(in))
-		unknown = append(unknown, in.Segment.Unknown...)
+	if look := doctor.Look(in); probe {
+		in.Segment = facts.LookAround(ctx, look)
+	} else {
+		in.Segment = facts.LookAtFirewall(ctx, look.Packets)
 	}
+	unknown = append(unknown, in.Segment.Unknown...)
 	if ctx.Err() != nil {
 		return &statusError{code: exitProblem}
 	}

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net"
 	"net/netip"
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -104,6 +105,17 @@ func TestDoctorWithoutProbes(t *testing.T) {
 	status, kinds := s.examined("--node", "lvs1", "--no-probe") // probes would find vip-unanswered
 	if status != exitDone || len(kinds) > 0 {
 		t.Errorf("status %d, findings %v, want %d and none", status, kinds, exitDone)
+	}
+}
+
+func TestDoctorWithoutProbesFindsFirewallThatDropsAdverts(t *testing.T) {
+	nft := testenv.Program(t, "firewall", "nft")
+	s := newSegment(t, strings.Replace(router, `"lo"`, `"br0"`, 1))
+	s.station(0x22, "192.0.2.3/24") // for a carrier
+	s.inside(s.ns, exec.Command(nft, "add table inet filter; add chain inet filter input { type filter hook input priority 0; policy drop; }").Run)
+	status, kinds := s.examined("--node", "lvs1", "--no-probe")
+	if status != exitProblem || !slices.Contains(kinds, "firewall-vrrp") || slices.Contains(kinds, "vip-unanswered") {
+		t.Errorf("status %d, findings %v, want %d and firewall-vrrp, but no result of a probe", status, kinds, exitProblem)
 	}
 }
 

@@ -34,10 +34,7 @@ func LookAround(ctx context.Context, want Look) *Segment {
 			s.Unknown = append(s.Unknown, Unknown{what, err.Error()})
 		}
 	}
-	finish := func() error { return nil }
-	if len(want.Packets) > 0 {
-		finish = s.observeFirewall(ctx, want.Packets)
-	}
+	finish := s.observeFirewall(ctx, want.Packets)
 	var wait sync.WaitGroup
 	for _, q := range want.Ask {
 		wait.Go(func() {
@@ -63,13 +60,18 @@ func LookAround(ctx context.Context, want Look) *Segment {
 	}
 	wait.Go(func() { s.Late = lateness(ctx, want.For) })
 	wait.Wait()
-	if err := finish(); err != nil {
-		s.Untraced = err.Error()
-	}
+	finish()
 	slices.SortFunc(s.Adverts, func(a, b Advert) int { return a.Source.Compare(b.Source) })
 	var err error
 	s.Clock, err = readClock()
 	unknown("the state of the clock", err)
+	return s
+}
+
+// LookAtFirewall only sends test packets through the firewall of this host, which they do not leave. It does not wait.
+func LookAtFirewall(ctx context.Context, packets []nftrace.Packet) *Segment {
+	s := &Segment{}
+	s.observeFirewall(ctx, packets)()
 	return s
 }
 
@@ -120,10 +122,14 @@ func listenVRRP(ctx context.Context, name string, family vrrp.Family, wait time.
 
 // observeFirewall sends test packets through the firewall, and observes what directors send one another until
 // the caller calls finish. It works in the network namespace of this thread.
-func (s *Segment) observeFirewall(ctx context.Context, packets []nftrace.Packet) (finish func() error) {
+func (s *Segment) observeFirewall(ctx context.Context, packets []nftrace.Packet) (finish func()) {
+	if len(packets) == 0 {
+		return func() {}
+	}
 	session, err := nftrace.Start()
 	if err != nil {
-		return func() error { return err }
+		s.Untraced = err.Error()
+		return func() {}
 	}
 	for i, p := range packets {
 		if p.Destination == (netip.AddrPort{}) {
@@ -136,13 +142,15 @@ func (s *Segment) observeFirewall(ctx context.Context, packets []nftrace.Packet)
 		err = cmp.Or(err, session.Send(i, p))
 		leave()
 	}
-	return func() error {
+	return func() {
 		traces, stopErr := session.Stop()
 		rules, readErr := firewall.ReadRules(ctx)
 		for _, t := range traces {
 			s.Passages = append(s.Passages, rules.Passage(t))
 		}
-		return errors.Join(err, stopErr, readErr)
+		if err := errors.Join(err, stopErr, readErr); err != nil {
+			s.Untraced = err.Error()
+		}
 	}
 }
 

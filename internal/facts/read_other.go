@@ -2,7 +2,11 @@
 
 package facts
 
-import "context"
+import (
+	"context"
+
+	"github.com/haldir-lb/haldir/internal/nftrace"
+)
 
 // Read supports only Linux.
 func Read(context.Context, Wants) *Host {
@@ -14,3 +18,6 @@ func (h *Host) ReadModules(...string) {}
 
 // LookAround supports only Linux.
 func LookAround(context.Context, Look) *Segment { return &Segment{} }
+
+// LookAtFirewall supports only Linux.
+func LookAtFirewall(context.Context, []nftrace.Packet) *Segment { return &Segment{} }

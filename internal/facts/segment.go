@@ -13,7 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Segment holds the observations of LookAround.
+// Segment holds the observations of LookAround. LookAtFirewall sets only Passages and Untraced.
 type Segment struct {
 	// Owners are the stations that answered each question.
 	Owners map[Question][]arp.Answer
