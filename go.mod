@@ -2,9 +2,6 @@ module github.com/haldir-lb/haldir
 
 go 1.26.0
 
-// Certificates with a negative serial number are read: checks may skip to verify them.
-godebug x509negativeserial=1
-
 require (
 	github.com/BurntSushi/toml v1.6.0
 	github.com/coreos/go-systemd/v22 v22.7.0

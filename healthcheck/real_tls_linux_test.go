@@ -1,3 +1,6 @@
+// This is the setting of cmd/haldir, for TestTLSOfAnOldServer.
+//go:debug x509negativeserial=1
+
 package healthcheck
 
 import (

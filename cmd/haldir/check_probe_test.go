@@ -1,8 +1,14 @@
 package main
 
 import (
+	"bytes"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"fmt"
+	"math/big"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -15,6 +21,7 @@ import (
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/desired"
+	"github.com/haldir-lb/haldir/internal/testenv"
 )
 
 // probed returns the path of a configuration whose real server is a port of this host.
@@ -139,5 +146,24 @@ func TestCheckProbePrintsProgressWithoutATerminal(t *testing.T) {
 	progress.add(false, began.Add(progressEvery+time.Millisecond))
 	if got, want := out.String(), "2 of 3 checks done, 1 failed\n"; got != want {
 		t.Errorf("printed %q, want %q", got, want)
+	}
+}
+
+// Go refuses such certificates unless the main package allows them. go.mod must not do that, because go install ignores it.
+func TestCheckAcceptsCertificateWithNegativeSerialNumber(t *testing.T) {
+	public, private, err := ed25519.GenerateKey(nil)
+	testenv.Must(t, err)
+	template := &x509.Certificate{SerialNumber: big.NewInt(0x7f1234)}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
+	testenv.Must(t, err)
+	der[bytes.Index(der, template.SerialNumber.Bytes())] = 0x81 // Go does not create a negative one
+	server := httptest.NewUnstartedServer(http.NotFoundHandler())
+	server.Listener = tls.NewListener(server.Listener, &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}}})
+	server.Start()
+	defer server.Close()
+
+	path := probed(t, server.Listener.Addr().(*net.TCPAddr).Port, "type = \"tls\"\nskip_verify = true\n")
+	if status, stdout, stderr := haldir("check", "--probe", "-c", path, "--node", "lvs1"); status != exitDone {
+		t.Errorf("status %d, output:\n%s%s", status, stdout, stderr)
 	}
 }

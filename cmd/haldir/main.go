@@ -2,6 +2,11 @@
 // virtual addresses, IPVS and health checks. On the real servers it manages loopback addresses and ARP settings.
 //
 // This package parses flags and connects the other packages. Only this package exits the process.
+//
+// Health checks accept certificates with a negative serial number, which old servers have. That setting is here and not
+// in go.mod, where go install would ignore it.
+//
+//go:debug x509negativeserial=1
 package main
 
 import (
