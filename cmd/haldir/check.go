@@ -52,7 +52,7 @@ tracker is proposed.
 
 With --probe every health check runs once, from this host. The output shows which real
 servers would be in the pools now, and why others would not. Trackers that run a program
-are tried as well.
+are tried as well. A tracker that fails is only a warning.
 
 If haldir is running with this configuration, the command also asks it whether a reload
 would accept the files now.
@@ -60,9 +60,9 @@ would accept the files now.
 --as conf.d/web.toml checks FILE before it is installed, as if it had replaced that part of
 the configuration. For Ansible, write validate: haldir check --as conf.d/web.toml %s
 
-Exit status 0: the configuration is valid. 1: with --probe, a tracker fails or a real
-server would not be in its pool; or the running haldir would refuse the file. 2: the
-configuration is invalid.`,
+Exit status 0: the configuration is valid. 1: with --probe, a real server would not be
+in its pool; or the running haldir would refuse the file. 2: the configuration is
+invalid.`,
 		Example: "  haldir check\n  haldir check ./haldir.toml --json\n  haldir check --probe\n  haldir check --as conf.d/web.toml ./web.toml",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return s.check(cmd.Context(), probe) },
 	}

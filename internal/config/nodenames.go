@@ -21,14 +21,12 @@ func (doc *document) warnNodes() {
 				names = append(names, name)
 			}
 			if _, err := netip.ParseAddr(name); err == nil && name != node {
-				doc.report.fault(b.byNode[name].as(theKey), problem{message: "expected the name of a node, not an address: no host recognises itself by this", legal: "short host names, such as lvs1"})
+				doc.report.warn(b.byNode[name].as(theKey), problem{
+					message: "expected the name of a node, not an address: a host recognises itself by this only as its [node] name", legal: "short host names, such as lvs1",
+				})
 			}
 			if slices.Contains(roleNames, strings.ToLower(name)) && !slices.Contains(listed, node) {
-				report := doc.report.warn
-				if doc.near(b) && !slices.ContainsFunc(doc.vrrp, doc.names) {
-					report = doc.report.fault
-				}
-				report(b.byNode[name].as(theKey), problem{message: "expected the name of a node, not its role: no host recognises itself by this", legal: fmt.Sprintf("short host names; this host is %s", node)})
+				doc.report.warn(b.byNode[name].as(theKey), problem{message: "expected the name of a node, not its role: no host recognises itself by this", legal: fmt.Sprintf("short host names; this host is %s", node)})
 			}
 		}
 		if len(listed) == 1 {
@@ -55,7 +53,7 @@ func (doc *document) warnNodes() {
 // names reports whether this host has a priority in a block.
 func (doc *document) names(b *vrrpBlock) bool { return b.Priorities.For(doc.node) != 0 }
 
-// near reports whether this host is on the network of a virtual router and can only be one of its directors. If the
+// near reports whether this host is on the network of a virtual router, and so probably one of its directors. If the
 // configuration has services, the host might be a real server instead, so the result is false.
 func (doc *document) near(b *vrrpBlock) bool {
 	return len(doc.services) == 0 && slices.ContainsFunc(doc.host.addresses, func(a HostAddress) bool {
@@ -63,8 +61,9 @@ func (doc *document) near(b *vrrpBlock) bool {
 	})
 }
 
-// warnPart reports a fault if this host is on the network of the virtual addresses, but no priority names it. It also
-// warns if a priority that applies to all nodes is probably meant for only one node.
+// warnPart warns if this host is on the network of the virtual addresses, but no priority names it. That is no error,
+// because a third host may check the file. It also warns if a priority that applies to all nodes is probably meant for
+// only one node.
 func (doc *document) warnPart(names []string) {
 	for _, b := range doc.vrrp {
 		if p := b.Priorities.All; b.isSet("priority") && p != 0 && p != defaultPriority && p != 255 {
@@ -79,7 +78,7 @@ func (doc *document) warnPart(names []string) {
 			return sameHost(name, doc.node) || mistyped(name, doc.node) || mistyped(doc.node, name)
 		})
 		if !misspelt {
-			doc.report.fault(b.at("priority").as(theKey), problem{message: fmt.Sprintf("this host is %s, which has no priority, so it takes no part", doc.node), legal: "the host names of both nodes; to check the file for another host, haldir check --node NAME"})
+			doc.report.warn(b.at("priority").as(theKey), problem{message: fmt.Sprintf("this host is %s, which has no priority, so it takes no part", doc.node), legal: "the host names of both nodes; to check the file for another host, haldir check --node NAME"})
 		}
 	}
 }

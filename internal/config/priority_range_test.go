@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -86,5 +87,36 @@ func TestWarningStandsAtTheTracker(t *testing.T) {
 	c := load(t, write(t, "a.toml", text), testHost())
 	if len(c.Warnings) != 1 || c.Warnings[0].Line != 7 || !strings.Contains(c.Warnings[0].Message, "no tracker can move") {
 		t.Errorf("warnings: %v", c.Warnings)
+	}
+}
+
+func TestLowPrioritiesWithSurprisingEffectCauseWarnings(t *testing.T) {
+	const (
+		floor      = "weights lower the other node only to 2"
+		lastResort = "1 marks a last resort"
+	)
+	weight := func(n int) string { return fmt.Sprintf("track = [{ process = \"named\", weight = %d }]\n", n) }
+	for _, test := range []struct{ name, priority, more, want string }{
+		{"weights end at the priority of the backup", "{ lvs1 = 150, lvs2 = 2 }", weight(-200), floor},
+		{"they would just pass it", "{ lvs1 = 150, lvs2 = 2 }", weight(-149), floor},
+		{"they are too small anyway", "{ lvs1 = 150, lvs2 = 2 }", weight(-148), ""},
+		{"the backup is above their end", "{ lvs1 = 150, lvs2 = 3 }", weight(-200), ""},
+		{"no weights", "{ lvs1 = 150, lvs2 = 2 }", "", ""},
+		{"no preemption", "{ lvs1 = 150, lvs2 = 2 }", weight(-200) + "preempt = false\n", ""},
+		{"2 in a file for each node", "2", weight(-200), floor},
+		{"2 in a file for each node, without weights", "2", "", ""},
+		{"1 in a file for each node", "1", "preempt = false\n", lastResort},
+		{"1 in a table for each node", "{ lvs1 = 1 }", "preempt = false\n", lastResort},
+		{"1 in a shared table", "{ lvs1 = 150, lvs2 = 1 }", "preempt = false\n", ""},
+	} {
+		c := load(t, write(t, "a.toml", minimal+"priority = "+test.priority+"\n"+test.more), testHost())
+		for _, warning := range []string{floor, lastResort} {
+			if strings.Contains(c.Warnings.Error(), warning) != (warning == test.want) {
+				t.Errorf("%s: warnings %v, want %q", test.name, c.Warnings, test.want)
+			}
+		}
+		if test.want == floor && strings.Contains(c.Warnings.Error(), "use larger weights") {
+			t.Errorf("%s: warnings %v, but larger weights would not help", test.name, c.Warnings)
+		}
 	}
 }

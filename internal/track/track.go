@@ -45,6 +45,9 @@ const Owner = 255
 // over from it in any case, see vrrp.RouterConfig.
 const LastResort = vrrp.LastResort
 
+// Floor is the lowest priority to which weights lower a router, so that no weight makes it a last resort.
+const Floor = LastResort + 1
+
 // Factor is the influence of a tracker on an effective priority.
 type Factor struct {
 	// Name is the name in messages: "interface eth1".
@@ -213,5 +216,5 @@ func (f Factor) state() string {
 
 // Clamp limits the sum of a base priority and weights to the priorities between LastResort and Owner.
 func Clamp(base uint8, sum int) uint8 {
-	return uint8(min(max(sum, min(int(base), LastResort+1)), Owner-1))
+	return uint8(min(max(sum, min(int(base), Floor)), Owner-1))
 }
