@@ -1,0 +1,67 @@
+package testenv
+
+import (
+	"encoding/json"
+	"fmt"
+	"path/filepath"
+	"testing"
+)
+
+// recorded lists the releases that cannot be built any more. Tests use recordings of them instead.
+var recorded = []string{"0.1.0", "0.2.0"}
+
+// Recordings runs a subtest for each release of which the package has a recording in testdata/releases.
+func Recordings(t *testing.T, test func(t *testing.T, folder string)) {
+	for _, release := range recorded {
+		t.Run(release, func(t *testing.T) { test(t, filepath.Join("testdata", "releases", release)) })
+	}
+}
+
+// ReadsWhole checks that the type T loses nothing of some JSON: written again, it has every field with the same value.
+// It may have more fields. So this version understands the writer of that JSON, and the writer would understand it.
+func ReadsWhole[T any](tb testing.TB, data []byte) {
+	tb.Helper()
+	var value T
+	if err := json.Unmarshal(data, &value); err != nil {
+		tb.Errorf("reading %T: %v: %s", value, err, data)
+		return
+	}
+	written, err := json.Marshal(value)
+	Must(tb, err)
+	Contains(tb, written, data)
+}
+
+// Contains checks that the JSON text all has every field of the JSON text part, with the same value.
+func Contains(tb testing.TB, all, part []byte) {
+	tb.Helper()
+	var got, want any
+	Must(tb, json.Unmarshal(all, &got))
+	Must(tb, json.Unmarshal(part, &want))
+	for _, difference := range missing("", got, want) {
+		tb.Errorf("%s in %.80s", difference, part)
+	}
+}
+
+// missing describes the values in want that got lacks.
+func missing(path string, got, want any) (found []string) {
+	switch want := want.(type) {
+	case map[string]any:
+		table, _ := got.(map[string]any)
+		for key, value := range want {
+			found = append(found, missing(path+"."+key, table[key], value)...)
+		}
+		return found
+	case []any:
+		if list, ok := got.([]any); ok && len(list) == len(want) {
+			for i := range want {
+				found = append(found, missing(fmt.Sprintf("%s[%d]", path, i), list[i], want[i])...)
+			}
+			return found
+		}
+	default:
+		if got == want {
+			return nil
+		}
+	}
+	return []string{fmt.Sprintf("%s is %v, want %v", path, got, want)}
+}
