@@ -37,7 +37,7 @@ Exit status 0: no faults. 1: at least one. 2: wrong usage or configuration.`,
 		Example: "  haldir doctor\n  haldir doctor --json",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return s.doctor(cmd, !skip) },
 	}
-	cmd.Flags().BoolVar(&skip, "no-probe", false, "do not use the network or measure anything")
+	cmd.Flags().BoolVar(&skip, "no-probe", false, "do not probe other stations or measure anything")
 	return withFlags(cmd, s.addConfig, s.addSocket, s.addJSON)
 }
 

@@ -79,7 +79,7 @@ func (c *Config) ineffective(v VRRP) (out []string) {
 	of := func(node string) PriorityRange { return c.PriorityRange(v, v.Priorities.For(node)) }
 	slices.SortStableFunc(nodes, func(a, b string) int { return cmp.Compare(of(b).Healthy, of(a).Healthy) })
 	switch first, second := of(nodes[0]), of(nodes[1]); {
-	case first.Healthy == track.Owner, c.tiesAtFloor(v) != nil: // these have warnings of their own
+	case first.Healthy == track.Owner, c.notAboveFloor(v) != nil: // these have warnings of their own
 	case !first.Out && first.Low >= second.Healthy:
 		out = append(out, fmt.Sprintf("no tracker can move the addresses away from %s, whose priority is at least %d, while %s has %d: %s",
 			nodes[0], first.Low, nodes[1], second.Healthy, "use larger weights, or none"))
@@ -87,9 +87,9 @@ func (c *Config) ineffective(v VRRP) (out []string) {
 	return out
 }
 
-// tiesAtFloor returns the nodes with the priority track.Floor, if weights would lower another node below that. They
-// cannot, so such a node does not take over. An empty name stands for a number that is the priority of this file.
-func (c *Config) tiesAtFloor(v VRRP) (nodes []string) {
+// notAboveFloor returns the nodes whose priority is at most track.Floor, if weights would lower another node below that.
+// They cannot, so such a node does not take over. An empty name stands for a number that is the priority of this file.
+func (c *Config) notAboveFloor(v VRRP) (nodes []string) {
 	worst := 0
 	for _, t := range c.Trackers(v) {
 		worst += t.Factor().Worst()
@@ -104,7 +104,7 @@ func (c *Config) tiesAtFloor(v VRRP) (nodes []string) {
 			return other != node && base > track.LastResort && base != track.Owner && base+worst < track.Floor
 		}
 		// If the file names no other node, that node has a file of its own, probably with the same trackers.
-		if c.PriorityRange(v, v.Priorities.For(node)).Healthy == track.Floor && (slices.ContainsFunc(named, sinks) || len(named) == 1 && worst < 0) {
+		if c.PriorityRange(v, v.Priorities.For(node)).Healthy <= track.Floor && (slices.ContainsFunc(named, sinks) || len(named) == 1 && worst < 0) {
 			nodes = append(nodes, node)
 		}
 	}
@@ -120,7 +120,7 @@ func (doc *document) warnLowPriorities(b *vrrpBlock) {
 		return b.at("priority")
 	}
 	if b.Preempt {
-		for _, node := range doc.config.tiesAtFloor(b.VRRP) {
+		for _, node := range doc.config.notAboveFloor(b.VRRP) {
 			doc.report.warn(at(node), problem{
 				message: "weights lower the other node only to 2, so a node with this priority does not take over from it", legal: "3 or more",
 			})

@@ -99,6 +99,7 @@ func TestLowPrioritiesWithSurprisingEffectCauseWarnings(t *testing.T) {
 	for _, test := range []struct{ name, priority, more, want string }{
 		{"weights end at the priority of the backup", "{ lvs1 = 150, lvs2 = 2 }", weight(-200), floor},
 		{"they would just pass it", "{ lvs1 = 150, lvs2 = 2 }", weight(-149), floor},
+		{"the backup is below their end", "{ lvs1 = 150, lvs2 = 1 }", weight(-200), floor},
 		{"they are too small anyway", "{ lvs1 = 150, lvs2 = 2 }", weight(-148), ""},
 		{"the backup is above their end", "{ lvs1 = 150, lvs2 = 3 }", weight(-200), ""},
 		{"no weights", "{ lvs1 = 150, lvs2 = 2 }", "", ""},
