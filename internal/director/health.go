@@ -163,7 +163,7 @@ func (d *Director) healthToSave() healthCache {
 }
 
 // saveHealthAtStop saves what has changed since the last regular save, such as that a tracker was up. The loop must
-// have ended. A disk that does not answer delays the stop only briefly.
+// have ended. It waits for the disk no longer than statefile.ReadBound.
 func (d *Director) saveHealthAtStop() {
 	last := d.healthToSave()
 	_, err := statefile.Within(statefile.ReadBound, func() (any, error) { return nil, statefile.Save(healthCachePath(d.StateDir), last) })
