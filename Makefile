@@ -61,10 +61,10 @@ fuzz:
 # keepalived in the guest.
 bench-checks: build
 	HALDIR_BINARY=$(CURDIR)/$(BIN) $(GO) test -run '^$$' -bench . -benchtime 1x -timeout 20m ./lab/checkbench
-	$(GO) test -run '^$$' -bench Verdict -benchtime 300x ./internal/director
+	$(GO) test -run '^$$' -bench Verdict -benchtime 300x ./internal/daemon/director
 	$(GO) run ./lab/guest/guestrun -timeout 10m -with keepalived -file /data/haldir=$(BIN) -env HALDIR_BINARY=/data/haldir \
 		-test ./lab/checkbench -- -test.run '^$$' -test.bench 'BesideKeepalived|Death' -test.benchtime 1x
-	$(GO) run ./lab/guest/guestrun -timeout 10m -test ./internal/director -- -test.run '^$$' -test.bench Verdict -test.benchtime 200x
+	$(GO) run ./lab/guest/guestrun -timeout 10m -test ./internal/daemon/director -- -test.run '^$$' -test.bench Verdict -test.benchtime 200x
 
 # VRRP beside keepalived, in namespaces: about 45 minutes. HALDIR_BENCH_DRILLS and
 # HALDIR_BENCH_SPAN shorten it; BENCH selects, as BENCH=ManyRouters.
@@ -78,7 +78,7 @@ bench-vrrp: build
 # HALDIR_BENCH_RELOADS, HALDIR_BENCH_SETTLE and HALDIR_BENCH_ALONE shorten it.
 bench-ipvs: build
 	scripts/install-test-tools
-	$(GO) test -run '^$$' -bench 'Plan|Load$$|Reload' -benchtime 20x ./ipvsctl ./internal/config ./internal/director
+	$(GO) test -run '^$$' -bench 'Plan|Load$$|Reload' -benchtime 20x ./ipvsctl ./internal/config ./internal/daemon/director
 	$(GO) run ./lab/guest/guestrun -timeout 30m -with keepalived -file /data/haldir=$(BIN) -env HALDIR_BINARY=/data/haldir \
 		$(foreach v,HALDIR_BENCH_RELOADS HALDIR_BENCH_SETTLE HALDIR_BENCH_ALONE,$(if $($v),-env $v=$($v))) \
 		-test ./ipvsctl/ipvsnl -test ./lab/ipvsbench -- -test.run '^$$' -test.bench 'Load|IPVS|Takeover' -test.benchtime 2x

@@ -6,26 +6,26 @@ import (
 	"slices"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/due"
+	"github.com/haldir-lb/haldir/internal/util/timeheap"
 )
 
 // agenda holds all targets, and determines which one to announce next. It has no clock:
 // callers pass the time.
 type agenda struct {
 	entries map[Target]*entry
-	queue   due.Queue[*entry]
+	queue   timeheap.Queue[*entry]
 	pace    pace
 	serial  uint64
 }
 
 // entry is one target.
 type entry struct {
-	due.Slot // not in the queue if no round is left
-	target   Target
-	schedule Schedule
-	progress progress
-	extra    bool      // the next round is an additional one, see requestSeen
-	regular  time.Time // when the round after the additional one is due; zero if there is none
+	timeheap.Slot // not in the queue if no round is left
+	target        Target
+	schedule      Schedule
+	progress      progress
+	extra         bool      // the next round is an additional one, see requestSeen
+	regular       time.Time // when the round after the additional one is due; zero if there is none
 
 	frames uint64
 	err    error // the error of the last attempt

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/wake"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
 const (
@@ -126,7 +126,7 @@ func (a *Announcer) post(change func()) {
 	a.mu.Lock()
 	change()
 	a.mu.Unlock()
-	wake.Up(a.wake)
+	syncx.Wake(a.wake)
 }
 
 // Status returns the progress of all targets, sorted by interface and address. It needs Run to

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/haldir-lb/haldir/internal/rawip"
+	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
 
 // query sends rounds of probes for all of the addresses, spread over the wait. It passes each claim for one of these

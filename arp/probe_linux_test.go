@@ -17,7 +17,7 @@ import (
 	"github.com/mdlayher/packet"
 	"github.com/vishvananda/netlink"
 
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // RFC 9568, 6.4.3: the master "MUST respond to ARP requests for the IPv4 address(es) associated

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/plain"
-	"github.com/haldir-lb/haldir/internal/script"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/script"
 )
 
 // Exec runs a program and passes if its exit status is 0. The program gets the target's address and port in the
@@ -50,7 +50,7 @@ func (s Exec) run(ctx context.Context, _ time.Time, t Target) Result {
 	got, err := script.Run(ctx, script.Command{Args: s.Command, User: s.User, Env: env})
 	line, _, _ := strings.Cut(strings.TrimSpace(string(got.Output)), "\n")
 	r := s.judge(got, err, shorten(line))
-	r.Output = plain.Lines(string(got.Output), outputLimit)
+	r.Output = safetext.Lines(string(got.Output), outputLimit)
 	return r
 }
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 const (
@@ -59,7 +59,7 @@ func (h history) add(now time.Time, status Status, r Result, took time.Duration)
 // plain reports whether the checks passed without a warning.
 func (r Record) plain() bool { return r.Passed && !r.Warning }
 
-func (h history) passes() int { return len(lists.Filter(h, Record.plain)) }
+func (h history) passes() int { return len(slicesx.Filter(h, Record.plain)) }
 
 // forget removes the oldest record that passed without a warning, if there are at least two of these. Otherwise it
 // removes the oldest record.

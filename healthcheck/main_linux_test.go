@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }

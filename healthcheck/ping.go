@@ -15,7 +15,7 @@ import (
 	"golang.org/x/net/ipv4"
 	"golang.org/x/net/ipv6"
 
-	"github.com/haldir-lb/haldir/internal/wake"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
 // Ping sends an ICMP echo request and passes if the server's address replies. The target's port is ignored.
@@ -188,7 +188,7 @@ func (p *pinger) receive(conn *icmp.PacketConn) {
 		failures = 0
 		if mine, ok := parseEcho(protocol, buffer[:n]); ok {
 			p.mu.Lock()
-			wake.Up(p.waiting[echo{sender(from), mine}]) // does nothing if no check waits for it
+			syncx.Wake(p.waiting[echo{sender(from), mine}]) // does nothing if no check waits for it
 			p.mu.Unlock()
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // TestAgentWordsAsHAProxyReadsThem compares the results of HAProxy and this checker for the same answers

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // prepare runs a program that prepares or stops a server.

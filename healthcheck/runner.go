@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/wake"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
 const (
@@ -118,7 +118,7 @@ func (r *Runner) Set(targets []Target, known map[string]Verdict) {
 	}
 	r.pending = next
 	r.mu.Unlock()
-	wake.Up(r.wake)
+	syncx.Wake(r.wake)
 }
 
 // Snapshot returns the verdicts of all targets of the last Set, sorted by ID. It blocks until the loop in Run answers

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/due"
+	"github.com/haldir-lb/haldir/internal/util/timeheap"
 )
 
 const (
@@ -24,7 +24,7 @@ type scheduler struct {
 	random  *rand.Rand
 	prepare func(Target) (Checker, error)
 	entries map[string]*entry
-	timers  due.Queue[*entry]
+	timers  timeheap.Queue[*entry]
 	heavy   lane // checks with a goroutine each
 	light   lane // checks that the connector makes
 	isLight func(Target) bool
@@ -57,23 +57,23 @@ func (l *lane) take() *entry {
 
 // entry is the state of one target.
 type entry struct {
-	due.Slot  // when the check is due or, if it is running, when it is abandoned
-	target    Target
-	check     Checker // nil if refused
-	verdict   Verdict
-	published time.Time // when the verdict was last returned
-	unsent    bool      // the verdict has changed since then, in more than the time of its check
-	confirmed bool      // in scheduler.confirmed
-	run       uint64    // number of the running check, or of the last one
-	state     entryState
-	stuck     bool      // an abandoned check has not returned yet
-	begun     time.Time // start of the running check, or of the last one
-	troubled  time.Time // time of the last check that did not pass
-	history   history
-	light     bool   // the connector can make the check
-	lane      *lane  // of the running check, or of the last one
-	socket    int    // of the running check in the light lane
-	cancel    func() // ends the running check; nil if there is none
+	timeheap.Slot // when the check is due or, if it is running, when it is abandoned
+	target        Target
+	check         Checker // nil if refused
+	verdict       Verdict
+	published     time.Time // when the verdict was last returned
+	unsent        bool      // the verdict has changed since then, in more than the time of its check
+	confirmed     bool      // in scheduler.confirmed
+	run           uint64    // number of the running check, or of the last one
+	state         entryState
+	stuck         bool      // an abandoned check has not returned yet
+	begun         time.Time // start of the running check, or of the last one
+	troubled      time.Time // time of the last check that did not pass
+	history       history
+	light         bool   // the connector can make the check
+	lane          *lane  // of the running check, or of the last one
+	socket        int    // of the running check in the light lane
+	cancel        func() // ends the running check; nil if there is none
 }
 
 type entryState uint8

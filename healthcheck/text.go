@@ -4,7 +4,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/haldir-lb/haldir/internal/plain"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
 // detailLimit is the number of bytes of a server's reply that a detail may quote.
@@ -12,7 +12,7 @@ const detailLimit = 120
 
 // shorten returns text as one short printable line, because the replies of servers end up in logs and on
 // terminals.
-func shorten(text string) string { return plain.Line(text, detailLimit) }
+func shorten(text string) string { return safetext.Line(text, detailLimit) }
 
 // quoted is like shorten for bytes, and adds quotation marks.
 func quoted(got []byte) string {

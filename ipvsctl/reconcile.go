@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // maxRounds limits how often one Reconcile plans again because the table has changed since it was read.
@@ -36,7 +36,7 @@ type Result struct {
 
 // Err joins the failures. It returns nil if there are none.
 func (r Result) Err() error {
-	return errors.Join(lists.Map(r.Failed, func(f OpError) error { return f })...)
+	return errors.Join(slicesx.Map(r.Failed, func(f OpError) error { return f })...)
 }
 
 // Reconcile reads the table, applies the operations of Plan, and reads back what it changed. It returns an error only
@@ -95,7 +95,7 @@ func (r *Reconciler) readBack(ctx context.Context, desired Table, before LiveTab
 		}
 		keys = missing(desired, live)
 	} else {
-		live = lists.Filter(before, func(s LiveService) bool {
+		live = slicesx.Filter(before, func(s LiveService) bool {
 			_, changed := slices.BinarySearchFunc(keys, s.Key, ServiceKey.Compare)
 			return !changed
 		})
@@ -123,7 +123,7 @@ func missing(desired Table, listed LiveTable) (keys []ServiceKey) {
 
 // touched returns the sorted keys of the services that the operations change.
 func touched(ops []Op) []ServiceKey {
-	keys := lists.Map(ops, func(op Op) ServiceKey { return op.Service.Key })
+	keys := slicesx.Map(ops, func(op Op) ServiceKey { return op.Service.Key })
 	slices.SortFunc(keys, ServiceKey.Compare)
 	return slices.Compact(keys)
 }

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // Table is the desired state of an IPVS table.
@@ -17,7 +17,7 @@ func (t Table) Canonical() Table {
 	if t.isCanonical() {
 		return t
 	}
-	c := lists.Map(t, Service.canonical)
+	c := slicesx.Map(t, Service.canonical)
 	slices.SortStableFunc(c, compareServices)
 	return c
 }

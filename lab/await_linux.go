@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/wake"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
 // pollEvery is the interval between checks of a condition.
@@ -21,7 +21,7 @@ func Await(ctx context.Context, what string, condition func(context.Context) err
 		if err == nil {
 			return nil
 		}
-		if cause := wake.After(ctx, pollEvery); cause != nil {
+		if cause := syncx.Sleep(ctx, pollEvery); cause != nil {
 			return fmt.Errorf("waiting for %s: %w: %w", what, cause, err)
 		}
 	}
@@ -29,10 +29,10 @@ func Await(ctx context.Context, what string, condition func(context.Context) err
 
 // AwaitState waits until the node reports that its routers are in a state, such as "master", and returns
 // its status. It returns an error if the supervisor has ended.
-func (n *Node) AwaitState(ctx context.Context, state string) (control.Status, error) {
+func (n *Node) AwaitState(ctx context.Context, state string) (api.Status, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	var last control.Status
+	var last api.Status
 	err := Await(ctx, fmt.Sprintf("%s to be %s", n.Name, state), func(ctx context.Context) error {
 		if !n.Running() {
 			cancel(fmt.Errorf("haldir run on %s: %w", n.Name, errors.Join(ErrNotRunning, n.exit())))
@@ -64,7 +64,7 @@ func (c *Cluster) AwaitWell(ctx context.Context) error {
 	return nil
 }
 
-func inState(status control.Status, state string) error {
+func inState(status api.Status, state string) error {
 	if len(status.Routers) == 0 {
 		return errors.New("it has no virtual router")
 	}

@@ -3,7 +3,7 @@ package lab
 import (
 	"context"
 
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
@@ -22,5 +22,5 @@ func (c *Cluster) StartClient(_ context.Context, watch func(traffic.Tick)) (*Cli
 
 // Find returns the report of a stream and phase.
 func Find(reports []traffic.Report, stream, phase string) (traffic.Report, bool) {
-	return lists.Find(reports, func(r traffic.Report) bool { return r.Stream == stream && r.Phase == phase })
+	return slicesx.Find(reports, func(r traffic.Report) bool { return r.Stream == stream && r.Phase == phase })
 }

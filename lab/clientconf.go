@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
@@ -30,7 +30,7 @@ func (s Spec) clientConfig() traffic.ClientConfig {
 
 // streams returns the names of the client's streams.
 func (s Spec) streams() []string {
-	return lists.Map(s.clientConfig().Streams, traffic.StreamConfig.Name)
+	return slicesx.Map(s.clientConfig().Streams, traffic.StreamConfig.Name)
 }
 
 // clientSources returns the addresses of the client.
@@ -43,7 +43,7 @@ func (f networks) clientSources() []netip.Addr {
 }
 
 func (s Spec) service(protocol string) (Service, bool) {
-	return lists.Find(s.Services, func(service Service) bool { return service.Protocol == protocol && !service.Stream })
+	return slicesx.Find(s.Services, func(service Service) bool { return service.Protocol == protocol && !service.Stream })
 }
 
 // realPorts returns the real servers' ports for the services whose field Stream equals the argument streams.

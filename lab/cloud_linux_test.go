@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 )
 
 // take moves the address like a cloud, which ignores ARP: it changes a route on the router. It first refuses as many
@@ -37,7 +37,7 @@ func TestAHandoverWaitsForTheCloud(t *testing.T) {
 	p.reportsOf("OK: d1 has the address, d2 can take over.")
 	p.mark("failover")
 	write("refuse", "2")
-	result, err := p.api(p.d1).Failover(bound(t, patience), control.FailoverRequest{})
+	result, err := p.api(p.d1).Failover(bound(t, patience), api.FailoverRequest{})
 	p.must(err)
 	if !result.Done {
 		t.Fatalf("handover: %+v", result)

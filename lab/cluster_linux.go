@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // Options configures a lab in addition to its Spec.
@@ -82,7 +82,7 @@ func (c *Cluster) Node(name string) *Node {
 
 // Nodes returns the nodes of a kind, in order.
 func (c *Cluster) Nodes(kind Kind) []*Node {
-	return lists.Filter(c.order, func(n *Node) bool { return n.Kind == kind })
+	return slicesx.Filter(c.order, func(n *Node) bool { return n.Kind == kind })
 }
 
 // Start starts the servers and the directors. It does not wait for an election.
@@ -122,7 +122,7 @@ func (c *Cluster) servers() []*Node {
 	if c.Spec.Lab.Forward == ForwardNone {
 		return c.Nodes(KindDirector)
 	}
-	return lists.Filter(c.order, func(n *Node) bool { return c.Spec.serves(n.Kind) })
+	return slicesx.Filter(c.order, func(n *Node) bool { return c.Spec.serves(n.Kind) })
 }
 
 // Close kills the processes and removes the namespaces and the folder. It may be

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/drill/report"
-	"github.com/haldir-lb/haldir/internal/lists"
-	"github.com/haldir-lb/haldir/internal/process"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
@@ -109,7 +109,7 @@ func (d *demo) tick(t traffic.Tick) {
 	if d.ticks++; d.ticks%10 != 0 {
 		return
 	}
-	parts := lists.Map(d.cluster.servers(), func(n *Node) string { return fmt.Sprintf("%s %d", n.Name, d.answered[n.Name]) })
+	parts := slicesx.Map(d.cluster.servers(), func(n *Node) string { return fmt.Sprintf("%s %d", n.Name, d.answered[n.Name]) })
 	d.say("requests of the last second: %s, no answer %d", strings.Join(parts, ", "), d.failed)
 	d.failed = 0
 	clear(d.answered)
@@ -268,11 +268,11 @@ func (d *demo) scenes() ([]scene, error) {
 	return slices.Concat([]scene{{
 		act: act{
 			phase: "process", title: "d1's director process is killed", spotless: true,
-			step: Step{Do: "kill", Node: "d1", Process: string(process.Director)},
+			step: Step{Do: "kill", Node: "d1", Process: string(supervisor.Director)},
 		},
 		name: "A process dies.",
 		begins: fmt.Sprintf("kill -9 %d ends the process that sets up d1. The address stays, and another process still sends adverts.",
-			running[process.Director]),
+			running[supervisor.Director]),
 		master: "d1", ends: "The process has restarted, and d1 is still master.",
 	}}, crash, []scene{{
 		act:    act{phase: "stop", title: "d1 is stopped", step: Step{Do: "stop", Node: "d1"}, spotless: true},

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/drill/ledger"
 	"github.com/haldir-lb/haldir/internal/drill/report"
-	"github.com/haldir-lb/haldir/internal/ledger"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 

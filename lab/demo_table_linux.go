@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
@@ -66,7 +66,7 @@ func outage(d time.Duration) string {
 }
 
 func served(r traffic.Report) string {
-	return strings.Join(lists.Map(r.Servers, func(s traffic.Server) string { return fmt.Sprintf("%s %d", s.Name, s.Answered) }), ", ")
+	return strings.Join(slicesx.Map(r.Servers, func(s traffic.Server) string { return fmt.Sprintf("%s %d", s.Name, s.Answered) }), ", ")
 }
 
 // judge returns the unexpected losses and outages as an error. If the client itself was late by more than an advert

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/process"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/supervisor"
 )
 
 // ErrRunning and ErrNotRunning mean that a node's program already runs, or does not run.
@@ -56,8 +56,8 @@ func (n *Node) StopDirector(ctx context.Context) error {
 }
 
 // Status returns the status of the node.
-func (n *Node) Status(ctx context.Context) (control.Status, error) {
-	status, err := control.NewClient(filepath.Join(n.RunDir(), control.SocketName)).Status(ctx)
+func (n *Node) Status(ctx context.Context) (api.Status, error) {
+	status, err := api.NewClient(filepath.Join(n.RunDir(), api.SocketName)).Status(ctx)
 	if err != nil {
 		return status, fmt.Errorf("%s: %w", n.Name, err)
 	}
@@ -65,21 +65,21 @@ func (n *Node) Status(ctx context.Context) (control.Status, error) {
 }
 
 // Processes returns the PIDs of the node's running processes by role, from /proc.
-func (n *Node) Processes() (map[process.Role]int, error) {
-	found := map[process.Role]int{}
+func (n *Node) Processes() (map[supervisor.Role]int, error) {
+	found := map[supervisor.Role]int{}
 	if !n.director.running() {
 		return found, nil
 	}
-	supervisor := n.director.cmd.Process.Pid
-	found[process.Supervisor] = supervisor
+	ours := n.director.cmd.Process.Pid
+	found[supervisor.Supervisor] = ours
 	entries, err := os.ReadDir("/proc")
 	if err != nil {
 		return nil, fmt.Errorf("listing processes: %w", err)
 	}
 	for _, entry := range entries {
 		pid, err := strconv.Atoi(entry.Name())
-		state, parent := process.StateOf(filepath.Join("/proc", entry.Name(), "stat"))
-		if err != nil || state == "Z" || parent != strconv.Itoa(supervisor) {
+		state, parent := supervisor.StateOf(filepath.Join("/proc", entry.Name(), "stat"))
+		if err != nil || state == "Z" || parent != strconv.Itoa(ours) {
 			continue
 		}
 		// The command line of a child shows its role: "haldir internal-speaker".

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
@@ -27,7 +27,7 @@ type download struct {
 
 // StartDownloads opens count connections in each IP family to the first streaming service.
 func (c *Cluster) StartDownloads(ctx context.Context, count int) (*Downloads, error) {
-	service, ok := lists.Find(c.Spec.Services, func(service Service) bool { return service.Stream })
+	service, ok := slicesx.Find(c.Spec.Services, func(service Service) bool { return service.Stream })
 	if !ok || count < 1 {
 		return nil, errors.New("downloads need a service with stream = true, and a count of at least 1")
 	}
@@ -71,7 +71,7 @@ func (d *download) read(conn net.Conn) {
 
 // State returns the state of each connection.
 func (d *Downloads) State() []traffic.Download {
-	return lists.Map(d.all, func(one *download) traffic.Download {
+	return slicesx.Map(d.all, func(one *download) traffic.Download {
 		one.mu.Lock()
 		defer one.mu.Unlock()
 		state := one.state

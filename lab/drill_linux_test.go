@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/process"
+	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
@@ -13,7 +13,7 @@ const kills = 10
 
 func TestKilledProcessLosesNoRequest(t *testing.T) {
 	for _, interval := range []time.Duration{100 * time.Millisecond, time.Second} {
-		for _, role := range []process.Role{process.Speaker, process.Director, process.Checker} {
+		for _, role := range []supervisor.Role{supervisor.Speaker, supervisor.Director, supervisor.Checker} {
 			t.Run(string(role)+" at "+interval.String(), func(t *testing.T) {
 				spec := DefaultSpec(ForwardNone)
 				spec.Lab.Interval = interval
@@ -25,7 +25,7 @@ func TestKilledProcessLosesNoRequest(t *testing.T) {
 
 // killDrill repeatedly kills a process of the master under load. No request may be lost, no role may
 // change, and only the master may answer ARP requests for the address.
-func killDrill(t *testing.T, spec Spec, role process.Role) {
+func killDrill(t *testing.T, spec Spec, role supervisor.Role) {
 	p := newPair(t, spec)
 	before1, before2 := p.state(p.d1, "master"), p.state(p.d2, "backup")
 	for range kills {

@@ -9,9 +9,9 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/haldir-lb/haldir/internal/dump"
-	"github.com/haldir-lb/haldir/internal/process"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/nldump"
 	"github.com/haldir-lb/haldir/lab/guest"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
@@ -188,7 +188,7 @@ func (p *pair) losesRealServer() func([]traffic.Report) {
 
 func TestKilledProcessLosesNoRequestWithIPVS(t *testing.T) {
 	testenv.IPVS(t)
-	for _, role := range []process.Role{process.Speaker, process.Director, process.Checker} {
+	for _, role := range []supervisor.Role{supervisor.Speaker, supervisor.Director, supervisor.Checker} {
 		t.Run(string(role), func(t *testing.T) {
 			spec := forwarded(ForwardDR)
 			// Under emulation a process starts so slowly that the peer would take over at shorter
@@ -228,7 +228,7 @@ func TestRemoveRestoresTheRealServer(t *testing.T) {
 func hostState(t *testing.T, n *Node) string {
 	t.Helper()
 	state := ""
-	addresses, err := dump.Whole(context.Background(), func() ([]netlink.Addr, error) { return n.ns.links.AddrList(nil, 2) })
+	addresses, err := nldump.Whole(context.Background(), func() ([]netlink.Addr, error) { return n.ns.links.AddrList(nil, 2) })
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,25 +9,25 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/haldir-lb/haldir/internal/process"
+	"github.com/haldir-lb/haldir/internal/supervisor"
 )
 
 // everyRole is the order in which KillAll stops processes. The supervisor is first, so that it
 // restarts none.
-var everyRole = []process.Role{process.Supervisor, process.Director, process.Speaker, process.Checker}
+var everyRole = []supervisor.Role{supervisor.Supervisor, supervisor.Director, supervisor.Speaker, supervisor.Checker}
 
 // Kill sends SIGKILL to one of the node's processes and returns its PID.
-func (n *Node) Kill(role process.Role) (int, error) {
+func (n *Node) Kill(role supervisor.Role) (int, error) {
 	return n.signal(role, syscall.SIGKILL)
 }
 
 // Pause stops one of the node's processes with SIGSTOP; Resume continues it.
-func (n *Node) Pause(role process.Role) (int, error) { return n.signal(role, syscall.SIGSTOP) }
+func (n *Node) Pause(role supervisor.Role) (int, error) { return n.signal(role, syscall.SIGSTOP) }
 
 // Resume ends Pause.
-func (n *Node) Resume(role process.Role) (int, error) { return n.signal(role, syscall.SIGCONT) }
+func (n *Node) Resume(role supervisor.Role) (int, error) { return n.signal(role, syscall.SIGCONT) }
 
-func (n *Node) signal(role process.Role, sig syscall.Signal) (int, error) {
+func (n *Node) signal(role supervisor.Role, sig syscall.Signal) (int, error) {
 	processes, err := n.Processes()
 	if err != nil {
 		return 0, err

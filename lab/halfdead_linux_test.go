@@ -12,8 +12,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/process"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
@@ -65,16 +65,16 @@ func TestResumedMasterDoesNotAnnounce(t *testing.T) {
 // The backup is asked to take over while its director process hangs and cannot add addresses.
 func TestHandoverToAHangingBackupKeepsTheService(t *testing.T) {
 	p := newPair(t, DefaultSpec(ForwardNone))
-	hung, err := p.d2.Pause(process.Director)
+	hung, err := p.d2.Pause(supervisor.Director)
 	p.must(err)
-	result, err := p.api(p.d1).Failover(bound(t, patience), control.FailoverRequest{})
+	result, err := p.api(p.d1).Failover(bound(t, patience), api.FailoverRequest{})
 	p.must(err)
 	p.await("the supervisor of d2 to replace the director", func(ctx context.Context) error {
 		processes, err := p.d2.Processes()
 		if err != nil {
 			return err
 		}
-		if pid := processes[process.Director]; pid == 0 || pid == hung {
+		if pid := processes[supervisor.Director]; pid == 0 || pid == hung {
 			return errors.New("it has not yet")
 		}
 		return nil

@@ -4,12 +4,12 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 )
 
 // api returns a client for the API of a node.
-func (p *pair) api(n *Node) *control.Client {
-	return control.NewClient(filepath.Join(n.RunDir(), control.SocketName))
+func (p *pair) api(n *Node) *api.Client {
+	return api.NewClient(filepath.Join(n.RunDir(), api.SocketName))
 }
 
 // lastWord stops the ARP watch after a handover. It checks that the successor announced the address
@@ -40,7 +40,7 @@ func TestAFailoverOnRequestLosesNothing(t *testing.T) {
 	spec.Lab.IPv6 = true
 	p := newPair(t, spec)
 	ctx := bound(t, patience)
-	result, err := p.api(p.d1).Failover(ctx, control.FailoverRequest{})
+	result, err := p.api(p.d1).Failover(ctx, api.FailoverRequest{})
 	p.must(err)
 	if !result.Done {
 		t.Fatalf("handover: %+v", result)
@@ -58,7 +58,7 @@ func TestAFailoverOnRequestLosesNothing(t *testing.T) {
 	p.calm()
 	p.lastWord(p.d2, p.d1)
 	p.mark("back")
-	result, err = p.api(p.d2).Failover(ctx, control.FailoverRequest{})
+	result, err = p.api(p.d2).Failover(ctx, api.FailoverRequest{})
 	p.must(err)
 	if !result.Done {
 		t.Fatalf("handing back: %+v", result)
@@ -66,7 +66,7 @@ func TestAFailoverOnRequestLosesNothing(t *testing.T) {
 	p.served("d1")
 
 	p.mark("maintenance")
-	maintained, err := p.api(p.d1).Maintenance(ctx, control.MaintenanceRequest{On: true, Reason: "test"})
+	maintained, err := p.api(p.d1).Maintenance(ctx, api.MaintenanceRequest{On: true, Reason: "test"})
 	p.must(err)
 	if !maintained.Done {
 		t.Fatalf("maintenance: %+v", maintained)
@@ -80,7 +80,7 @@ func TestAFailoverOnRequestLosesNothing(t *testing.T) {
 	if m := status.Maintenance; m == nil || m.By.User != "root" || m.Reason != "test" {
 		t.Errorf("maintenance after a restart: %+v", m)
 	}
-	_, err = p.api(p.d1).Maintenance(ctx, control.MaintenanceRequest{})
+	_, err = p.api(p.d1).Maintenance(ctx, api.MaintenanceRequest{})
 	p.must(err)
 	p.state(p.d1, "master")
 	p.served("d1")

@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // networks are the networks of the lab in one IP family.
@@ -107,7 +107,7 @@ func (s Spec) VIP() netip.Addr { return host(ipv4.segment, hostVIP) }
 
 // VIPs returns the virtual addresses of all families, IPv4 first.
 func (s Spec) VIPs() []netip.Addr {
-	return lists.Map(s.families(), func(f networks) netip.Addr { return host(f.segment, hostVIP) })
+	return slicesx.Map(s.families(), func(f networks) netip.Addr { return host(f.segment, hostVIP) })
 }
 
 // place is the position of a node in the networks.

@@ -10,7 +10,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/thread"
+	"github.com/haldir-lb/haldir/internal/util/osthread"
 )
 
 // namespace is a network namespace with its own host name, and a thread that starts processes in it. The processes
@@ -26,7 +26,7 @@ type namespace struct {
 // newNamespace creates a named namespace with lo up.
 func newNamespace(name string) (*namespace, error) {
 	n := &namespace{name: name, fd: netns.None(), calls: make(chan func()), ended: make(chan struct{})}
-	go thread.Do(func() {
+	go osthread.Do(func() {
 		defer close(n.ended)
 		for call := range n.calls {
 			call()

@@ -13,8 +13,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/dump"
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/util/nldump"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
@@ -77,11 +77,11 @@ func (n *Node) addresses(name string) ([]netip.Addr, error) {
 			return nil, fmt.Errorf("finding %s of %s: %w", name, n.Name, err)
 		}
 	}
-	present, err := dump.Whole(context.Background(), func() ([]netlink.Addr, error) { return n.ns.links.AddrList(link, netlink.FAMILY_ALL) })
+	present, err := nldump.Whole(context.Background(), func() ([]netlink.Addr, error) { return n.ns.links.AddrList(link, netlink.FAMILY_ALL) })
 	if err != nil {
 		return nil, fmt.Errorf("listing addresses of %s: %w", n.Name, err)
 	}
-	return lists.Map(present, func(a netlink.Addr) netip.Addr {
+	return slicesx.Map(present, func(a netlink.Addr) netip.Addr {
 		address, _ := netip.AddrFromSlice(a.IP)
 		return address.Unmap()
 	}), nil

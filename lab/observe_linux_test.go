@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/arp"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // reaches waits until b answers an ARP request of a.

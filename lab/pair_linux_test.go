@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/process"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
@@ -103,7 +103,7 @@ func (p *pair) mark(phase string) {
 	p.must(p.client.Mark(bound(p.t, patience), phase))
 }
 
-func (p *pair) state(n *Node, state string) control.RouterStatus {
+func (p *pair) state(n *Node, state string) api.RouterStatus {
 	p.t.Helper()
 	status, err := n.AwaitState(bound(p.t, patience), state)
 	p.must(err)
@@ -171,7 +171,7 @@ func (p *pair) holds(want ...*Node) {
 }
 
 // kill kills one process of a node and waits until a new process has its role.
-func (p *pair) kill(n *Node, role process.Role) {
+func (p *pair) kill(n *Node, role supervisor.Role) {
 	p.t.Helper()
 	old, err := n.Kill(role)
 	p.must(err)
@@ -191,7 +191,7 @@ func (p *pair) kill(n *Node, role process.Role) {
 
 // grown waits until a process is so old that the supervisor restarts it without a delay. If processes
 // repeatedly die young, the supervisor assumes a crash loop.
-func (p *pair) grown(n *Node, role process.Role) {
+func (p *pair) grown(n *Node, role supervisor.Role) {
 	p.t.Helper()
 	const age = 400 * time.Millisecond
 	p.await(fmt.Sprintf("the %s on %s to be older than %v", role, n.Name, age), func(ctx context.Context) error {

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/secret"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/secret"
 	"github.com/haldir-lb/haldir/lab/guest"
 	"github.com/haldir-lb/haldir/lab/traffic"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -248,7 +248,7 @@ func (k *keyed) shared() {
 			if err != nil {
 				return err
 			}
-			if !slices.ContainsFunc(status.Directors, func(d control.DirectorStatus) bool { return d.Sharing != nil && d.Sharing.Problem == "" }) {
+			if !slices.ContainsFunc(status.Directors, func(d api.DirectorStatus) bool { return d.Sharing != nil && d.Sharing.Problem == "" }) {
 				return fmt.Errorf("%s: %+v", n.Name, status.Directors)
 			}
 		}
@@ -309,7 +309,7 @@ func (k *keyed) same(text string) {
 			}
 		}
 		for _, service := range slices.Concat(one.Services, two.Services) {
-			if o := service.Real[0].Overrides; len(o) != 1 || o[0].What != control.OverrideDrain || o[0].Reason != "disk" {
+			if o := service.Real[0].Overrides; len(o) != 1 || o[0].What != api.OverrideDrain || o[0].Reason != "disk" {
 				return fmt.Errorf("the orders for %s are %+v", service.Name, o)
 			}
 		}
@@ -322,7 +322,7 @@ func (k *keyed) undisturbed(fn func()) {
 	k.t.Helper()
 	roles := func() (all []string) {
 		for _, n := range []*Node{k.d1, k.d2} {
-			r := k.router(n, "to answer", func(control.RouterStatus) bool { return true })
+			r := k.router(n, "to answer", func(api.RouterStatus) bool { return true })
 			all = append(all, fmt.Sprintf("%s is %s since %v (%s)", n.Name, r.State, r.Since, r.Reason))
 		}
 		return all

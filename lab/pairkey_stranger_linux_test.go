@@ -15,12 +15,12 @@ import (
 	"github.com/mdlayher/packet"
 	"golang.org/x/sys/unix"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/peer"
-	"github.com/haldir-lb/haldir/internal/rawip"
-	"github.com/haldir-lb/haldir/internal/secret"
-	"github.com/haldir-lb/haldir/internal/wake"
+	"github.com/haldir-lb/haldir/internal/util/rawip"
+	"github.com/haldir-lb/haldir/internal/util/secret"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -119,7 +119,7 @@ func (s *stranger) disturb() {
 				s.send(from, vrrp.Protocol, append(payload, last[len(payload):]...))
 			}
 		}
-		s.must(wake.After(s.t.Context(), s.Spec.Lab.Interval))
+		s.must(syncx.Sleep(s.t.Context(), s.Spec.Lab.Interval))
 	}
 	for _, from := range senders {
 		s.pretend(from)
@@ -173,7 +173,7 @@ func (s *stranger) ask() {
 		for how, secure := range map[string]func(net.Conn) net.Conn{
 			"without TLS": func(c net.Conn) net.Conn { return c }, "with another key": func(c net.Conn) net.Conn { return tls.Client(c, guessed) },
 		} {
-			client := control.NewPartner(n.Name, "mallory", func(ctx context.Context) (conn net.Conn, err error) {
+			client := api.NewPartner(n.Name, "mallory", func(ctx context.Context) (conn net.Conn, err error) {
 				err = s.ns.do(func() error {
 					conn, err = (&net.Dialer{}).DialContext(ctx, "tcp4", netip.AddrPortFrom(n.Address, peer.Port).String())
 					return err
@@ -185,9 +185,9 @@ func (s *stranger) ask() {
 				return secure(conn), nil
 			})
 			ctx := bound(s.t, patience)
-			order := control.StandingOrder{Service: "udp", Real: host(ipv4.segment, hostReal+1).String(), Override: control.Override{What: "disable"}, Stamp: 1 << 60}
-			_, one := client.Exchange(ctx, control.Exchange{Node: "d1", At: time.Now(), Orders: []control.StandingOrder{order}})
-			_, two := client.Apply(ctx, control.ReconfigureRequest{Change: &control.Change{From: "d1", Files: []config.Text{{Text: "x"}}}})
+			order := api.StandingOrder{Service: "udp", Real: host(ipv4.segment, hostReal+1).String(), Override: api.Override{What: "disable"}, Stamp: 1 << 60}
+			_, one := client.Exchange(ctx, api.Exchange{Node: "d1", At: time.Now(), Orders: []api.StandingOrder{order}})
+			_, two := client.Apply(ctx, api.ReconfigureRequest{Change: &api.Change{From: "d1", Files: []config.Text{{Text: "x"}}}})
 			_, three := client.Keep(ctx)
 			if one == nil || two == nil || three == nil {
 				s.t.Errorf("%s answers a machine %s: %v, %v, %v", n.Name, how, one, two, three)

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/process"
-	"github.com/haldir-lb/haldir/internal/wake"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
@@ -61,7 +61,7 @@ func Play(ctx context.Context, o PlayOptions) (err error) {
 	if err := client.Mark(ctx, quiet); err != nil {
 		return err
 	}
-	if err := wake.After(ctx, stepTime); err != nil {
+	if err := syncx.Sleep(ctx, stepTime); err != nil {
 		return err
 	}
 	for i, step := range o.Spec.Steps {
@@ -75,7 +75,7 @@ func Play(ctx context.Context, o PlayOptions) (err error) {
 		if err := cluster.do(ctx, step); err != nil {
 			return fmt.Errorf("step %s: %w", phase, err)
 		}
-		if err := wake.After(ctx, step.span()); err != nil {
+		if err := syncx.Sleep(ctx, step.span()); err != nil {
 			return err
 		}
 	}
@@ -133,7 +133,7 @@ func (c *Cluster) do(ctx context.Context, s Step) error {
 		return c.Heal()
 	}
 	n := c.Node(s.Node)
-	role := process.Role(s.Process)
+	role := supervisor.Role(s.Process)
 	var err error
 	switch s.Do {
 	case "kill":

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // heldPort is the port of the service "held", whose connections the test keeps open. markedPorts are
@@ -144,11 +144,11 @@ func TestPersistenceDrainAndSorryServer(t *testing.T) {
 	must(d1.StartDirector())
 	_, err := d1.AwaitState(ctx, "master")
 	must(err)
-	order := func(words ...string) control.Server {
+	order := func(words ...string) api.Server {
 		t.Helper()
 		out, err := d1.Haldir(ctx, append(words, "--json", "--run-dir", d1.RunDir())...)
 		must(err)
-		var server control.Server
+		var server api.Server
 		must(json.Unmarshal([]byte(out), &server))
 		return server
 	}
@@ -197,7 +197,7 @@ func TestPersistenceDrainAndSorryServer(t *testing.T) {
 	if !strings.Contains(table, `"state":"ESTABLISHED"`) || strings.Contains(table, map[string]string{"rs1": "192.0.2.12", "rs2": "192.0.2.11"}[a]) {
 		t.Errorf("the connections to %s are\n%s, want only the open one", a, table)
 	}
-	client := control.NewClient(filepath.Join(d1.RunDir(), control.SocketName))
+	client := api.NewClient(filepath.Join(d1.RunDir(), api.SocketName))
 	server, err = client.Server(ctx, "held", address)
 	must(err)
 	if d := server.Draining(); d == nil || !d.Ended.IsZero() {
@@ -235,7 +235,7 @@ func TestPersistenceDrainAndSorryServer(t *testing.T) {
 	must(c.callUntil(ctx, "the sorry server", func(by string) bool { return by == "rs3" }))
 	status, err := d1.Status(ctx)
 	must(err)
-	i := slices.IndexFunc(status.Services, func(s control.ServiceStatus) bool { return s.Name == "held" })
+	i := slices.IndexFunc(status.Services, func(s api.ServiceStatus) bool { return s.Name == "held" })
 	if pool := status.Services[i].Pool; pool.State != "sorry" || pool.Up != 0 {
 		t.Errorf("the pool is %+v, want the sorry server", pool)
 	}

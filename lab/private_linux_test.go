@@ -3,7 +3,7 @@ package lab
 import (
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // The virtual address is public, and the real servers have private addresses. Their replies reach the

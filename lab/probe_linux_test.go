@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/drill/report"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // If no other machine is available, the probe of a drill runs on the backup. It must continue after

@@ -14,9 +14,9 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/verdict"
-	"github.com/haldir-lb/haldir/internal/wake"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
@@ -49,7 +49,7 @@ const flapTime = 100 * time.Millisecond
 
 // flap takes the carrier of a node away for a moment.
 func flap(ctx context.Context, _ *struck, n *Node) error {
-	return errors.Join(n.Cut(), wake.After(ctx, flapTime), n.Restore())
+	return errors.Join(n.Cut(), syncx.Sleep(ctx, flapTime), n.Restore())
 }
 
 // movingRoutes are a route and a rule of the master. A network manager does not know them.
@@ -149,7 +149,7 @@ type witness struct {
 
 // see records a verdict and the latest ticks of the client, one for each stream. alone is true while all other
 // directors are off, and holders is the number of directors that have the address.
-func (w *witness) see(now time.Time, v control.PairStatus, ticks []traffic.Tick, alone bool, holders int) {
+func (w *witness) see(now time.Time, v api.PairStatus, ticks []traffic.Tick, alone bool, holders int) {
 	served, silent := true, true
 	for _, tick := range ticks {
 		served = served && answered(tick)
@@ -182,7 +182,7 @@ func (p *struck) watch(n *Node) (stop func() []string) {
 	done := make(chan []string, 1)
 	go func() {
 		w := witness{stalls: p.stalls}
-		for wake.After(ctx, wrongFor/20) == nil {
+		for syncx.Sleep(ctx, wrongFor/20) == nil {
 			status, err := n.Status(ctx)
 			if excused, _ := p.excused.Load(n.Name); err != nil || excused == true {
 				w = witness{stalls: p.stalls, found: w.found} // what follows counts only if it lasts

@@ -17,9 +17,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/process"
-	"github.com/haldir-lb/haldir/internal/testenv"
-	"github.com/haldir-lb/haldir/internal/wake"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
@@ -158,11 +158,11 @@ func (p *struck) strike(s Step) {
 		}
 	}
 	p.alone.Store(running == 1)
-	if s.Do == "kill" && s.Process == string(process.Supervisor) {
+	if s.Do == "kill" && s.Process == string(supervisor.Supervisor) {
 		<-p.Node(s.Node).Ended()
 		p.manage()
 	}
-	p.must(wake.After(ctx, s.span()))
+	p.must(syncx.Sleep(ctx, s.span()))
 }
 
 // gone reports whether err means that an earlier step has killed the process, or that it was stopped

@@ -11,9 +11,9 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/peer"
-	"github.com/haldir-lb/haldir/internal/wake"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 	"github.com/haldir-lb/haldir/lab/traffic"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -96,14 +96,14 @@ func TestClientsLeaveAnUnnoticedSecondMaster(t *testing.T) {
 	p.usesOver6(p.d1)
 	p.mark("a crash after some time")
 	p.play(Step{Do: "crash", Node: "d2"})
-	p.must(wake.After(t.Context(), 3*time.Second))
+	p.must(syncx.Sleep(t.Context(), 3*time.Second))
 	p.play(Step{Do: "heal"}, Step{Do: "reboot", Node: "d2"})
 	p.state(p.d2, "backup")
 
 	p.part()
 	p.mark("an early crash")
 	p.play(Step{Do: "crash", Node: "d2"}, Step{Do: "heal"})
-	p.must(wake.After(t.Context(), time.Second))
+	p.must(syncx.Sleep(t.Context(), time.Second))
 	p.play(Step{Do: "reboot", Node: "d2"})
 	returned := time.Now()
 	p.usesOver6(p.d1)
@@ -126,7 +126,7 @@ func TestAFailoverWaitsForALinkThatHasJustFlapped(t *testing.T) {
 	down := time.Now()
 	p.must(flap(t.Context(), nil, p.d2))
 	up := time.Now()
-	p.router(p.d2, "to be backup again", func(r control.RouterStatus) bool { return r.State == "backup" && r.Since.After(down) })
+	p.router(p.d2, "to be backup again", func(r api.RouterStatus) bool { return r.State == "backup" && r.Since.After(down) })
 	p.await("d1 to know that", func(ctx context.Context) error {
 		status, err := p.d1.Status(ctx)
 		if err == nil && status.Directors[0].Routers[0].For.Duration() > time.Since(up)+time.Second {
@@ -134,7 +134,7 @@ func TestAFailoverWaitsForALinkThatHasJustFlapped(t *testing.T) {
 		}
 		return err
 	})
-	result, err := p.api(p.d1).Failover(bound(t, patience), control.FailoverRequest{})
+	result, err := p.api(p.d1).Failover(bound(t, patience), api.FailoverRequest{})
 	p.must(err)
 	if took := time.Since(up); !result.Done || took < time.Second {
 		t.Errorf("handed over %v after the link came up, want a second at least: %+v", took, result)

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 )
 
 func TestADrillWithServicesByIPVS(t *testing.T) {
@@ -15,7 +15,7 @@ func TestADrillWithServicesByIPVS(t *testing.T) {
 		p.served(p.answerers()...)
 		p.holds(p.d1)
 	}
-	happened, err := p.api(p.d1).Events(bound(t, patience), control.EventsRequest{})
+	happened, err := p.api(p.d1).Events(bound(t, patience), api.EventsRequest{})
 	p.must(err)
 	var orders []string
 	for _, e := range happened.Events {

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/drill/report"
 	"github.com/haldir-lb/haldir/internal/drill/wire"
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
@@ -105,8 +105,8 @@ func (r *recorder) step(s Step, slack time.Duration) {
 		At: now, Node: cmp.Or(s.Node, "the lab"), Kind: report.Injected, Subject: name, Text: "Step: " + name + ".",
 	})
 	outage, lost := r.cluster.Spec.allowed(s)
-	r.report.Announced.Outage = max(r.report.Announced.Outage, control.Of(outage))
-	r.report.Budget.MaxOutage = max(r.report.Budget.MaxOutage, control.Of(outage+slack))
+	r.report.Announced.Outage = max(r.report.Announced.Outage, api.Of(outage))
+	r.report.Budget.MaxOutage = max(r.report.Budget.MaxOutage, api.Of(outage+slack))
 	r.report.Budget.MaxLost += lost + r.cluster.Spec.requests(slack)
 }
 
@@ -129,7 +129,7 @@ func (r *recorder) finish(ctx context.Context, accounts []traffic.Report) (repor
 		return r.report, err
 	}
 	spec := r.cluster.Spec
-	r.report.Fault.Text = "In turn: " + strings.Join(lists.Map(r.steps, Step.String), ", ") + "."
+	r.report.Fault.Text = "In turn: " + strings.Join(slicesx.Map(r.steps, Step.String), ", ") + "."
 	r.report.Announced.Text = fmt.Sprintf("No answer for up to %s, by the timers.", report.Duration(r.report.Announced.Outage))
 	r.report.To = time.Now()
 	r.report.After = r.cluster.states(ctx)
@@ -138,7 +138,7 @@ func (r *recorder) finish(ctx context.Context, accounts []traffic.Report) (repor
 	for _, cfg := range spec.clientConfig().Streams {
 		stream := r.stream(cfg, accounts)
 		r.report.Clients.Streams = append(r.report.Clients.Streams, stream)
-		if stream.Late > control.Of(spec.Lab.Interval) {
+		if stream.Late > api.Of(spec.Lab.Interval) {
 			busy = fmt.Sprintf("This machine was too busy: the client itself was %s late.", report.Duration(stream.Late))
 		}
 	}
@@ -156,7 +156,7 @@ func (r *recorder) finish(ctx context.Context, accounts []traffic.Report) (repor
 // recorded adverts show them.
 func (r *recorder) happened(ctx context.Context) (all []report.Moment) {
 	for _, n := range r.cluster.Nodes(KindDirector) {
-		result, err := control.NewSoleClient(filepath.Join(n.RunDir(), control.SocketName)).Events(ctx, control.EventsRequest{Since: r.report.From})
+		result, err := api.NewSoleClient(filepath.Join(n.RunDir(), api.SocketName)).Events(ctx, api.EventsRequest{Since: r.report.From})
 		if err != nil {
 			continue // the last step might have stopped this director
 		}

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 )
 
 func TestAllowedFollowsFromTheTimers(t *testing.T) {
@@ -45,7 +45,7 @@ func TestBudgetHasSlack(t *testing.T) {
 		t.Errorf("slack changes the expected outage from %+v to %+v", strict.report.Announced, lenient.report.Announced)
 	}
 	want := strict.report.Budget
-	want.MaxOutage, want.MaxLost = control.Of(want.MaxOutage.Duration()+time.Second), want.MaxLost+1100
+	want.MaxOutage, want.MaxLost = api.Of(want.MaxOutage.Duration()+time.Second), want.MaxLost+1100
 	if lenient.report.Budget != want {
 		t.Errorf("the budget with slack is %+v, want %+v", lenient.report.Budget, want)
 	}

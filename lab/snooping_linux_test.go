@@ -15,7 +15,7 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -124,7 +124,7 @@ func TestVirtualMACBehindASwitchThatSnoops(t *testing.T) {
 	master, backup := p.d1, p.d2
 	for _, move := range []bool{false, true, true} {
 		if move {
-			result, err := p.api(master).Failover(bound(t, patience), control.FailoverRequest{})
+			result, err := p.api(master).Failover(bound(t, patience), api.FailoverRequest{})
 			p.must(err)
 			if !result.Done {
 				t.Fatalf("handover: %+v", result)
@@ -144,7 +144,7 @@ func TestVirtualMACBehindASwitchThatSnoops(t *testing.T) {
 		p.calm()
 		p.atVirtualMAC()
 		for n, since := range before {
-			if r := p.router(n, "to answer", func(control.RouterStatus) bool { return true }); !r.Since.Equal(since) {
+			if r := p.router(n, "to answer", func(api.RouterStatus) bool { return true }); !r.Since.Equal(since) {
 				t.Errorf("%s is %s since %v (%s), want no change since %v", n.Name, r.State, r.Since, r.Reason, since)
 			}
 		}

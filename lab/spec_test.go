@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/desired"
-	"github.com/haldir-lb/haldir/internal/simulate"
+	"github.com/haldir-lb/haldir/internal/config/simulate"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
 )
 
 func TestAnEmptySpecIsADRPair(t *testing.T) {

@@ -7,16 +7,16 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/journal"
-	"github.com/haldir-lb/haldir/internal/process"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/lab/guest"
 )
 
 // router waits until want returns true for the virtual router of a node.
-func (p *pair) router(n *Node, what string, want func(control.RouterStatus) bool) control.RouterStatus {
+func (p *pair) router(n *Node, what string, want func(api.RouterStatus) bool) api.RouterStatus {
 	p.t.Helper()
-	var last control.RouterStatus
+	var last api.RouterStatus
 	p.await(n.Name+" "+what, func(ctx context.Context) error {
 		status, err := n.Status(ctx)
 		if err != nil {
@@ -33,7 +33,7 @@ func (p *pair) router(n *Node, what string, want func(control.RouterStatus) bool
 // happened returns a node's events of a kind.
 func (p *pair) happened(n *Node, kind journal.Kind) []string {
 	p.t.Helper()
-	result, err := p.api(n).Events(bound(p.t, patience), control.EventsRequest{})
+	result, err := p.api(n).Events(bound(p.t, patience), api.EventsRequest{})
 	p.must(err)
 	var lines []string
 	for _, e := range result.Events {
@@ -65,7 +65,7 @@ func deafDrill(t *testing.T, spec Spec) {
 	p.must(p.Deafen())
 	both := p.state(p.d2, "master").Since
 	for _, n := range []*Node{p.d1, p.d2} {
-		r := p.router(n, "to notice a second master", func(r control.RouterStatus) bool { return r.SplitBrain != nil })
+		r := p.router(n, "to notice a second master", func(r api.RouterStatus) bool { return r.SplitBrain != nil })
 		other := p.d1
 		if n == p.d1 {
 			other = p.d2
@@ -84,7 +84,7 @@ func deafDrill(t *testing.T, spec Spec) {
 	p.must(p.Undeafen())
 	p.state(p.d2, "backup")
 	for _, n := range []*Node{p.d1, p.d2} {
-		p.router(n, "to report the end of the split brain", func(r control.RouterStatus) bool { return r.SplitBrain == nil && r.SplitBrains == 1 })
+		p.router(n, "to report the end of the split brain", func(r api.RouterStatus) bool { return r.SplitBrain == nil && r.SplitBrains == 1 })
 		lines := p.happened(n, journal.KindSplitBrain)
 		if len(lines) != 2 || !strings.Contains(lines[0], "began (arp") || !strings.Contains(lines[1], ": over (") {
 			t.Errorf("%s: events %q, want the begin and the end", n.Name, lines)
@@ -102,7 +102,7 @@ func TestResumedSpeakerListensFirst(t *testing.T) {
 	before := p.state(p.d2, "backup")
 
 	// Suspend the supervisor too, because it would replace the speaker.
-	suspended := []process.Role{process.Supervisor, process.Speaker}
+	suspended := []supervisor.Role{supervisor.Supervisor, supervisor.Speaker}
 	for _, role := range suspended {
 		_, err := p.d1.Pause(role)
 		p.must(err)
@@ -112,7 +112,7 @@ func TestResumedSpeakerListensFirst(t *testing.T) {
 		_, err := p.d1.Resume(role)
 		p.must(err)
 	}
-	r := p.router(p.d1, "to be backup", func(r control.RouterStatus) bool { return r.State == "backup" })
+	r := p.router(p.d1, "to be backup", func(r api.RouterStatus) bool { return r.State == "backup" })
 	if late, least := r.MaxLate.Duration(), p.Spec.Lab.Interval; late < least {
 		t.Errorf("its reported maximum delay is %v, want %v at least", late, least)
 	}
@@ -131,7 +131,7 @@ func TestResumedSpeakerListensFirst(t *testing.T) {
 	if l := status.Lateness; l == nil || l.Count == 0 {
 		t.Errorf("lateness %+v, want a histogram", l)
 	}
-	if i := slices.IndexFunc(status.Processes, func(s control.ProcessStatus) bool { return s.Role == "speaker" }); i < 0 || status.Processes[i].Scheduling == "" {
+	if i := slices.IndexFunc(status.Processes, func(s api.ProcessStatus) bool { return s.Role == "speaker" }); i < 0 || status.Processes[i].Scheduling == "" {
 		t.Error("the status lacks the scheduling of the speaker")
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/process"
+	"github.com/haldir-lb/haldir/internal/supervisor"
 )
 
 // Step describes a fault or repair in a running lab, and how long to observe the client afterwards.
@@ -101,7 +101,7 @@ func unrepaired(steps []Step) (left []Step) {
 	return left
 }
 
-var roles = []string{string(process.Supervisor), string(process.Speaker), string(process.Director), string(process.Checker)}
+var roles = []string{string(supervisor.Supervisor), string(supervisor.Speaker), string(supervisor.Director), string(supervisor.Checker)}
 
 // validate returns an error if the step is invalid in this lab.
 func (s Step) validate(spec Spec, number int) []error {

@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/lab/guest"
 )
 
@@ -93,7 +93,7 @@ func (n *Node) rules() ([]string, error) {
 }
 
 // connectionsOf returns the kernel's count of connections for a service.
-func connectionsOf(status control.Status, name string) uint64 {
+func connectionsOf(status api.Status, name string) uint64 {
 	for _, s := range status.Services {
 		if s.Name == name && s.Stats != nil {
 			return s.Stats.Connections
@@ -108,7 +108,7 @@ func tableStory(ctx context.Context, t *testing.T, c *Cluster, hidden bool, back
 	t.Helper()
 	must := func(err error) { t.Helper(); testenv.Must(t, err) }
 	d1 := c.Node("d1")
-	status := func() control.Status {
+	status := func() api.Status {
 		t.Helper()
 		s, err := d1.Status(ctx)
 		must(err)
@@ -202,7 +202,7 @@ func tableStory(ctx context.Context, t *testing.T, c *Cluster, hidden bool, back
 	must(d1.KillAll())
 	must(Await(ctx, "the API to stop answering", func(ctx context.Context) error {
 		_, err := d1.Status(ctx)
-		if errors.Is(err, control.ErrNotRunning) {
+		if errors.Is(err, api.ErrNotRunning) {
 			return nil
 		}
 		return fmt.Errorf("asking a dead director: %w", err)

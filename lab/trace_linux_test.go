@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/internal/doctor"
-	"github.com/haldir-lb/haldir/internal/trace"
+	"github.com/haldir-lb/haldir/internal/doctor/trace"
 )
 
 // traced runs haldir trace for a connection on the master, and compares the result with the real server

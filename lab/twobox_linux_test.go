@@ -3,7 +3,7 @@ package lab
 import (
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // The cluster has no other machines: the master forwards to itself and to the backup, which has the

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // awaitHealth waits until all services of a node report the health and reason for a real server.

@@ -15,8 +15,8 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/haldir-lb/haldir/arp"
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 func TestVirtualRouterOnAVLANInterface(t *testing.T) {
@@ -53,10 +53,10 @@ func TestVirtualRouterOnAVLANInterface(t *testing.T) {
 
 	router := func(state, reason string) {
 		t.Helper()
-		client := control.NewClient(filepath.Join(folder, "run", control.SocketName))
+		client := api.NewClient(filepath.Join(folder, "run", api.SocketName))
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
-		for last := (control.Status{}); ; {
+		for last := (api.Status{}); ; {
 			if s, err := client.Status(ctx); err == nil {
 				last = s
 			}

@@ -21,8 +21,8 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/dump"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/util/nldump"
 )
 
 // The virtual router's MAC addresses and interfaces (RFC 9568, section 7.3).
@@ -147,7 +147,7 @@ func parseVirtual(b []byte) (vframe, bool) {
 // portOf returns the port where the switch has learned a MAC address, or "".
 func (p *pair) portOf(mac net.HardwareAddr) (string, error) {
 	links := p.Node(Switch).ns.links
-	entries, err := dump.Whole(context.Background(), func() ([]netlink.Neigh, error) { return links.NeighList(0, unix.AF_BRIDGE) })
+	entries, err := nldump.Whole(context.Background(), func() ([]netlink.Neigh, error) { return links.NeighList(0, unix.AF_BRIDGE) })
 	if err != nil {
 		return "", err
 	}
@@ -193,7 +193,7 @@ func (p *pair) neighbour(a netip.Addr) string {
 	if a.Is6() {
 		family = unix.AF_INET6
 	}
-	entries, err := dump.Whole(context.Background(), func() ([]netlink.Neigh, error) { return p.Node(Router).ns.links.NeighList(0, family) })
+	entries, err := nldump.Whole(context.Background(), func() ([]netlink.Neigh, error) { return p.Node(Router).ns.links.NeighList(0, family) })
 	p.must(err)
 	for _, e := range entries {
 		if e.IP.Equal(a.AsSlice()) {
@@ -218,7 +218,7 @@ func TestVirtualMAC(t *testing.T) {
 	for range handovers {
 		taps[p.d1].take()
 		taps[p.d2].take()
-		result, err := p.api(from).Failover(bound(t, patience), control.FailoverRequest{})
+		result, err := p.api(from).Failover(bound(t, patience), api.FailoverRequest{})
 		p.must(err)
 		if !result.Done {
 			t.Fatalf("handover: %+v", result)
@@ -333,7 +333,7 @@ func (p *pair) settled(master, backup *Node) {
 // without checks that a node has no interfaces and kernel parameters for virtual MAC addresses left.
 func (n *Node) without(t *testing.T) {
 	t.Helper()
-	links, err := dump.Whole(t.Context(), n.ns.links.LinkList)
+	links, err := nldump.Whole(t.Context(), n.ns.links.LinkList)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,21 +5,21 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
 func TestWitnessFindsLastingContradictions(t *testing.T) {
 	start := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
-	ok := control.PairStatus{State: "ok", Served: true, Text: "OK"}
-	down := control.PairStatus{State: "not served", Text: "Nobody"}
-	two := control.PairStatus{State: "two masters", Served: true, Text: "Two masters"}
-	cutOff := control.PairStatus{State: "cut off", Text: "Cut off"}
+	ok := api.PairStatus{State: "ok", Served: true, Text: "OK"}
+	down := api.PairStatus{State: "not served", Text: "Nobody"}
+	two := api.PairStatus{State: "two masters", Served: true, Text: "Two masters"}
+	cutOff := api.PairStatus{State: "cut off", Text: "Cut off"}
 	good := []traffic.Tick{{Sent: 9, Answered: map[string]int{"d1": 9}}}
 	bad := []traffic.Tick{{Sent: 9}}
 	for _, test := range []struct {
 		name    string
-		verdict control.PairStatus
+		verdict api.PairStatus
 		ticks   []traffic.Tick
 		alone   bool
 		want    []string

@@ -3,7 +3,7 @@ package realserver
 import (
 	"math"
 
-	"github.com/haldir-lb/haldir/internal/netif"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
 )
 
 // Lengths of headers, in bytes.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/haldir-lb/haldir/internal/netif"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
 )
 
 // Desired returns the State that the host needs for all services that list one of the host's addresses as a real

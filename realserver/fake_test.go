@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/netif"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
 )
 
 // fake is a host in memory. After every change it verifies that the segment cannot see a VIP, and

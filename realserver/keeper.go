@@ -12,10 +12,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/lists"
-	"github.com/haldir-lb/haldir/internal/netif"
-	"github.com/haldir-lb/haldir/internal/statefile"
-	"github.com/haldir-lb/haldir/internal/wake"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/retry"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
 const (
@@ -121,8 +122,8 @@ func (k *Keeper) Run(ctx context.Context, reload <-chan os.Signal) error {
 	changed := make(chan struct{}, 1)
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
-		wake.Retry(watching, run.log, "watching links and addresses", func(ctx context.Context) error {
-			return run.Watch(ctx, func() { wake.Up(changed) })
+		retry.Forever(watching, run.log, "watching links and addresses", func(ctx context.Context) error {
+			return run.Watch(ctx, func() { syncx.Wake(changed) })
 		})
 	})
 	defer watcher.Wait()
@@ -280,7 +281,7 @@ func (k *keeping) applyChanges(ctx context.Context, now time.Time, asked bool) b
 // brieflyMissing reports whether an address of this host disappeared less than lossDelay
 // ago.
 func (k *keeping) brieflyMissing(next State, now time.Time) bool {
-	own, missing := lists.Find(k.state.Own, func(a HostAddress) bool { return !slices.Contains(next.Own, a) })
+	own, missing := slicesx.Find(k.state.Own, func(a HostAddress) bool { return !slices.Contains(next.Own, a) })
 	if !missing {
 		k.missingSince = time.Time{}
 	} else if k.missingSince.IsZero() {

@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/netif"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
 )
 
 const ignoreAll = "net/ipv4/conf/all/arp_ignore"

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/arp"
-	"github.com/haldir-lb/haldir/internal/lists"
-	"github.com/haldir-lb/haldir/internal/netif"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // Kernel gives a Runner access to its host. Each method does all of its work or
@@ -88,6 +88,6 @@ const probeTimeout = 250 * time.Millisecond
 
 func (hostKernel) Claimants(ctx context.Context, ifname string, addr netip.Addr) ([]string, error) {
 	answers, err := arp.Probe(ctx, ifname, addr, probeTimeout)
-	others := lists.Filter(answers, func(a arp.Answer) bool { return !a.Own })
-	return lists.Map(others, func(a arp.Answer) string { return a.MAC.String() }), err
+	others := slicesx.Filter(answers, func(a arp.Answer) bool { return !a.Own })
+	return slicesx.Map(others, func(a arp.Answer) string { return a.MAC.String() }), err
 }

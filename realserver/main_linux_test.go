@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // TestMain runs the tests in their own network namespace.

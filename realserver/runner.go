@@ -11,9 +11,9 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/haldir-lb/haldir/internal/lists"
-	"github.com/haldir-lb/haldir/internal/netif"
-	"github.com/haldir-lb/haldir/internal/statefile"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
 
 // Runner applies a State to this host, verifies it, and undoes it.
@@ -133,7 +133,7 @@ func (r *Runner) setSysctls(_ context.Context, state State) error {
 
 // setAddresses adds the addresses of state and removes our other ones.
 func (r *Runner) setAddresses(ctx context.Context, state State) error {
-	desired := lists.Map(state.Addresses, func(a Address) netif.Address { return a.Address })
+	desired := slicesx.Map(state.Addresses, func(a Address) netif.Address { return a.Address })
 	result, err := r.kernel().ReconcileAddresses(ctx, desired)
 	for _, a := range result.Added {
 		r.log().Info("address added", "address", a.Prefix, "interface", a.Interface)

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // The types of neighbour discovery (RFC 4861, section 4).

@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/haldir-lb/haldir/internal/lists"
-	"github.com/haldir-lb/haldir/internal/netif"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // Loopback is the interface that holds the VIPs of DR services on a real server. The VIPs of TUN services are on
@@ -124,5 +124,5 @@ func (s State) Services() []string {
 
 // Connections counts the connections whose local address is in s.Endpoints.
 func (s State) Connections(all []netif.Connection) int {
-	return len(lists.Filter(all, func(c netif.Connection) bool { return slices.Contains(s.Endpoints, c.Local) }))
+	return len(slicesx.Filter(all, func(c netif.Connection) bool { return slices.Contains(s.Endpoints, c.Local) }))
 }

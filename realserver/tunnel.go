@@ -7,8 +7,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/haldir-lb/haldir/internal/netif"
-	"github.com/haldir-lb/haldir/internal/statefile"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
 
 // tunnelUndo is the record of the tunnel devices that we changed.

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/haldir-lb/haldir/internal/netif"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
 )
 
 // Finding is the actual state of one item.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // claimFindings checks that no other machine in the segment uses one of this host's real-server addresses. The
@@ -48,7 +48,7 @@ func (r *Runner) replyFindings(ctx context.Context, state State) ([]Finding, err
 	for _, reply := range state.Replies {
 		f := Finding{
 			Item: "way of replies from " + reply.From.String() + " to clients",
-			Want: "via " + strings.Join(lists.Map(reply.Via, netip.Addr.String), " or "), OK: true, Services: reply.Services,
+			Want: "via " + strings.Join(slicesx.Map(reply.Via, netip.Addr.String), " or "), OK: true, Services: reply.Services,
 		}
 		ways, err := r.kernel().ReplyWays(ctx, reply.From)
 		if err != nil {

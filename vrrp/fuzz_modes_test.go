@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/rawip"
+	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
 
 // FuzzParseFor is FuzzParse for the other modes: IPv6, unicast, and version 2 with

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/rawip"
+	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
 
 // Parsing never panics. An accepted advert has the same meaning after it is encoded and

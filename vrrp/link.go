@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/wake"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
 // linkKey identifies a link: there is one for each interface and family.
@@ -157,4 +157,4 @@ type received struct {
 }
 
 // nudge makes the keeper check the interface at once instead of within a second.
-func (k *keeper) nudge() { wake.Up(k.kick) }
+func (k *keeper) nudge() { syncx.Wake(k.kick) }

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/due"
+	"github.com/haldir-lb/haldir/internal/util/timeheap"
 )
 
 const (
@@ -46,7 +46,7 @@ type loop struct {
 
 	timer       Timer
 	slept       time.Duration // the last value of timer.Slept
-	timers      due.Queue[*router]
+	timers      timeheap.Queue[*router]
 	turn        uint64     // number of the current iteration of run
 	datagrams   []Datagram // reused for every Receive
 	packet      Packet     // reused for every datagram

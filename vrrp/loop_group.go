@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // group holds the routers with the same RouterConfig.Group. The first one leads.
@@ -66,7 +66,7 @@ func (r *router) canRun() bool {
 
 // obstacle returns the first member that cannot run, or nil. Such a member keeps the other members in Init.
 func (g *group) obstacle() *router {
-	first, _ := lists.Find(g.routers, func(r *router) bool { return !r.canRun() })
+	first, _ := slicesx.Find(g.routers, func(r *router) bool { return !r.canRun() })
 	return first
 }
 
@@ -126,7 +126,7 @@ func (l *loop) hinderGroup(now time.Time, other *router) {
 // restartGroups starts the groups that waited for the end of a handover.
 func (l *loop) restartGroups(now time.Time) {
 	for _, name := range slices.Sorted(maps.Keys(l.groups)) {
-		if r, found := lists.Find(l.groups[name].routers, func(r *router) bool { return r.state() == Init }); found {
+		if r, found := slicesx.Find(l.groups[name].routers, func(r *router) bool { return r.state() == Init }); found {
 			l.startGroup(now, r, ReasonGroupFit)
 		}
 	}

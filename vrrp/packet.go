@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/rawip"
+	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
 
 // Protocol is the IP protocol number of VRRP.

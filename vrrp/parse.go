@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/rawip"
+	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
 
 // Parse decodes a datagram into p, reusing p.Addresses. It makes the receive checks of a version 3 multicast router.

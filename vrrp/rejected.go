@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // rejected is the last advert of another router that was dropped.
@@ -76,7 +76,7 @@ var dropRemedies = map[DropReason]string{
 // list names the first three addresses.
 func list(addresses []netip.Addr) string {
 	const most = 3
-	names := lists.Map(addresses[:min(most, len(addresses))], netip.Addr.String)
+	names := slicesx.Map(addresses[:min(most, len(addresses))], netip.Addr.String)
 	if more := len(addresses) - most; more > 0 {
 		names = append(names, fmt.Sprintf("%d more", more))
 	}

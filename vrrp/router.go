@@ -8,17 +8,17 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/due"
+	"github.com/haldir-lb/haldir/internal/util/timeheap"
 )
 
 // router is the loop's state of one virtual router.
 type router struct {
-	due.Slot               // when the loop has to handle the router: at the deadline, or before it
-	cfg      *RouterConfig // shared with the machine, if there is one; never modified
-	invalid  string        // why the configuration is invalid; machine is nil then
-	refused  string        // why the latest configuration was not applied
-	machine  *Machine      // nil until the router could run for the first time
-	link     *link
+	timeheap.Slot               // when the loop has to handle the router: at the deadline, or before it
+	cfg           *RouterConfig // shared with the machine, if there is one; never modified
+	invalid       string        // why the configuration is invalid; machine is nil then
+	refused       string        // why the latest configuration was not applied
+	machine       *Machine      // nil until the router could run for the first time
+	link          *link
 	// source is the address that adverts are sent from. If there is none, sourceProblem gives the reason.
 	source        netip.Addr
 	sourceProblem string

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/wake"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
 // ErrStopped is returned by calls on a Speaker whose Run has returned.
@@ -169,7 +169,7 @@ func (s *Speaker) post(fn func(now time.Time, l *loop)) {
 	s.mu.Lock()
 	s.queue = append(s.queue, fn)
 	s.mu.Unlock()
-	wake.Up(s.wake)
+	syncx.Wake(s.wake)
 }
 
 // take returns the queued functions in order, and empties the queue.

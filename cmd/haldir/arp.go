@@ -14,10 +14,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/haldir-lb/haldir/arp"
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/doctor"
-	"github.com/haldir-lb/haldir/internal/facts"
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 type arpFlags struct {
@@ -66,13 +66,13 @@ type station struct {
 	MAC  string `json:"mac"`
 	Name string `json:"name,omitempty"`
 	// Own is set if another interface of this host has answered.
-	Own   bool                 `json:"own,omitempty"`
-	After control.Milliseconds `json:"after_ms"`
+	Own   bool             `json:"own,omitempty"`
+	After api.Milliseconds `json:"after_ms"`
 }
 
 // count returns how many hosts have the address.
 func (o owners) count() int {
-	others := len(lists.Filter(o.Answers, func(a station) bool { return !a.Own }))
+	others := len(slicesx.Filter(o.Answers, func(a station) bool { return !a.Own }))
 	if o.Here || others < len(o.Answers) {
 		return others + 1
 	}
@@ -81,7 +81,7 @@ func (o owners) count() int {
 
 // names lists the stations that have the address. The text changes when the address moves.
 func (o owners) names() string {
-	list := lists.Map(o.Answers, station.named)
+	list := slicesx.Map(o.Answers, station.named)
 	if o.Here {
 		list = slices.Insert(list, 0, "this host")
 	}
@@ -183,7 +183,7 @@ func (a *ownerQuery) probe(ctx context.Context) (owners, error) {
 	wait.Wait()
 	found.Here = slices.ContainsFunc(addressesOf(found.Interface), func(p netip.Prefix) bool { return p.Addr().Unmap() == found.Address })
 	for _, answer := range answers {
-		found.Answers = append(found.Answers, station{answer.MAC.String(), a.directory.Name(answer.MAC), answer.Own, control.Of(answer.After)})
+		found.Answers = append(found.Answers, station{answer.MAC.String(), a.directory.Name(answer.MAC), answer.Own, api.Of(answer.After)})
 	}
 	return found, err
 }

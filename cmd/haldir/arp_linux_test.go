@@ -12,7 +12,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // segment is a machine with stations on its bridge br0.

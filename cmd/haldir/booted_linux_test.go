@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 )
 
 // vrrpSockets returns the number of VRRP sockets of all processes.
@@ -41,7 +41,7 @@ func TestFirstSpeakerOfABootedHostWaitsForItsLinks(t *testing.T) {
 	if err := syscall.Kill(first, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	next := pids(m.master(func(s control.Status) bool { return pids(s)["speaker"] != first && pids(s)["speaker"] != 0 }))["speaker"]
+	next := pids(m.master(func(s api.Status) bool { return pids(s)["speaker"] != first && pids(s)["speaker"] != 0 }))["speaker"]
 	if arguments, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", next)); err != nil || bytes.Contains(arguments, []byte("--booted")) {
 		t.Errorf("the restarted speaker has the arguments %q (%v), want no --booted", arguments, err)
 	}

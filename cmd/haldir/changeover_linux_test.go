@@ -20,8 +20,8 @@ import (
 	"golang.org/x/net/ipv4"
 	"golang.org/x/net/ipv6"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // network is two nodes and a client on one network.
@@ -141,7 +141,7 @@ func (s *network) haldir(node, config string) {
 	run := filepath.Join(s.dir, node)
 	s.begin(node, "/proc/self/exe", "run", "-c", s.write(node+".toml", config), "--node", node, "--run-dir", run, "--state-dir", run+"-state", "--uptime", "1h")
 	testenv.Await(s.T, "haldir on "+node, func() bool {
-		_, err := os.Stat(filepath.Join(run, control.SocketName))
+		_, err := os.Stat(filepath.Join(run, api.SocketName))
 		return err == nil
 	})
 }

@@ -14,14 +14,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/desired"
-	"github.com/haldir-lb/haldir/internal/lists"
-	"github.com/haldir-lb/haldir/internal/netif"
-	"github.com/haldir-lb/haldir/internal/script"
-	"github.com/haldir-lb/haldir/internal/simulate"
-	"github.com/haldir-lb/haldir/internal/units"
+	"github.com/haldir-lb/haldir/internal/config/simulate"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/linux/systemd"
+	"github.com/haldir-lb/haldir/internal/util/script"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/ipvsctl/ipvsnl"
 )
@@ -120,7 +120,7 @@ func (s *settings) check(ctx context.Context, probe bool) error {
 		if len(lacks) > 0 {
 			return s.invalidConfig(lacks)
 		}
-		unitProblem := func(unit string) string { return units.Systemd{Run: script.RunSafe}.Problem(ctx, unit) }
+		unitProblem := func(unit string) string { return systemd.Systemd{Run: script.RunSafe}.Problem(ctx, unit) }
 		cfg.Warnings = slices.Concat(cfg.Warnings, unsure, warnSegment(ctx, cfg), unfitUnits(cfg, unitProblem))
 	}
 	var pools []desired.Candidate
@@ -218,7 +218,7 @@ func printPriorityRanges(w io.Writer, p simulate.Outcome) {
 		if s.Out {
 			reach += ", or out"
 		}
-		effects := lists.Map(s.Worst, func(t config.TrackerEffect) string { return t.Tracker + ": " + t.Effect })
+		effects := slicesx.Map(s.Worst, func(t config.TrackerEffect) string { return t.Tracker + ": " + t.Effect })
 		fmt.Fprintf(table, "  %s\t%d\t%s\t%s\n", cmp.Or(n.Node, "(every node)"), n.Priority, reach, strings.Join(effects, "; "))
 	}
 	_ = table.Flush()
@@ -244,9 +244,9 @@ func (s *settings) dryRunReload(ctx context.Context, cfg *config.Config) *reload
 	if err != nil || !sameFile(status.Config.Path, s.config) {
 		return nil
 	}
-	request := control.ReconfigureRequest{DryRun: true}
+	request := api.ReconfigureRequest{DryRun: true}
 	if s.as != "" {
-		request.Change = &control.Change{From: status.Node, Files: cfg.Texts}
+		request.Change = &api.Change{From: status.Node, Files: cfg.Texts}
 	}
 	result, err := s.client().Reconfigure(ctx, request)
 	if err != nil {

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/doctor"
-	"github.com/haldir-lb/haldir/internal/facts"
-	"github.com/haldir-lb/haldir/internal/lists"
-	"github.com/haldir-lb/haldir/internal/netif"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -126,7 +126,7 @@ func warnSegment(ctx context.Context, cfg *config.Config) config.Diagnostics {
 // with different addresses.
 func usedRouterIDs(cfg *config.Config, heard []facts.Advert) (found config.Diagnostics) {
 	for _, v := range cfg.VRRP {
-		rival, used := lists.Find(heard, func(a facts.Advert) bool {
+		rival, used := slicesx.Find(heard, func(a facts.Advert) bool {
 			return a.Interface == v.Interface && a.VRID == v.RouterID && !slices.Contains(v.Peers, a.Source) &&
 				slices.ContainsFunc(v.VIPs(), func(own netip.Addr) bool { return own.Is4() == a.Source.Is4() }) &&
 				!slices.ContainsFunc(a.Addresses, func(address netip.Addr) bool { return slices.Contains(v.VIPs(), address) })

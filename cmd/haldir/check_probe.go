@@ -12,7 +12,7 @@ import (
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
 )
 
 // probe runs every check of a configuration once, from this host. It returns all real servers, and whether each

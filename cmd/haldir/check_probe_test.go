@@ -20,8 +20,8 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
-	"github.com/haldir-lb/haldir/internal/desired"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // probed returns the path of a configuration whose real server is a port of this host.

@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/configtest"
-	"github.com/haldir-lb/haldir/internal/facts"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 )
 
 func TestCheckProposesAFreeRouterID(t *testing.T) {

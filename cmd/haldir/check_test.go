@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/simulate"
+	"github.com/haldir-lb/haldir/internal/config/simulate"
 )
 
 func TestPriorityRangesArePrinted(t *testing.T) {

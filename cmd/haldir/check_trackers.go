@@ -14,10 +14,10 @@ import (
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/desired"
-	"github.com/haldir-lb/haldir/internal/facts"
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/track"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -92,8 +92,8 @@ func explainFailure(t config.Tracker, r healthcheck.Result, servers []facts.Serv
 	case t.Kind == config.TrackProcess && strings.Contains(r.Detail, track.OnlyContainer):
 		remedy = track.OnlyContainer
 	case t.Kind == config.TrackProcess:
-		programs := lists.Map(servers, func(s facts.Server) string { return s.Program })
-		names := lists.Filter(programs, func(name string) bool { return name != "" })
+		programs := slicesx.Map(servers, func(s facts.Server) string { return s.Program })
+		names := slicesx.Filter(programs, func(name string) bool { return name != "" })
 		slices.Sort(names)
 		if near := config.Nearest(t.Subject, slices.Compact(names)); near != t.Subject {
 			remedy = ifSet("did you mean %q?", near)
@@ -159,9 +159,9 @@ func proposeTrackers(cfg *config.Config, servers []facts.Server) (found config.D
 			})
 		}
 		serves := func(s facts.Server) bool { return slices.ContainsFunc(v.VIPs(), s.Accepts) }
-		s, runs := lists.Find(servers, func(s facts.Server) bool { return usualServers[s.Program] && serves(s) })
+		s, runs := slicesx.Find(servers, func(s facts.Server) bool { return usualServers[s.Program] && serves(s) })
 		if !runs { // a tracked program that clients do not reach
-			s, runs = lists.Find(servers, func(s facts.Server) bool { return tracked(s) && !s.At.Addr().IsLoopback() })
+			s, runs = slicesx.Find(servers, func(s facts.Server) bool { return tracked(s) && !s.At.Addr().IsLoopback() })
 		}
 		if !runs {
 			continue

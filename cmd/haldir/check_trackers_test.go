@@ -10,10 +10,10 @@ import (
 	"testing"
 
 	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/facts"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/track"
 )
 
@@ -143,14 +143,14 @@ func TestReloadTriesNewTrackers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	running := control.Status{
-		Node: "lvs1", Config: control.ConfigStatus{Path: path},
-		Routers: []control.RouterStatus{{Name: "edge", State: "master", Trackers: []control.TrackerStatus{
+	running := api.Status{
+		Node: "lvs1", Config: api.ConfigStatus{Path: path},
+		Routers: []api.RouterStatus{{Name: "edge", State: "master", Trackers: []api.TrackerStatus{
 			{Name: "process nor-this-one"}, // as older daemons report it
 			{Name: "process same", Target: cfg.VRRP[0].Track[2].Target()}, {Name: "process changed", Target: "track process changed #0a1b2c3d"},
 		}}},
 	}
-	dir := serve(t, running, control.ReloadResult{Applied: true, Changes: []string{"one"}})
+	dir := serve(t, running, api.ReloadResult{Applied: true, Changes: []string{"one"}})
 	want := "one\nno process \"changed\" runs here\nno process \"no-such-program\" runs here\n" +
 		"this node is master of edge: its addresses move to another node if one is ready and does not have this problem\n" +
 		"warning: " + path + `:3:13: vrrp "edge" interface = "lo": directors cannot have a virtual address on lo, which is for real servers ` +
@@ -171,10 +171,10 @@ func TestReloadNamesTheEffectOfFailingTracker(t *testing.T) {
 		{"backup", drained, "backup", ""},
 		{"weight", `track = [{ file = "/no/such/file", weight = -60 }]` + "\n", "master", ""},
 	} {
-		running := control.Status{
-			Node: "lvs1", Config: control.ConfigStatus{Path: write(t, router+test.keys)}, Routers: []control.RouterStatus{{Name: "edge", State: test.state}},
+		running := api.Status{
+			Node: "lvs1", Config: api.ConfigStatus{Path: write(t, router+test.keys)}, Routers: []api.RouterStatus{{Name: "edge", State: test.state}},
 		}
-		_, out, _ := haldir("reload", "--run-dir", serve(t, running, control.ReloadResult{Applied: true, Changes: []string{"one"}}))
+		_, out, _ := haldir("reload", "--run-dir", serve(t, running, api.ReloadResult{Applied: true, Changes: []string{"one"}}))
 		if got := regexp.MustCompile(`this node is master.*`).FindAllString(out, -1); strings.Join(got, "\n") != test.want {
 			t.Errorf("%s: the output is %q, want %q in it", test.name, out, test.want)
 		}
@@ -184,15 +184,15 @@ func TestReloadNamesTheEffectOfFailingTracker(t *testing.T) {
 // reconfigured also answers requests for a dry run.
 type reconfigured struct{ still }
 
-func (r reconfigured) Reconfigure(context.Context, control.ReconfigureRequest) (control.ReloadResult, error) {
+func (r reconfigured) Reconfigure(context.Context, api.ReconfigureRequest) (api.ReloadResult, error) {
 	return r.result, nil
 }
 
 // haldir reload and its dry run show the warnings of haldir check. Without a daemon they name that command.
 func TestReloadShowsWarnings(t *testing.T) {
 	path := write(t, strings.Replace(router, "lvs2 = 100", "lvs2 = 150", 1))
-	running := control.Status{Node: "lvs1", Config: control.ConfigStatus{Path: path}}
-	dir := serveBackend(t, reconfigured{still{status: running, result: control.ReloadResult{Applied: true, Changes: []string{"one"}}}})
+	running := api.Status{Node: "lvs1", Config: api.ConfigStatus{Path: path}}
+	dir := serveBackend(t, reconfigured{still{status: running, result: api.ReloadResult{Applied: true, Changes: []string{"one"}}}})
 	for _, args := range [][]string{{"reload"}, {"reload", "--dry-run"}} {
 		if status, out, errs := haldir(append(args, "--run-dir", dir)...); status != exitDone || !strings.Contains(out, "warning: ") || !strings.Contains(out, "the same priority as lvs1") {
 			t.Errorf("%q: exit status %d, %q, %q; want a warning", args, status, out, errs)

@@ -9,11 +9,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/haldir-lb/haldir/internal/apply"
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/process"
-	"github.com/haldir-lb/haldir/internal/script"
-	"github.com/haldir-lb/haldir/internal/units"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/linux/systemd"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/script"
 	"github.com/haldir-lb/haldir/vrrp/vrrpsock"
 )
 
@@ -42,7 +42,7 @@ const (
 // directorRuns reports whether a director process is running and continues to run. A director process whose
 // supervisor has died hands over, undoes its changes and exits, so directorRuns waits up to orphanBound for its end.
 func (s *settings) directorRuns(ctx context.Context) bool {
-	client := control.NewSoleClient(s.socketPath())
+	client := api.NewSoleClient(s.socketPath())
 	for over := time.Now().Add(orphanBound); time.Now().Before(over); time.Sleep(orphanPoll) {
 		if _, err := client.Status(ctx); err != nil {
 			return false
@@ -57,10 +57,10 @@ func (s *settings) cleanup(ctx context.Context) error {
 		return usage(err)
 	}
 	// The lock is held while haldir runs, even if its director does not answer.
-	switch lock, err := process.Lock(s.runDir); {
+	switch lock, err := supervisor.Lock(s.runDir); {
 	case err == nil:
 		defer lock.Close()
-	case errors.Is(err, process.ErrLocked):
+	case errors.Is(err, supervisor.ErrLocked):
 		log.Info("haldir is running; nothing to clean up")
 		return nil
 	case !errors.Is(err, fs.ErrNotExist):
@@ -77,5 +77,5 @@ func (s *settings) cleanup(ctx context.Context) error {
 func (s *settings) cleanHost(ctx context.Context, log *slog.Logger) error {
 	host := apply.NewKernel(s.runDir, log)
 	defer host.Close()
-	return apply.Cleanup(ctx, s.runDir, host, vrrpsock.Network{}, units.Systemd{Run: script.RunSafe}.Cleanup, log)
+	return apply.Cleanup(ctx, s.runDir, host, vrrpsock.Network{}, systemd.Systemd{Run: script.RunSafe}.Cleanup, log)
 }

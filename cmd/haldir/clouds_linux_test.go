@@ -21,7 +21,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // cloud imitates the API of a cloud, as its reference describes it. The address 192.0.2.100 belongs to a server.

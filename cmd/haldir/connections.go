@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/ipvsctl/ipvsnl"
 )
@@ -82,7 +82,7 @@ func (s *settings) resolveService(ctx context.Context, service string, f *connec
 	return nil
 }
 
-func listeners(status control.Status, service string) map[netip.AddrPort]bool {
+func listeners(status api.Status, service string) map[netip.AddrPort]bool {
 	found := make(map[netip.AddrPort]bool)
 	for _, s := range status.Services {
 		if at, err := netip.ParseAddrPort(s.Listen); err == nil && s.Name == service {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -90,7 +90,7 @@ func TestInvalidConnectionFlags(t *testing.T) {
 }
 
 func TestServicesAreFoundByName(t *testing.T) {
-	status := control.Status{Services: []control.ServiceStatus{
+	status := api.Status{Services: []api.ServiceStatus{
 		{Name: "web", Listen: "192.0.2.100:80"}, {Name: "web", Listen: "192.0.2.100:443"}, {Name: "dns", Listen: "192.0.2.101:53"},
 	}}
 	if got := listeners(status, "web"); len(got) != 2 || !got[netip.MustParseAddrPort("192.0.2.100:443")] {

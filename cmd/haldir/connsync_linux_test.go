@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // The kernel binds the sync daemons to the interface and its address when they start. Both can change later.

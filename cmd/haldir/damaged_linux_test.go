@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // occasion is the time when a director reads a file.
@@ -48,7 +48,7 @@ var files = map[string]occasion{
 	"will.json.new":        never,
 	"previous.staged":      never,
 	"lock":                 never,
-	control.SocketName:     atStart,
+	api.SocketName:         atStart,
 }
 
 // A node serves without its damaged files, and reports them: after a start, and after the death of each
@@ -104,7 +104,7 @@ func TestNodeRunsWithDamagedFiles(t *testing.T) {
 					}
 				}
 			}
-			live := []string{"lock", control.SocketName} // a running node keeps them open
+			live := []string{"lock", api.SocketName} // a running node keeps them open
 			if damage.name == "of somebody else" {
 				spoil("lock") // otherwise haldir may report that it is already running
 			} else {
@@ -165,7 +165,7 @@ func TestNodeRunsWithFullDisks(t *testing.T) {
 				c.after(t, m.runDir)
 			}
 			m.killEach(func() {})
-			m.master(func(s control.Status) bool { return strings.Contains(strings.Join(s.Problems, "\n"), c.problem) })
+			m.master(func(s api.Status) bool { return strings.Contains(strings.Join(s.Problems, "\n"), c.problem) })
 		})
 	}
 }
@@ -180,7 +180,7 @@ func (m *machine) killEach(prepare func()) {
 		if err := syscall.Kill(before, syscall.SIGKILL); err != nil {
 			m.t.Fatal(err)
 		}
-		m.master(func(s control.Status) bool { return pids(s)[role] != before && pids(s)[role] != 0 })
+		m.master(func(s api.Status) bool { return pids(s)[role] != before && pids(s)[role] != 0 })
 	}
 }
 

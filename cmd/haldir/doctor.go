@@ -12,10 +12,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/doctor"
-	"github.com/haldir-lb/haldir/internal/facts"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
 )
 
 func newDoctor(s *settings) *cobra.Command {
@@ -93,7 +93,7 @@ func (s *settings) readHost(ctx context.Context, required bool, waysTo ...netip.
 	switch {
 	case err == nil:
 		in.Status = &status
-	case !errors.Is(err, control.ErrNotRunning) || in.Config != nil && in.Config.Directs():
+	case !errors.Is(err, api.ErrNotRunning) || in.Config != nil && in.Config.Directs():
 		unknown = append(unknown, facts.Unknown{What: "the daemon's state", Reason: err.Error()})
 	}
 	return in, unknown, nil

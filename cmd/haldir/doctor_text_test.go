@@ -12,11 +12,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/haldir-lb/haldir/arp"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/internal/doctor"
-	"github.com/haldir-lb/haldir/internal/facts"
-	"github.com/haldir-lb/haldir/internal/netif"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -74,10 +74,10 @@ func sickDirector(t *testing.T) doctor.Input {
 		Managers: facts.Managers{Networkd: map[string]string{"eth0": "no"}, NetworkManager: []string{"eth0"}},
 		Rivals:   []string{"keepalived"},
 	})
-	in.Status = &control.Status{At: now, Config: control.ConfigStatus{Path: "/etc/haldir/haldir.toml", Digest: "1111111111111111"},
-		Routers: []control.RouterStatus{{Name: "edge", State: "master", Interface: "eth0", VRID: 51,
-			Addresses: []control.AddressStatus{{Address: "192.0.2.100/24", Announced: now.Add(-30 * time.Second)}}}},
-		Directors: []control.DirectorStatus{{Node: "d2", Interface: "eth0", Digest: "2222222222222222"}},
+	in.Status = &api.Status{At: now, Config: api.ConfigStatus{Path: "/etc/haldir/haldir.toml", Digest: "1111111111111111"},
+		Routers: []api.RouterStatus{{Name: "edge", State: "master", Interface: "eth0", VRID: 51,
+			Addresses: []api.AddressStatus{{Address: "192.0.2.100/24", Announced: now.Add(-30 * time.Second)}}}},
+		Directors: []api.DirectorStatus{{Node: "d2", Interface: "eth0", Digest: "2222222222222222"}},
 	}
 	in.Segment = &facts.Segment{
 		Owners: map[facts.Question][]arp.Answer{

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/drill"
 	"github.com/haldir-lb/haldir/internal/drill/history"
 	"github.com/haldir-lb/haldir/internal/drill/probe"
@@ -211,7 +211,7 @@ func (s *settings) confirm(ctx context.Context, question string) error {
 
 // operator returns the user who runs this command.
 func operator() string {
-	c := control.Caller{User: "root", Login: os.Getenv("SUDO_USER")}
+	c := api.Caller{User: "root", Login: os.Getenv("SUDO_USER")}
 	if u, err := user.Current(); err == nil {
 		c.User = u.Username
 	}

@@ -16,13 +16,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/drill"
 	"github.com/haldir-lb/haldir/internal/drill/history"
 	"github.com/haldir-lb/haldir/internal/drill/probe"
-	"github.com/haldir-lb/haldir/internal/lists"
-	"github.com/haldir-lb/haldir/internal/process"
-	"github.com/haldir-lb/haldir/internal/statefile"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
 
 // guardCommand is the hidden command that causes a fault and ends it.
@@ -39,7 +39,7 @@ func newDrillGuard(s *settings) *cobra.Command {
 				_, _ = io.Copy(io.Discard, os.Stdin)
 				stop()
 			}()
-			return s.drillNode().Guard(ctx.Done(), process.Attach(1))
+			return s.drillNode().Guard(ctx.Done(), supervisor.Attach(1))
 		},
 	}, s.addSocket, s.addStateDir)
 }
@@ -78,7 +78,7 @@ func (s *settings) recoverDrill() error {
 	if err != nil || left == nil || !left.Abandoned {
 		return err
 	}
-	p, err := process.Detach(running, []string{"drill", restoreCommand, "--run-dir", s.runDir, "--state-dir", s.stateDir})
+	p, err := supervisor.Detach(running, []string{"drill", restoreCommand, "--run-dir", s.runDir, "--state-dir", s.stateDir})
 	if err != nil {
 		return err
 	}
@@ -86,12 +86,12 @@ func (s *settings) recoverDrill() error {
 }
 
 // startGuard starts the process that causes the fault and ends it.
-func (s *settings) startGuard(lock *os.File) (*process.Detached, error) {
+func (s *settings) startGuard(lock *os.File) (*supervisor.Detached, error) {
 	args := []string{"drill", guardCommand, "--run-dir", s.runDir, "--state-dir", s.stateDir}
 	if s.socket != "" {
 		args = append(args, "--socket", s.socket)
 	}
-	return process.Detach(running, args, lock)
+	return supervisor.Detach(running, args, lock)
 }
 
 func (s *settings) drillNode() *drill.Node {
@@ -102,7 +102,7 @@ func (s *settings) drillNode() *drill.Node {
 const arrivalBound = time.Minute
 
 // awaitProbe waits until a probe on another machine connects.
-func (s *settings) awaitProbe(ctx context.Context, status control.Status, bounded bool) (*probe.Door, error) {
+func (s *settings) awaitProbe(ctx context.Context, status api.Status, bounded bool) (*probe.Door, error) {
 	key, err := s.drillKey()
 	if err != nil {
 		return nil, err
@@ -118,7 +118,7 @@ func (s *settings) awaitProbe(ctx context.Context, status control.Status, bounde
 	if err != nil {
 		return nil, errors.Join(err, listener.Close())
 	}
-	sending, _ := lists.Find(status.Routers, func(r control.RouterStatus) bool { return r.Source != "" })
+	sending, _ := slicesx.Find(status.Routers, func(r api.RouterStatus) bool { return r.Source != "" })
 	runDir := "" // a probe on the other director needs this to ask its daemon which addresses that node might take over
 	if s.runDir != defaultRunDir {
 		runDir = " --run-dir " + s.runDir

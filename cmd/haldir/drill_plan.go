@@ -7,18 +7,18 @@ import (
 	"slices"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/config/simulate"
 	"github.com/haldir-lb/haldir/internal/drill"
 	"github.com/haldir-lb/haldir/internal/drill/history"
 	"github.com/haldir-lb/haldir/internal/drill/probe"
-	"github.com/haldir-lb/haldir/internal/simulate"
 )
 
 // plannedDrill is a drill that may start, with the status that it is based on.
 type plannedDrill struct {
 	drill.Drill
-	Status control.Status
+	Status api.Status
 }
 
 // planDrill checks whether a drill may start, and derives its timers and requests from the configuration.
@@ -56,7 +56,7 @@ func (s *settings) planDrill(ctx context.Context, f drill.Fault, target []string
 	}
 	p.Budget = drill.BudgetOf(p.Plan, p.Options)
 	if flags.given("max-outage") {
-		p.Budget = drill.BudgetFor(control.Of(flags.maxOutage), p.Options)
+		p.Budget = drill.BudgetFor(api.Of(flags.maxOutage), p.Options)
 	}
 	if flags.given("max-lost") {
 		p.Budget.MaxLost = flags.maxLost
@@ -66,11 +66,11 @@ func (s *settings) planDrill(ctx context.Context, f drill.Fault, target []string
 
 // checkRestart returns an error if a restarted process would differ from the running one, because the
 // program or the configuration has changed.
-func (s *settings) checkRestart(ctx context.Context, status control.Status) error {
+func (s *settings) checkRestart(ctx context.Context, status api.Status) error {
 	if status.Release != release() {
 		return fmt.Errorf("haldir %s is running but %s is installed, and a restarted process would use that: run haldir upgrade first", status.Release, release())
 	}
-	changed, err := s.client().Reconfigure(ctx, control.ReconfigureRequest{DryRun: true})
+	changed, err := s.client().Reconfigure(ctx, api.ReconfigureRequest{DryRun: true})
 	if err == nil && len(changed.Errors)+len(changed.Changes) > 0 {
 		err = errors.New("the configuration files differ from the running configuration, and a restarted process would read them: see haldir reload --dry-run, then run haldir reload or correct the files")
 	}

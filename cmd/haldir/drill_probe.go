@@ -16,8 +16,8 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/drill/probe"
 	"github.com/haldir-lb/haldir/internal/drill/report"
-	"github.com/haldir-lb/haldir/internal/statefile"
-	"github.com/haldir-lb/haldir/internal/wake"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
 // probeFlags are the flags of haldir drill probe.
@@ -145,7 +145,7 @@ func (s *settings) probeService(ctx context.Context, where string, f probeFlags)
 	if err := p.Start(ctx, options); err != nil {
 		return err
 	}
-	_ = wake.After(ctx, f.lasts) // an interrupt only ends the measurement early
+	_ = syncx.Sleep(ctx, f.lasts) // an interrupt only ends the measurement early
 	clients, _, err := p.Stop(context.WithoutCancel(ctx))
 	return s.probed(clients, err)
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/drill/history"
 	"github.com/haldir-lb/haldir/internal/drill/report"
 )
@@ -75,8 +75,8 @@ lists the failure as a problem. haldir events shows who acknowledged it.`,
 				return err
 			}
 			fmt.Fprintf(s.stdout, "accepted: the drill %s of %s\n", failed.Fault, failed.At.Local().Format(time.DateTime))
-			err = s.client().NoteDrill(cmd.Context(), control.DrillNote{Fault: failed.Fault, What: "accepted"})
-			if errors.Is(err, control.ErrNotRunning) {
+			err = s.client().NoteDrill(cmd.Context(), api.DrillNote{Fault: failed.Fault, What: "accepted"})
+			if errors.Is(err, api.ErrNotRunning) {
 				return nil // without a daemon there is no journal
 			}
 			return err

@@ -7,13 +7,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/drill"
 	"github.com/haldir-lb/haldir/internal/drill/history"
 	"github.com/haldir-lb/haldir/internal/drill/report"
-	"github.com/haldir-lb/haldir/internal/process"
-	"github.com/haldir-lb/haldir/internal/statefile"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
 
 // drilled is a master that fails the test if a drill starts.
@@ -21,37 +21,37 @@ type drilled struct {
 	still
 	t       *testing.T
 	changes []string // of a reload
-	notes   chan control.DrillNote
+	notes   chan api.DrillNote
 }
 
-func (d drilled) NoteDrill(_ context.Context, n control.DrillNote) (control.DrillNote, error) {
+func (d drilled) NoteDrill(_ context.Context, n api.DrillNote) (api.DrillNote, error) {
 	d.notes <- n
 	return n, nil
 }
 
-func (d drilled) Failback(context.Context) (control.FailoverResult, error) {
-	return control.FailoverResult{}, nil
+func (d drilled) Failback(context.Context) (api.FailoverResult, error) {
+	return api.FailoverResult{}, nil
 }
 
-func (d drilled) Reconfigure(_ context.Context, r control.ReconfigureRequest) (control.ReloadResult, error) {
+func (d drilled) Reconfigure(_ context.Context, r api.ReconfigureRequest) (api.ReloadResult, error) {
 	if !r.DryRun {
 		d.t.Error("the configuration was reloaded")
 	}
-	return control.ReloadResult{Changes: d.changes}, nil
+	return api.ReloadResult{Changes: d.changes}, nil
 }
 
-func (d drilled) Failover(context.Context, control.FailoverRequest) (control.FailoverResult, error) {
+func (d drilled) Failover(context.Context, api.FailoverRequest) (api.FailoverResult, error) {
 	d.t.Error("it handed over")
-	return control.FailoverResult{}, nil
+	return api.FailoverResult{}, nil
 }
 
 // fit returns the status of lvs1, the master of a healthy pair.
-func fit(config string) control.Status {
-	return control.Status{
-		At: time.Now(), Node: "lvs1", Release: release(), Config: control.ConfigStatus{Path: config},
-		Pair:      control.PairStatus{State: "ok", Text: "OK: lvs1 serves, lvs2 can take over.", By: []string{"lvs1"}},
-		Routers:   []control.RouterStatus{{Name: "edge", State: "master", Interface: "lo"}},
-		Directors: []control.DirectorStatus{{Node: "lvs2"}},
+func fit(config string) api.Status {
+	return api.Status{
+		At: time.Now(), Node: "lvs1", Release: release(), Config: api.ConfigStatus{Path: config},
+		Pair:      api.PairStatus{State: "ok", Text: "OK: lvs1 serves, lvs2 can take over.", By: []string{"lvs1"}},
+		Routers:   []api.RouterStatus{{Name: "edge", State: "master", Interface: "lo"}},
+		Directors: []api.DirectorStatus{{Node: "lvs2"}},
 	}
 }
 
@@ -61,7 +61,7 @@ func TestRefusedDrillHasReason(t *testing.T) {
 	for _, test := range []struct {
 		name    string
 		args    string
-		change  func(*control.Status)
+		change  func(*api.Status)
 		changes []string
 		want    int
 		says    string
@@ -70,10 +70,10 @@ func TestRefusedDrillHasReason(t *testing.T) {
 		{"the plan of a silent node", "node --dry-run", nil, nil, exitDone, "No answer for up to 3610 ms, according to the timers"},
 		{"another budget", "node --dry-run --max-outage 4s --max-lost 7", nil, nil, exitDone, "an outage of at most 4000 ms and at most 7 lost requests"},
 		{"no terminal", "", nil, nil, exitUsage, "use --yes"},
-		{"a pair that is not well", "--yes", func(s *control.Status) {
-			s.Pair = control.PairStatus{State: "not redundant", Lines: []string{"lvs2 is in maintenance"}}
+		{"a pair that is not well", "--yes", func(s *api.Status) {
+			s.Pair = api.PairStatus{State: "not redundant", Lines: []string{"lvs2 is in maintenance"}}
 		}, nil, exitUsage, "lvs2 is in maintenance"},
-		{"another version", "--yes", func(s *control.Status) { s.Release = "0.9" }, nil, exitUsage, "haldir upgrade"},
+		{"another version", "--yes", func(s *api.Status) { s.Release = "0.9" }, nil, exitUsage, "haldir upgrade"},
 		{"other files", "--yes", nil, []string{"edge: priority 150 is 140"}, exitUsage, "haldir reload"},
 		{"an interface that no router uses", "interface eth9 --yes", nil, nil, exitUsage, `no virtual router uses interface "eth9": choose lo`},
 		{"a time that is too long", "--for 1h", nil, nil, exitUsage, "between 1s and 10m0s"},
@@ -98,7 +98,7 @@ func TestRefusedDrillHasReason(t *testing.T) {
 
 func TestFailedDrillBlocksOthersUntilAccepted(t *testing.T) {
 	testenv.Root(t)
-	notes := make(chan control.DrillNote, 1)
+	notes := make(chan api.DrillNote, 1)
 	dir := serveBackend(t, drilled{still: still{status: fit(write(t, router+service))}, t: t, notes: notes})
 	failed := report.Report{ID: "1", From: time.Now(), Fault: report.Fault{Name: "node"}, Result: report.Failed, Reason: "Too slow."}
 	if err := history.Keep(dir, failed); err != nil {
@@ -120,7 +120,7 @@ func TestFailedDrillBlocksOthersUntilAccepted(t *testing.T) {
 			t.Errorf("%s: exit status %d, %q, %q; want %d, %q", step.args, got, stdout, stderr, step.want, step.says)
 		}
 	}
-	if want := (control.DrillNote{Fault: "node", What: "accepted"}); len(notes) != 1 || <-notes != want {
+	if want := (api.DrillNote{Fault: "node", What: "accepted"}); len(notes) != 1 || <-notes != want {
 		t.Errorf("the journal lacks %+v", want)
 	}
 }
@@ -128,7 +128,7 @@ func TestFailedDrillBlocksOthersUntilAccepted(t *testing.T) {
 // The test writes the record and the report like a drill that was killed.
 func TestRestoreEndsFaultOfKilledDrill(t *testing.T) {
 	testenv.Root(t)
-	dir := serveBackend(t, drilled{still: still{status: fit("")}, t: t, notes: make(chan control.DrillNote, 1)})
+	dir := serveBackend(t, drilled{still: still{status: fit("")}, t: t, notes: make(chan api.DrillNote, 1)})
 	state := filepath.Join(dir, "state")
 	unfinished := report.Report{ID: "1", From: time.Now(), Fault: report.Fault{Name: "failover"}, Result: report.NotMeasured, Reason: "It did not end."}
 	if err := history.Keep(state, unfinished); err != nil {
@@ -144,7 +144,7 @@ func TestRestoreEndsFaultOfKilledDrill(t *testing.T) {
 			t.Errorf("%s: exit status %d, %q, %q; want %d, %q", command, got, stdout, stderr, status, want)
 		}
 	}
-	lock, err := process.LockAs(dir, history.LockName) // as if the drill were running
+	lock, err := supervisor.LockAs(dir, history.LockName) // as if the drill were running
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/desired"
-	"github.com/haldir-lb/haldir/internal/lists"
-	"github.com/haldir-lb/haldir/internal/simulate"
+	"github.com/haldir-lb/haldir/internal/config/simulate"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // elect simulates the elections of all nodes. The result wrong lists the known faults of the configuration, and an
@@ -17,7 +17,7 @@ import (
 func elect(cfg *config.Config) (outcomes []simulate.Outcome, wrong, doubts config.Diagnostics) {
 	var own []netip.Addr
 	if addresses, err := config.HostAddresses(); err == nil && cfg.Directs() {
-		own = lists.Map(addresses, func(a config.HostAddress) netip.Addr { return a.Prefix.Addr() })
+		own = slicesx.Map(addresses, func(a config.HostAddress) netip.Addr { return a.Prefix.Addr() })
 	}
 	wrong = slices.Clone(cfg.Faults)
 	outcomes, problems := simulate.Elections(cfg, own, desired.Routers)

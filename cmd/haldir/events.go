@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/journal"
-	"github.com/haldir-lb/haldir/internal/wake"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
 const (
@@ -38,7 +38,7 @@ While haldir is not running, print the events that it has stored.`,
 			if err != nil {
 				return usage(err)
 			}
-			request := control.EventsRequest{Since: from}
+			request := api.EventsRequest{Since: from}
 			if follow {
 				return s.follow(cmd.Context(), request)
 			}
@@ -65,9 +65,9 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 	return at, nil
 }
 
-func (s *settings) events(ctx context.Context, request control.EventsRequest) error {
+func (s *settings) events(ctx context.Context, request api.EventsRequest) error {
 	result, err := s.client().Events(ctx, request)
-	if control.Missing(err) {
+	if api.Missing(err) {
 		return s.storedEvents(request.Since, err)
 	}
 	return cmp.Or(err, s.printEvents(result.Events))
@@ -87,7 +87,7 @@ func (s *settings) storedEvents(since time.Time, silent error) error {
 
 // follow prints events until it is interrupted. It survives restarts of the daemon, because the IDs of
 // events keep increasing.
-func (s *settings) follow(ctx context.Context, request control.EventsRequest) error {
+func (s *settings) follow(ctx context.Context, request api.EventsRequest) error {
 	ctx, stop := interruptible(ctx)
 	defer stop()
 	reached := false
@@ -105,10 +105,10 @@ func (s *settings) follow(ctx context.Context, request control.EventsRequest) er
 			if n := len(result.Events); n > 0 {
 				request.After = result.Events[n-1].ID
 			}
-		case !reached || !control.Missing(err):
+		case !reached || !api.Missing(err):
 			return err
 		default:
-			_ = wake.After(ctx, followRetry)
+			_ = syncx.Sleep(ctx, followRetry)
 		}
 	}
 }

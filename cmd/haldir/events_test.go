@@ -10,19 +10,19 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/journal"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // journalled returns its events, and records the request.
 type journalled struct {
 	still
 	events []journal.Event
-	asked  *atomic.Pointer[control.EventsRequest]
+	asked  *atomic.Pointer[api.EventsRequest]
 }
 
-func (j journalled) Events(_ context.Context, r control.EventsRequest) (control.EventsResult, error) {
+func (j journalled) Events(_ context.Context, r api.EventsRequest) (api.EventsResult, error) {
 	j.asked.Store(&r)
 	var found []journal.Event
 	for _, e := range j.events {
@@ -30,12 +30,12 @@ func (j journalled) Events(_ context.Context, r control.EventsRequest) (control.
 			found = append(found, e)
 		}
 	}
-	return control.EventsResult{Events: found}, nil
+	return api.EventsResult{Events: found}, nil
 }
 
 func TestEventsArePrinted(t *testing.T) {
 	at := time.Date(2030, 1, 2, 12, 0, 0, 5e6, time.Local)
-	var asked atomic.Pointer[control.EventsRequest]
+	var asked atomic.Pointer[api.EventsRequest]
 	dir := serveBackend(t, journalled{asked: &asked, events: []journal.Event{
 		{ID: 7, At: at, Kind: journal.KindTransition, Subject: "edge", From: "backup", To: "master", Reason: "master silent"},
 		{ID: 8, At: at.Add(time.Second), Kind: journal.KindOperator, Subject: "failover", To: "handed over", By: "alice"},
@@ -102,17 +102,17 @@ func (w *twoWrites) lines() int {
 }
 
 func TestFollowRequestsNewerEvents(t *testing.T) {
-	var asked atomic.Pointer[control.EventsRequest]
+	var asked atomic.Pointer[api.EventsRequest]
 	at := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 	dir := serveBackend(t, journalled{asked: &asked, events: []journal.Event{{ID: 7, At: at, Kind: journal.KindStart}, {ID: 8, At: at, Kind: journal.KindStop}}})
 	ctx, stop := context.WithCancel(t.Context())
 	s := &settings{runDir: dir, stdout: &twoWrites{}}
 	ended := make(chan error, 1)
-	go func() { ended <- s.follow(ctx, control.EventsRequest{}) }()
+	go func() { ended <- s.follow(ctx, api.EventsRequest{}) }()
 	ticker := time.NewTicker(5 * time.Millisecond)
 	defer ticker.Stop()
 	for deadline := time.Now().Add(20 * time.Second); ; <-ticker.C {
-		result, err := s.client().Events(t.Context(), control.EventsRequest{})
+		result, err := s.client().Events(t.Context(), api.EventsRequest{})
 		if err == nil && len(result.Events) == 2 && s.stdout.(*twoWrites).lines() == 2 {
 			break
 		}

@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/keepalived"
-	"github.com/haldir-lb/haldir/internal/script"
+	"github.com/haldir-lb/haldir/internal/config/keepalived"
+	"github.com/haldir-lb/haldir/internal/util/script"
 )
 
 func newImport(s *settings) *cobra.Command {

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // importCase is a kind of configuration. {A|B} in it is A on lvs1 and B on lvs2.

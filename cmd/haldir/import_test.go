@@ -9,7 +9,7 @@ import (
 
 // TestImport translates the files of a pair and runs haldir check on the result.
 func TestImport(t *testing.T) {
-	const cases = "../../internal/keepalived/testdata/cases/haproxy-killall/"
+	const cases = "../../internal/config/keepalived/testdata/cases/haproxy-killall/"
 	var out, report strings.Builder
 	if status := run([]string{"import", "keepalived", "lb1=" + cases + "keepalived.conf", "lb2=" + cases + "keepalived.peer.conf"}, &out, &report); status != exitDone {
 		t.Fatalf("status %d: %s", status, &report)

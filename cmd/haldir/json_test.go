@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/trace"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/doctor/trace"
 	"github.com/haldir-lb/haldir/realserver"
 )
 
@@ -18,7 +18,7 @@ func TestJSONIsInOneStyle(t *testing.T) {
 	seen := map[reflect.Type]bool{}
 	for _, v := range []any{
 		checkReport{}, examination{}, versionInfo{}, owners{}, serverStatus{}, connectionLine{}, trace.Journey{}, trace.Frame{}, []realserver.Finding{},
-		control.Status{}, control.ReloadResult{}, control.ConfirmResult{}, control.Server{}, control.ChecksReport{}, control.FailoverResult{}, control.MaintenanceResult{}, control.EventsResult{},
+		api.Status{}, api.ReloadResult{}, api.ConfirmResult{}, api.Server{}, api.ChecksReport{}, api.FailoverResult{}, api.MaintenanceResult{}, api.EventsResult{},
 	} {
 		checkStyle(t, reflect.TypeOf(v), seen)
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/lists"
-	"github.com/haldir-lb/haldir/internal/process"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/realserver"
 )
 
@@ -151,7 +151,7 @@ func (s *settings) realserverStatus(ctx context.Context) error {
 	if all, err := runner.Kernel.Connections(ctx); known(err) {
 		status.Connections = new(state.Connections(all))
 	}
-	if running, err := process.Locked(s.runDir, realserverLock); known(err) {
+	if running, err := supervisor.Locked(s.runDir, realserverLock); known(err) {
 		status.Running = &running
 	}
 	if record, err := realserver.LoadRecord(s.runDir); known(err) && record.PID != 0 {
@@ -163,7 +163,7 @@ func (s *settings) realserverStatus(ctx context.Context) error {
 
 // judge fills in the problems.
 func (s *serverStatus) judge() {
-	if wrong := lists.Filter(s.Findings, func(f realserver.Finding) bool { return !f.OK }); len(wrong) > 0 {
+	if wrong := slicesx.Filter(s.Findings, func(f realserver.Finding) bool { return !f.OK }); len(wrong) > 0 {
 		s.Problems = append(s.Problems, count(len(wrong), "item")+" not as desired")
 	}
 	if s.Running == nil || s.Keeper == nil {

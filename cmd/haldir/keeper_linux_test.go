@@ -15,8 +15,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/haldir-lb/haldir/internal/netif"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // server is a machine that is a real server of a service.
@@ -38,13 +38,13 @@ address = "192.0.2.1"
 
 func newServer(t *testing.T) *server {
 	t.Helper()
-	s := &server{machine: newMachine(t), notes: systemd(t)}
+	s := &server{machine: newMachine(t), notes: fakeSystemd(t)}
 	s.configure(serverService)
 	return s
 }
 
-// systemd returns the messages that this process and its children send to the service manager.
-func systemd(t *testing.T) chan string {
+// fakeSystemd returns the messages that this process and its children send to the service manager.
+func fakeSystemd(t *testing.T) chan string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "notify")
 	socket, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/netif"
-	"github.com/haldir-lb/haldir/internal/script"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/script"
 )
 
 // load reads the configuration, without requiring that this host is a director, or that haldir is running.

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // moving configures addresses, routes and rules that move with the test's router.
@@ -63,7 +63,7 @@ func TestExtraAddressesRoutesAndRulesMoveWithTheRouter(t *testing.T) {
 			t.Errorf("ip -d %s = %q, want %q", args, got, want)
 		}
 	}
-	status := m.master(func(s control.Status) bool { return len(s.Routers[0].Addresses) == 2 })
+	status := m.master(func(s api.Status) bool { return len(s.Routers[0].Addresses) == 2 })
 	if a := status.Routers[0].Addresses[1]; !a.Extra || a.Address != "198.51.100.7/32" || a.Present == nil || !*a.Present {
 		t.Errorf("address %+v, want it present and marked as not advertised", a)
 	}
@@ -111,7 +111,7 @@ func TestAdvertisedAddressMovesWithItsAttributes(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
 	t.Cleanup(func() { _ = cmd.Process.Kill() })
-	status := m.master(func(s control.Status) bool {
+	status := m.master(func(s api.Status) bool {
 		a := s.Routers[0].Addresses
 		return len(a) == 2 && a[1].Present != nil && *a[1].Present
 	})

@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // The program is safe when haldir loads the configuration. Later its folder becomes writable for everyone.
@@ -34,7 +34,7 @@ func TestAProgramThatHasBecomeUnsafeIsNotRun(t *testing.T) {
 	m.ip("link", "set", "lan", "down")
 	want := folder + ": users other than root can modify it"
 	testenv.Await(m.t, "the status to report the unsafe program", func() bool {
-		s, err := control.NewClient(filepath.Join(m.runDir, control.SocketName)).Status(t.Context())
+		s, err := api.NewClient(filepath.Join(m.runDir, api.SocketName)).Status(t.Context())
 		if _, done := os.Stat(ran); done == nil {
 			t.Fatal("the program has run")
 		}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 )
 
 func newFailover(s *settings) *cobra.Command {
@@ -30,7 +30,7 @@ Exit status 0: the successor is master and this node has removed the addresses.
 1: not handed over; the message has the reason. 2: no such virtual router.`,
 		Example: "  haldir failover\n  haldir failover edge --json",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return s.printFailover(s.client().Failover(cmd.Context(), control.FailoverRequest{Routers: args}))
+			return s.printFailover(s.client().Failover(cmd.Context(), api.FailoverRequest{Routers: args}))
 		},
 	}, s.addSocket, s.addJSON)
 }
@@ -53,7 +53,7 @@ there was nothing to do; the message has the reason.`,
 }
 
 // printFailover prints the result of a request that moves virtual routers.
-func (s *settings) printFailover(result control.FailoverResult, err error) error {
+func (s *settings) printFailover(result api.FailoverResult, err error) error {
 	if err != nil {
 		return requestError(err)
 	}
@@ -78,10 +78,10 @@ Exit status 0: done and verified. 1: refused or incomplete; the message has the
 reason.`,
 		Example: "  haldir maintenance on --reason \"new kernel\" --for 2h\n  haldir maintenance off",
 	}
-	var request control.MaintenanceRequest
+	var request api.MaintenanceRequest
 	var lasts time.Duration
 	run := func(cmd *cobra.Command, args []string) error {
-		request.On, request.For, request.Node = cmd.Name() == "on", control.Of(lasts), strings.Join(args, "")
+		request.On, request.For, request.Node = cmd.Name() == "on", api.Of(lasts), strings.Join(args, "")
 		return s.maintenance(cmd.Context(), request)
 	}
 	on := &cobra.Command{Use: "on [NODE]", Short: "Hand over and leave the election", Example: `  haldir maintenance on --reason "new kernel"`, RunE: run}
@@ -93,7 +93,7 @@ reason.`,
 	return cmd
 }
 
-func (s *settings) maintenance(ctx context.Context, request control.MaintenanceRequest) error {
+func (s *settings) maintenance(ctx context.Context, request api.MaintenanceRequest) error {
 	result, err := s.client().Maintenance(ctx, request)
 	if err != nil {
 		return requestError(err)
@@ -105,7 +105,7 @@ func (s *settings) maintenance(ctx context.Context, request control.MaintenanceR
 	node := cmp.Or(request.Node, "this node")
 	switch {
 	case result.Later != "":
-		return fmt.Errorf("%s will follow when it can be reached: %s; %s replaces this order", node, result.Later, control.MaintenanceCommand(!request.On, node))
+		return fmt.Errorf("%s will follow when it can be reached: %s; %s replaces this order", node, result.Later, api.MaintenanceCommand(!request.On, node))
 	case result.Refused != "" && request.Node != "":
 		return fmt.Errorf("%s refuses: %s", node, strings.Replace(result.Refused, "this node", "it", 1))
 	case result.Refused != "":
@@ -113,7 +113,7 @@ func (s *settings) maintenance(ctx context.Context, request control.MaintenanceR
 	case !result.Done:
 		return errors.New("maintenance was switched, but some virtual routers have not followed yet: see haldir status")
 	case request.On:
-		until := control.MaintenanceCommand(false, request.Node)
+		until := api.MaintenanceCommand(false, request.Node)
 		if m := result.Maintenance; m != nil && !m.Until.IsZero() {
 			until = m.Until.Local().Format("15:04 on 2 January") + ", or " + until
 		}
@@ -128,7 +128,7 @@ func (s *settings) maintenance(ctx context.Context, request control.MaintenanceR
 
 // requestError ends a command whose request failed. The exit status is 2 if the request was invalid.
 func requestError(err error) error {
-	if errors.Is(err, control.ErrInvalid) {
+	if errors.Is(err, api.ErrInvalid) {
 		return usage(err)
 	}
 	return explainNotRunning(err)
@@ -136,14 +136,14 @@ func requestError(err error) error {
 
 // explainNotRunning adds a remedy to the error that no daemon is running. It returns other errors unchanged.
 func explainNotRunning(err error) error {
-	if !errors.Is(err, control.ErrNotRunning) {
+	if !errors.Is(err, api.ErrNotRunning) {
 		return err
 	}
 	return fmt.Errorf("%w (remedy: start haldir; if it does not start, haldir check says whether the configuration is valid)", err)
 }
 
 // handovers returns a line about each virtual router.
-func handovers(all []control.Handover) string {
+func handovers(all []api.Handover) string {
 	var b strings.Builder
 	for _, h := range all {
 		switch took := h.Took.Duration().Round(time.Millisecond); {
@@ -169,12 +169,12 @@ the previous values. It does not change services of other programs, nor the numb
 of open connections.`,
 		Example: "  haldir zero web\n  haldir zero --json",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return s.zero(cmd.Context(), control.ZeroRequest{Service: strings.Join(args, "")})
+			return s.zero(cmd.Context(), api.ZeroRequest{Service: strings.Join(args, "")})
 		},
 	}, s.addSocket, s.addJSON)
 }
 
-func (s *settings) zero(ctx context.Context, request control.ZeroRequest) error {
+func (s *settings) zero(ctx context.Context, request api.ZeroRequest) error {
 	result, err := s.client().Zero(ctx, request)
 	if err != nil {
 		return requestError(err)

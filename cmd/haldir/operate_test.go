@@ -7,36 +7,36 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 )
 
 // operated answers the requests of an operator and records the last one.
 type operated struct {
 	still
-	failover    control.FailoverResult
-	maintenance control.MaintenanceResult
+	failover    api.FailoverResult
+	maintenance api.MaintenanceResult
 	err         error
 	asked       *string
 }
 
-func (o operated) Failover(_ context.Context, r control.FailoverRequest) (control.FailoverResult, error) {
+func (o operated) Failover(_ context.Context, r api.FailoverRequest) (api.FailoverResult, error) {
 	*o.asked = fmt.Sprintf("%+v", r)
 	return o.failover, o.err
 }
 
-func (o operated) Failback(context.Context) (control.FailoverResult, error) {
+func (o operated) Failback(context.Context) (api.FailoverResult, error) {
 	*o.asked = "failback"
 	return o.failover, o.err
 }
 
-func (o operated) Maintenance(_ context.Context, r control.MaintenanceRequest) (control.MaintenanceResult, error) {
+func (o operated) Maintenance(_ context.Context, r api.MaintenanceRequest) (api.MaintenanceResult, error) {
 	*o.asked = fmt.Sprintf("%+v", r)
 	return o.maintenance, o.err
 }
 
 func TestOperatorCommands(t *testing.T) {
-	handover := control.Handover{Router: "edge", To: "192.0.2.2", Priority: 100, Age: control.Of(42 * time.Millisecond), Took: control.Of(710 * time.Millisecond)}
-	stays := control.Handover{Router: "edge", Problem: "no other director took over within 4s: this node stays master"}
+	handover := api.Handover{Router: "edge", To: "192.0.2.2", Priority: 100, Age: api.Of(42 * time.Millisecond), Took: api.Of(710 * time.Millisecond)}
+	stays := api.Handover{Router: "edge", Problem: "no other director took over within 4s: this node stays master"}
 	for _, test := range []struct {
 		name           string
 		args           string
@@ -45,28 +45,28 @@ func TestOperatorCommands(t *testing.T) {
 		stdout, stderr string
 		asked          string
 	}{
-		{"handed over", "failover", operated{failover: control.FailoverResult{Done: true, Handovers: []control.Handover{handover}}}, exitDone,
+		{"handed over", "failover", operated{failover: api.FailoverResult{Done: true, Handovers: []api.Handover{handover}}}, exitDone,
 			"edge: handed over to 192.0.2.2 (priority 100) in 710ms; its last advert is 42ms old, and this node has removed the addresses\n", "", "{Routers:[]}"},
-		{"not handed over", "failover edge", operated{failover: control.FailoverResult{Handovers: []control.Handover{stays}}}, exitProblem,
+		{"not handed over", "failover edge", operated{failover: api.FailoverResult{Handovers: []api.Handover{stays}}}, exitProblem,
 			"edge: no other director took over within 4s: this node stays master\n", "haldir: some virtual routers were not handed over\n", "{Routers:[edge]}"},
-		{"refused", "failover", operated{failover: control.FailoverResult{Refused: "nothing to hand over"}}, exitProblem, "", "haldir: nothing to hand over\n", "{Routers:[]}"},
-		{"brought back", "failback", operated{failover: control.FailoverResult{Done: true, Handovers: []control.Handover{{Router: "edge", Taken: true, Took: control.Of(400 * time.Millisecond)}}}}, exitDone, "edge: taken back in 400ms\n", "", "failback"},
-		{"no such router", "failover inner", operated{err: fmt.Errorf("%w: no inner", control.ErrInvalid)}, exitUsage, "", "haldir: invalid request: no inner\n", "{Routers:[inner]}"},
-		{"on", "maintenance on --reason disk", operated{maintenance: control.MaintenanceResult{Done: true, Handovers: []control.Handover{handover}}}, exitDone,
+		{"refused", "failover", operated{failover: api.FailoverResult{Refused: "nothing to hand over"}}, exitProblem, "", "haldir: nothing to hand over\n", "{Routers:[]}"},
+		{"brought back", "failback", operated{failover: api.FailoverResult{Done: true, Handovers: []api.Handover{{Router: "edge", Taken: true, Took: api.Of(400 * time.Millisecond)}}}}, exitDone, "edge: taken back in 400ms\n", "", "failback"},
+		{"no such router", "failover inner", operated{err: fmt.Errorf("%w: no inner", api.ErrInvalid)}, exitUsage, "", "haldir: invalid request: no inner\n", "{Routers:[inner]}"},
+		{"on", "maintenance on --reason disk", operated{maintenance: api.MaintenanceResult{Done: true, Handovers: []api.Handover{handover}}}, exitDone,
 			"and this node has removed the addresses\nin maintenance: this node will not become master until haldir maintenance off\n", "", "{On:true Reason:disk Force:false For:0 Node:}"},
-		{"on for a time", "maintenance on --for 2h", operated{maintenance: control.MaintenanceResult{Done: true}}, exitDone, "in maintenance", "", "{On:true Reason: Force:false For:7.2e+06 Node:}"},
-		{"another node", "maintenance on lvs2", operated{maintenance: control.MaintenanceResult{Done: true}}, exitDone, "in maintenance: lvs2 will not", "", "{On:true Reason: Force:false For:0 Node:lvs2}"},
-		{"another node for a time", "maintenance on lvs2 --for 2h", operated{maintenance: control.MaintenanceResult{Done: true, Maintenance: &control.Maintenance{Until: time.Date(2026, 1, 2, 3, 4, 5, 0, time.Local)}}}, exitDone,
+		{"on for a time", "maintenance on --for 2h", operated{maintenance: api.MaintenanceResult{Done: true}}, exitDone, "in maintenance", "", "{On:true Reason: Force:false For:7.2e+06 Node:}"},
+		{"another node", "maintenance on lvs2", operated{maintenance: api.MaintenanceResult{Done: true}}, exitDone, "in maintenance: lvs2 will not", "", "{On:true Reason: Force:false For:0 Node:lvs2}"},
+		{"another node for a time", "maintenance on lvs2 --for 2h", operated{maintenance: api.MaintenanceResult{Done: true, Maintenance: &api.Maintenance{Until: time.Date(2026, 1, 2, 3, 4, 5, 0, time.Local)}}}, exitDone,
 			"lvs2 will not become master until 03:04 on 2 January, or haldir maintenance off lvs2\n", "", "{On:true Reason: Force:false For:7.2e+06 Node:lvs2}"},
-		{"another node that is away", "maintenance off lvs2", operated{maintenance: control.MaintenanceResult{Later: "it is silent"}}, exitProblem,
+		{"another node that is away", "maintenance off lvs2", operated{maintenance: api.MaintenanceResult{Later: "it is silent"}}, exitProblem,
 			"", "haldir: lvs2 will follow when it can be reached: it is silent; haldir maintenance on lvs2 replaces this order\n", "{On:false Reason: Force:false For:0 Node:lvs2}"},
-		{"another node refuses", "maintenance on lvs2", operated{maintenance: control.MaintenanceResult{Refused: "this node is still needed"}}, exitProblem,
+		{"another node refuses", "maintenance on lvs2", operated{maintenance: api.MaintenanceResult{Refused: "this node is still needed"}}, exitProblem,
 			"", "haldir: lvs2 refuses: it is still needed\n", "{On:true Reason: Force:false For:0 Node:lvs2}"},
-		{"still needed", "maintenance on", operated{maintenance: control.MaintenanceResult{Refused: "this node is still needed", Handovers: []control.Handover{stays}}}, exitProblem,
+		{"still needed", "maintenance on", operated{maintenance: api.MaintenanceResult{Refused: "this node is still needed", Handovers: []api.Handover{stays}}}, exitProblem,
 			"edge: no other", "haldir: not in maintenance: this node is still needed (--force ignores that, and stops the service)\n", "{On:true Reason: Force:false For:0 Node:}"},
-		{"by force", "maintenance on --force", operated{maintenance: control.MaintenanceResult{Done: true}}, exitDone, "in maintenance", "", "{On:true Reason: Force:true For:0 Node:}"},
-		{"off", "maintenance off", operated{maintenance: control.MaintenanceResult{Done: true}}, exitDone, "maintenance ended: this node takes part in elections again\n", "", "{On:false Reason: Force:false For:0 Node:}"},
-		{"off, without one", "maintenance off", operated{maintenance: control.MaintenanceResult{Done: true, WasOff: true}}, exitDone, "this node was not in maintenance\n", "", "{On:false Reason: Force:false For:0 Node:}"},
+		{"by force", "maintenance on --force", operated{maintenance: api.MaintenanceResult{Done: true}}, exitDone, "in maintenance", "", "{On:true Reason: Force:true For:0 Node:}"},
+		{"off", "maintenance off", operated{maintenance: api.MaintenanceResult{Done: true}}, exitDone, "maintenance ended: this node takes part in elections again\n", "", "{On:false Reason: Force:false For:0 Node:}"},
+		{"off, without one", "maintenance off", operated{maintenance: api.MaintenanceResult{Done: true, WasOff: true}}, exitDone, "this node was not in maintenance\n", "", "{On:false Reason: Force:false For:0 Node:}"},
 		{"off, not followed", "maintenance off", operated{}, exitProblem, "", "haldir: maintenance was switched, but", "{On:false Reason: Force:false For:0 Node:}"},
 	} {
 		t.Run(test.name, func(t *testing.T) {

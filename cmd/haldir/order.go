@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/lists"
-	"github.com/haldir-lb/haldir/internal/wake"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
 // drainPoll is how often haldir drain reads the connections that are left.
@@ -25,7 +25,7 @@ func newOrders(s *settings) []*cobra.Command {
 		cmd := &cobra.Command{
 			Use: action + " SERVICE REAL", Short: short, Long: long, Example: "  haldir " + action + " web 192.0.2.11",
 		}
-		return s.newOrder(cmd, func(ctx context.Context, order control.Order, _ []string) error { return s.order(ctx, order) })
+		return s.newOrder(cmd, func(ctx context.Context, order api.Order, _ []string) error { return s.order(ctx, order) })
 	}
 	return []*cobra.Command{
 		newDrain(s),
@@ -40,8 +40,8 @@ use `+"`haldir drain`"+`. The server stays disabled across restarts and reloads,
 
 // newOrder completes a command whose name is the action of an order, and whose first arguments are SERVICE and REAL.
 // The callback send gets the remaining arguments.
-func (s *settings) newOrder(cmd *cobra.Command, send func(context.Context, control.Order, []string) error) *cobra.Command {
-	order := control.Order{Action: cmd.Name()}
+func (s *settings) newOrder(cmd *cobra.Command, send func(context.Context, api.Order, []string) error) *cobra.Command {
+	order := api.Order{Action: cmd.Name()}
 	cmd.Flags().StringVar(&order.Reason, "reason", "", "reason to show in haldir status")
 	cmd.Flags().BoolVar(&order.Here, "here", false, "limit the order to this node, even if the pair has a key")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -60,7 +60,7 @@ override lasts across restarts and reloads. To return to the configured weight, 
 the word "configured" instead of a number.`,
 		Example: "  haldir weight web 192.0.2.11 5 --reason 'one disk less'\n  haldir weight web 192.0.2.11 configured",
 	}
-	return s.newOrder(cmd, func(ctx context.Context, order control.Order, args []string) error {
+	return s.newOrder(cmd, func(ctx context.Context, order api.Order, args []string) error {
 		if weight, err := strconv.ParseUint(args[0], 10, 16); err == nil {
 			order.Weight = uint32(weight)
 		} else if args[0] == "configured" {
@@ -73,7 +73,7 @@ the word "configured" instead of a number.`,
 }
 
 // order sends an order and prints the state of the server.
-func (s *settings) order(ctx context.Context, order control.Order) error {
+func (s *settings) order(ctx context.Context, order api.Order) error {
 	server, err := s.client().Order(ctx, order)
 	if err != nil {
 		return err
@@ -82,8 +82,8 @@ func (s *settings) order(ctx context.Context, order control.Order) error {
 }
 
 // describeServer returns the overrides of a server and its state in the kernel.
-func describeServer(server control.Server) string {
-	parts := lists.Map(server.Overrides, control.Override.String)
+func describeServer(server api.Server) string {
+	parts := slicesx.Map(server.Overrides, api.Override.String)
 	text := fmt.Sprintf("%s %s: %s", server.Service, server.Real, cmp.Or(listed(parts...), "as configured"))
 	if !server.Changed {
 		text += ", unchanged"
@@ -100,13 +100,13 @@ func describeServer(server control.Server) string {
 }
 
 // describeOthers lists the other directors to which the order also applies.
-func describeOthers(all []control.Partnership) string {
+func describeOthers(all []api.Partnership) string {
 	return listOthers(all, "also on", "will follow when it can be reached")
 }
 
 // listOthers returns a clause about each of the other directors. It uses the text in done for a director that has
 // followed, and the text in later for one that has not.
-func listOthers(all []control.Partnership, done, later string) (text string) {
+func listOthers(all []api.Partnership, done, later string) (text string) {
 	for _, o := range all {
 		if o.Problem == "" {
 			text += fmt.Sprintf("; %s %s", done, o.Node)
@@ -136,9 +136,9 @@ were cut at the deadline, or another user ended the drain.`,
 	}
 	cmd.Flags().DurationVar(&timeout, "timeout", 0, "cut the remaining connections after this time (default: the drain time of the service; negative: never)")
 	cmd.Flags().BoolVar(&noWait, "no-wait", false, "start the drain and return")
-	return s.newOrder(cmd, func(ctx context.Context, order control.Order, _ []string) error {
-		if order.Timeout = control.Of(timeout); timeout == 0 && cmd.Flags().Changed("timeout") {
-			order.Timeout = control.Of(time.Microsecond) // zero would mean the drain time of the service
+	return s.newOrder(cmd, func(ctx context.Context, order api.Order, _ []string) error {
+		if order.Timeout = api.Of(timeout); timeout == 0 && cmd.Flags().Changed("timeout") {
+			order.Timeout = api.Of(time.Microsecond) // zero would mean the drain time of the service
 		}
 		if noWait {
 			return s.order(ctx, order)
@@ -148,7 +148,7 @@ were cut at the deadline, or another user ended the drain.`,
 }
 
 // drain starts a drain and shows its progress until it ends.
-func (s *settings) drain(ctx context.Context, order control.Order) error {
+func (s *settings) drain(ctx context.Context, order api.Order) error {
 	ctx, stop := interruptible(ctx)
 	defer stop()
 	server, err := s.client().Order(ctx, order)
@@ -169,7 +169,7 @@ func (s *settings) drain(ctx context.Context, order control.Order) error {
 		}
 		most = max(most, server.Active+server.Inactive)
 		showProgress(s.stderr, describeDrain(server, *d, most))
-		if wake.After(ctx, drainPoll) != nil {
+		if syncx.Sleep(ctx, drainPoll) != nil {
 			return fmt.Errorf("interrupted; %s %s is still draining (haldir undrain stops that)", server.Service, server.Real)
 		}
 		if next, err := s.client().Server(ctx, order.Service, order.Real); err == nil {
@@ -181,7 +181,7 @@ func (s *settings) drain(ctx context.Context, order control.Order) error {
 }
 
 // drained prints the result of a drain.
-func (s *settings) drained(server control.Server, d control.Override) error {
+func (s *settings) drained(server api.Server, d api.Override) error {
 	how := "gets no new connections; this node does not have the address, so there are none to wait for"
 	switch took := short(d.Ended.Sub(d.At)); {
 	case d.Left > 0:
@@ -193,7 +193,7 @@ func (s *settings) drained(server control.Server, d control.Override) error {
 }
 
 // describeDrain returns the progress line of a drain. The parameter most is the largest number of connections so far.
-func describeDrain(server control.Server, d control.Override, most uint32) string {
+func describeDrain(server api.Server, d api.Override, most uint32) string {
 	const width = 20
 	now := server.Active + server.Inactive
 	done := width
@@ -213,9 +213,9 @@ func showProgress(w io.Writer, text string) {
 }
 
 // renderOverride returns an override with its author, age and reason.
-func renderOverride(o control.Override, now time.Time) string {
+func renderOverride(o api.Override, now time.Time) string {
 	text := fmt.Sprintf("%s by %s %s ago", o, o.By, age(o.At, now))
-	if o.What == control.OverrideDrain && o.Ended.IsZero() {
+	if o.What == api.OverrideDrain && o.Ended.IsZero() {
 		text += ifSet(", at most %s longer", elapsed(now, o.Until))
 	}
 	if o.Left > 0 {
@@ -224,7 +224,7 @@ func renderOverride(o control.Override, now time.Time) string {
 	return text + inParentheses(o.Reason)
 }
 
-func renderLeaving(b *strings.Builder, leaving []control.LeavingStatus, now time.Time, p paint) {
+func renderLeaving(b *strings.Builder, leaving []api.LeavingStatus, now time.Time, p paint) {
 	for _, l := range leaving {
 		fmt.Fprintf(b, "  %-21s %s active %-6d inactive %-6d %s\n", l.Address, p.middle(fmt.Sprintf("%-9s", "leaving")), l.Active, l.Inactive,
 			p.faint(fmt.Sprintf("for %s, cut in %s", age(l.Since, now), short(l.Until.Sub(now)))))

@@ -11,43 +11,43 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 )
 
 // scripted returns its servers one after another: the first for an order, the next ones for queries.
 type scripted struct {
 	still
-	servers []control.Server
-	orders  *[]control.Order
+	servers []api.Server
+	orders  *[]api.Order
 	refuse  error
 	asked   *int
 }
 
-func (s scripted) Order(_ context.Context, order control.Order) (control.Server, error) {
+func (s scripted) Order(_ context.Context, order api.Order) (api.Server, error) {
 	*s.orders = append(*s.orders, order)
 	if s.refuse != nil {
-		return control.Server{}, s.refuse
+		return api.Server{}, s.refuse
 	}
 	return s.servers[0], nil
 }
 
-func (s scripted) Server(context.Context, string, string) (control.Server, error) {
+func (s scripted) Server(context.Context, string, string) (api.Server, error) {
 	*s.asked = min(*s.asked+1, len(s.servers)-1)
 	return s.servers[*s.asked], nil
 }
 
 // ordering runs a command against a daemon that answers with the given servers.
-func ordering(t *testing.T, refuse error, servers []control.Server, args ...string) (status int, stdout, stderr string, orders []control.Order) {
+func ordering(t *testing.T, refuse error, servers []api.Server, args ...string) (status int, stdout, stderr string, orders []api.Order) {
 	t.Helper()
 	dir := t.TempDir()
-	listener, err := control.Listen(filepath.Join(dir, control.SocketName))
+	listener, err := api.Listen(filepath.Join(dir, api.SocketName))
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error)
 	backend := scripted{servers: servers, orders: &orders, refuse: refuse, asked: new(int)}
-	go func() { ended <- control.Serve(ctx, listener, backend, slog.New(slog.DiscardHandler)) }()
+	go func() { ended <- api.Serve(ctx, listener, backend, slog.New(slog.DiscardHandler)) }()
 	var out, errs bytes.Buffer
 	status = run(append([]string{args[0], "--run-dir", dir}, args[1:]...), &out, &errs)
 	stop()
@@ -57,8 +57,8 @@ func ordering(t *testing.T, refuse error, servers []control.Server, args ...stri
 	return status, out.String(), errs.String(), orders
 }
 
-func realServer(weight, active uint32, list ...control.Override) control.Server {
-	return control.Server{
+func realServer(weight, active uint32, list ...api.Override) api.Server {
+	return api.Server{
 		Service: "web", Real: "192.0.2.11", Overrides: list, Changed: true, Master: true, Loaded: 1, Listeners: 1,
 		Weight: weight, Active: active, At: time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC),
 	}
@@ -66,19 +66,19 @@ func realServer(weight, active uint32, list ...control.Override) control.Server 
 
 func TestOrderCommands(t *testing.T) {
 	answer := realServer(1, 2)
-	for line, want := range map[string]control.Order{
+	for line, want := range map[string]api.Order{
 		"undrain web 192.0.2.11":                      {Action: "undrain"},
 		"undrain web 192.0.2.11 --here":               {Action: "undrain", Here: true},
 		"disable web 192.0.2.11 --reason disk":        {Action: "disable", Reason: "disk"},
 		"enable web 192.0.2.11":                       {Action: "enable"},
 		"weight web 192.0.2.11 65535":                 {Action: "weight", Weight: 65535},
 		"weight web 192.0.2.11 configured":            {Action: "configured"},
-		"drain web 192.0.2.11 --no-wait --timeout 1h": {Action: "drain", Timeout: control.Of(time.Hour)},
-		"drain web 192.0.2.11 --no-wait --timeout 0":  {Action: "drain", Timeout: control.Of(time.Microsecond)}, // 0 means the drain time of the service
+		"drain web 192.0.2.11 --no-wait --timeout 1h": {Action: "drain", Timeout: api.Of(time.Hour)},
+		"drain web 192.0.2.11 --no-wait --timeout 0":  {Action: "drain", Timeout: api.Of(time.Microsecond)}, // 0 means the drain time of the service
 	} {
 		want.Service, want.Real = "web", "192.0.2.11"
-		status, stdout, stderr, orders := ordering(t, nil, []control.Server{answer}, strings.Fields(line)...)
-		if status != exitDone || !slices.Equal(orders, []control.Order{want}) {
+		status, stdout, stderr, orders := ordering(t, nil, []api.Server{answer}, strings.Fields(line)...)
+		if status != exitDone || !slices.Equal(orders, []api.Order{want}) {
 			t.Errorf("%s: status %d, orders %+v, want %+v; %s", line, status, orders, want, stderr)
 		}
 		if said := "web 192.0.2.11: as configured; in the kernel with weight 1, 2 active and 0 inactive connections\n"; stdout != said {
@@ -108,21 +108,21 @@ func TestInvalidOrderCommands(t *testing.T) {
 
 func TestDrainCommandWaits(t *testing.T) {
 	began := time.Date(2030, 1, 2, 11, 59, 0, 0, time.UTC)
-	going := control.Override{What: "drain", By: "alice", At: began, Until: began.Add(5 * time.Minute)}
+	going := api.Override{What: "drain", By: "alice", At: began, Until: began.Add(5 * time.Minute)}
 	over, late := going, going
 	over.Ended = began.Add(90 * time.Second)
 	late.Ended, late.Left = began.Add(5*time.Minute), 3
 	elsewhere := realServer(0, 0, going)
 	elsewhere.Master = false
 	for name, test := range map[string]struct {
-		servers []control.Server
+		servers []api.Server
 		status  int
 		says    string
 	}{
-		"ends":             {[]control.Server{realServer(0, 9, going), realServer(0, 1, going), realServer(0, 0, over)}, exitDone, "web 192.0.2.11: removed after 1m30s; no connection was cut\n"},
-		"deadline":         {[]control.Server{realServer(0, 9, going), realServer(0, 0, late)}, exitProblem, "web 192.0.2.11: removed after 5m; 3 connections cut\n"},
-		"not the master":   {[]control.Server{elsewhere}, exitDone, "web 192.0.2.11: gets no new connections; this node does not have the address, so there are none to wait for\n"},
-		"undrained by one": {[]control.Server{realServer(0, 9, going), realServer(1, 9)}, exitProblem, "haldir: another user ended the drain of web 192.0.2.11\n"},
+		"ends":             {[]api.Server{realServer(0, 9, going), realServer(0, 1, going), realServer(0, 0, over)}, exitDone, "web 192.0.2.11: removed after 1m30s; no connection was cut\n"},
+		"deadline":         {[]api.Server{realServer(0, 9, going), realServer(0, 0, late)}, exitProblem, "web 192.0.2.11: removed after 5m; 3 connections cut\n"},
+		"not the master":   {[]api.Server{elsewhere}, exitDone, "web 192.0.2.11: gets no new connections; this node does not have the address, so there are none to wait for\n"},
+		"undrained by one": {[]api.Server{realServer(0, 9, going), realServer(1, 9)}, exitProblem, "haldir: another user ended the drain of web 192.0.2.11\n"},
 	} {
 		status, stdout, stderr, _ := ordering(t, nil, test.servers, "drain", "web", "192.0.2.11")
 		if status != test.status || stdout+stderr != test.says {
@@ -132,9 +132,9 @@ func TestDrainCommandWaits(t *testing.T) {
 }
 
 func TestDescribeDrain(t *testing.T) {
-	d := control.Override{What: "drain", Until: time.Date(2030, 1, 2, 12, 2, 10, 0, time.UTC)}
+	d := api.Override{What: "drain", Until: time.Date(2030, 1, 2, 12, 2, 10, 0, time.UTC)}
 	for want, test := range map[string]struct {
-		server control.Server
+		server api.Server
 		most   uint32
 	}{
 		"draining web 192.0.2.11 [                    ] 8 active, 0 inactive, 2m10s left": {realServer(0, 8, d), 8},

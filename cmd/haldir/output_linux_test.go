@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // console opens a pseudo-terminal. screen receives everything that is written to tty.
@@ -73,7 +73,7 @@ func TestColoursNeedATerminal(t *testing.T) {
 
 func TestCommandsHonourNoColor(t *testing.T) {
 	good := write(t, router+service)
-	dir := serve(t, everything(), control.ReloadResult{Applied: true})
+	dir := serve(t, everything(), api.ReloadResult{Applied: true})
 	for _, args := range [][]string{
 		{"status", "--run-dir", dir},
 		{"reload", "--run-dir", dir},

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/secret"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
 // A shell creates the file with the usual mode.
@@ -36,7 +36,7 @@ func TestNewPairKeyCanBeUsedAtOnce(t *testing.T) {
 
 func TestOrderNamesOtherDirectors(t *testing.T) {
 	server := realServer(0, 0)
-	server.Others = []control.Partnership{{Node: "lvs2"}, {Node: "lvs3", Problem: "it is silent"}}
+	server.Others = []api.Partnership{{Node: "lvs2"}, {Node: "lvs3", Problem: "it is silent"}}
 	if got, want := describeServer(server), "; also on lvs2; lvs3 will follow when it can be reached: it is silent"; !strings.HasSuffix(got, want) {
 		t.Errorf("%q, want it to end with %q", got, want)
 	}
@@ -44,9 +44,9 @@ func TestOrderNamesOtherDirectors(t *testing.T) {
 
 // The output has the nodes in the order in which they apply the change.
 func TestReloadOfThePairIsDescribed(t *testing.T) {
-	change := control.ReloadResult{Changes: []string{"a weight"}}
+	change := api.ReloadResult{Changes: []string{"a weight"}}
 	until := time.Date(2026, 1, 2, 3, 4, 5, 0, time.Local)
-	result := control.ReloadResult{Applied: true, Until: &until, Nodes: []control.NodeReload{{Node: "lvs2", ReloadResult: change}, {Node: "lvs1"}, {Node: "lvs3", Later: "it is silent"}}}
+	result := api.ReloadResult{Applied: true, Until: &until, Nodes: []api.NodeReload{{Node: "lvs2", ReloadResult: change}, {Node: "lvs1"}, {Node: "lvs3", Later: "it is silent"}}}
 	const want = `on lvs2:
 a weight
 on lvs1:
@@ -54,7 +54,7 @@ no difference
 lvs3 will follow once the change is confirmed and it can be reached: it is silent
 will be undone at 03:04:05 unless you run haldir confirm
 `
-	if got := describeReload(control.ReconfigureRequest{Pair: true}, result); got != want {
+	if got := describeReload(api.ReconfigureRequest{Pair: true}, result); got != want {
 		t.Errorf("%s\nwant:\n%s", got, want)
 	}
 }
@@ -62,8 +62,8 @@ will be undone at 03:04:05 unless you run haldir confirm
 // confirming is a daemon whose other node has a full disk.
 type confirming struct{ still }
 
-func (confirming) Confirm(context.Context) (control.ConfirmResult, error) {
-	return control.ConfirmResult{Others: []control.Partnership{{Node: "lvs2"}}, Unstored: []control.Unstored{{Node: "lvs2", Problem: "a restart returns"}}}, nil
+func (confirming) Confirm(context.Context) (api.ConfirmResult, error) {
+	return api.ConfirmResult{Others: []api.Partnership{{Node: "lvs2"}}, Unstored: []api.Unstored{{Node: "lvs2", Problem: "a restart returns"}}}, nil
 }
 
 func TestConfirmReportsANodeThatCannotStoreTheChange(t *testing.T) {
@@ -76,13 +76,13 @@ func TestConfirmReportsANodeThatCannotStoreTheChange(t *testing.T) {
 
 func TestRollbackNamesTheNodes(t *testing.T) {
 	here := []string{"a weight"}
-	for want, result := range map[string]control.ReloadResult{
+	for want, result := range map[string]api.ReloadResult{
 		"a weight\nrolled back only on this node\n":                                                         {Changes: here},
-		"a weight\nrolled back on this node; also on lvs2\n":                                                {Changes: here, Others: []control.Partnership{{Node: "lvs2"}}},
-		"a weight\nrolled back on this node; lvs2 follows when its time to confirm is over: it is silent\n": {Changes: here, Others: []control.Partnership{{Node: "lvs2", Problem: "it is silent"}}},
-		"nothing to undo on this node; rolled back on lvs2\n":                                               {Others: []control.Partnership{{Node: "lvs2"}}},
+		"a weight\nrolled back on this node; also on lvs2\n":                                                {Changes: here, Others: []api.Partnership{{Node: "lvs2"}}},
+		"a weight\nrolled back on this node; lvs2 follows when its time to confirm is over: it is silent\n": {Changes: here, Others: []api.Partnership{{Node: "lvs2", Problem: "it is silent"}}},
+		"nothing to undo on this node; rolled back on lvs2\n":                                               {Others: []api.Partnership{{Node: "lvs2"}}},
 	} {
-		if got := describeReload(control.ReconfigureRequest{Previous: true}, result); got != want {
+		if got := describeReload(api.ReconfigureRequest{Previous: true}, result); got != want {
 			t.Errorf("%+v: %q, want %q", result, got, want)
 		}
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/lists"
-	"github.com/haldir-lb/haldir/internal/process"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/realserver"
 )
 
@@ -74,8 +74,8 @@ func realserverCluster(cfg *config.Config) realserver.Cluster {
 		service := service.At(listen)
 		out := realserver.Service{Name: service.Name, Protocol: service.Protocol, Forward: service.Forward, Listen: listen,
 			Redirect: service.Redirect, Tunnel: realserver.Tunnel(service.Attributes.Tunnel)}
-		out.VIPs = lists.Filter(service.Addresses(), func(vip netip.Addr) bool { return vip.Is4() == listen.Addr().Is4() })
-		out.Real = lists.Map(service.Real, func(r config.Real) netip.AddrPort { return netip.AddrPortFrom(r.Address, r.Port) })
+		out.VIPs = slicesx.Filter(service.Addresses(), func(vip netip.Addr) bool { return vip.Is4() == listen.Addr().Is4() })
+		out.Real = slicesx.Map(service.Real, func(r config.Real) netip.AddrPort { return netip.AddrPortFrom(r.Address, r.Port) })
 		cluster.Services = append(cluster.Services, out)
 	}
 	return cluster
@@ -130,8 +130,8 @@ func (s *settings) ownRealserver() (unlock func(), err error) {
 	if err := os.MkdirAll(s.runDir, 0o755); err != nil {
 		return nil, fmt.Errorf("creating the run directory: %w", err)
 	}
-	lock, err := process.LockAs(s.runDir, realserverLock)
-	if errors.Is(err, process.ErrLocked) {
+	lock, err := supervisor.LockAs(s.runDir, realserverLock)
+	if errors.Is(err, supervisor.ErrLocked) {
 		return nil, usage(errors.New("haldir realserver run, or another command, is managing this host " +
 			"(remedy: systemctl reload or stop haldir-realserver)"))
 	}

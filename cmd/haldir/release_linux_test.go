@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // TestPairWithLastRelease runs this version and the last release as a pair, hands over in both directions, and

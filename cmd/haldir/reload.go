@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/control"
 )
 
 func newReload(s *settings) *cobra.Command {
@@ -44,15 +44,15 @@ not match yet, or /run is full: then an earlier configuration returns if the dir
 process crashes. 2: refused, nothing was changed.`,
 		Example: "  haldir reload --dry-run\n  haldir reload\n  haldir reload --confirm 2m",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if cmd.Flags().Changed("confirm") && (confirm < control.MinConfirm || confirm > control.MaxConfirm) {
-				return usagef("--confirm %v: must be between %v and %v", confirm, control.MinConfirm, control.MaxConfirm)
+			if cmd.Flags().Changed("confirm") && (confirm < api.MinConfirm || confirm > api.MaxConfirm) {
+				return usagef("--confirm %v: must be between %v and %v", confirm, api.MinConfirm, api.MaxConfirm)
 			}
 			if file = cmp.Or(file, strings.Join(args, "")); file != "" {
 				if err := s.runsWith(cmd.Context(), file); err != nil {
 					return err
 				}
 			}
-			return s.reload(cmd.Context(), control.ReconfigureRequest{DryRun: dryRun, Confirm: control.Of(confirm), Pair: pair})
+			return s.reload(cmd.Context(), api.ReconfigureRequest{DryRun: dryRun, Confirm: api.Of(confirm), Pair: pair})
 		},
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show what would change, without changing anything")
@@ -76,7 +76,7 @@ func (s *settings) runsWith(ctx context.Context, file string) error {
 }
 
 func newRollback(s *settings) *cobra.Command {
-	request := control.ReconfigureRequest{Previous: true}
+	request := api.ReconfigureRequest{Previous: true}
 	cmd := &cobra.Command{
 		Use:   "rollback",
 		Short: "Restore the previous configuration",
@@ -129,18 +129,18 @@ configuration. 2: no change is waiting to be confirmed.`,
 // addSocket adds the flags that locate the daemon.
 func (s *settings) addSocket(cmd *cobra.Command) {
 	s.addRunDir(cmd)
-	cmd.Flags().StringVar(&s.socket, "socket", "", "API socket (default: "+control.SocketName+" in the run directory)")
+	cmd.Flags().StringVar(&s.socket, "socket", "", "API socket (default: "+api.SocketName+" in the run directory)")
 }
 
-func (s *settings) client() *control.Client { return control.NewClientIn(s.runDir, s.socketPath()) }
+func (s *settings) client() *api.Client { return api.NewClientIn(s.runDir, s.socketPath()) }
 
 func (s *settings) socketPath() string {
-	return cmp.Or(s.socket, filepath.Join(s.runDir, control.SocketName))
+	return cmp.Or(s.socket, filepath.Join(s.runDir, api.SocketName))
 }
 
-func (s *settings) reload(ctx context.Context, request control.ReconfigureRequest) error {
+func (s *settings) reload(ctx context.Context, request api.ReconfigureRequest) error {
 	var result struct {
-		control.ReloadResult
+		api.ReloadResult
 		// Trackers describes new trackers that fail on this host now.
 		Trackers []string `json:"trackers,omitempty"`
 		// Warnings lists the warnings about the file, as in haldir check.
@@ -150,7 +150,7 @@ func (s *settings) reload(ctx context.Context, request control.ReconfigureReques
 	if !request.Previous {
 		result.Trackers, result.Warnings = s.tryNewTrackers(ctx)
 	}
-	if request == (control.ReconfigureRequest{}) {
+	if request == (api.ReconfigureRequest{}) {
 		result.ReloadResult, err = s.client().Reload(ctx) // older daemons know only this request
 	} else {
 		result.ReloadResult, err = s.client().Reconfigure(ctx, request)
@@ -184,7 +184,7 @@ func (s *settings) reload(ctx context.Context, request control.ReconfigureReques
 
 // listChanges returns a line for each change of a configuration, and for each effect on
 // clients.
-func listChanges(result control.ReloadResult) string {
+func listChanges(result api.ReloadResult) string {
 	var b strings.Builder
 	printLines(&b, "", result.Changes...)
 	printLines(&b, "clients: ", result.Losses...)
@@ -192,7 +192,7 @@ func listChanges(result control.ReloadResult) string {
 }
 
 // describeReload describes what a reload did, or would do.
-func describeReload(request control.ReconfigureRequest, result control.ReloadResult) string {
+func describeReload(request api.ReconfigureRequest, result api.ReloadResult) string {
 	var b strings.Builder
 	for _, n := range result.Nodes { // in the order of the changes
 		result.Changes = append(result.Changes, n.Changes...)
@@ -223,7 +223,7 @@ func describeReload(request control.ReconfigureRequest, result control.ReloadRes
 }
 
 // describeRollback names the nodes that have returned to their previous configuration.
-func describeRollback(result control.ReloadResult) string {
+func describeRollback(result api.ReloadResult) string {
 	text, also := "rolled back on this node", "also on"
 	switch {
 	case len(result.Others) == 0:

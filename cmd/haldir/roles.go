@@ -13,27 +13,27 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 	"github.com/spf13/cobra"
 
-	"github.com/haldir-lb/haldir/internal/apply"
-	"github.com/haldir-lb/haldir/internal/checker"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/director"
-	"github.com/haldir-lb/haldir/internal/firewall"
-	"github.com/haldir-lb/haldir/internal/nft"
-	"github.com/haldir-lb/haldir/internal/notify"
+	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/daemon/checker"
+	"github.com/haldir-lb/haldir/internal/daemon/director"
+	"github.com/haldir-lb/haldir/internal/daemon/notify"
+	"github.com/haldir-lb/haldir/internal/daemon/speaker"
+	"github.com/haldir-lb/haldir/internal/linux/firewall"
+	"github.com/haldir-lb/haldir/internal/linux/nft"
+	"github.com/haldir-lb/haldir/internal/linux/systemd"
 	"github.com/haldir-lb/haldir/internal/peer"
-	"github.com/haldir-lb/haldir/internal/process"
-	"github.com/haldir-lb/haldir/internal/script"
-	"github.com/haldir-lb/haldir/internal/secret"
-	"github.com/haldir-lb/haldir/internal/speaker"
-	"github.com/haldir-lb/haldir/internal/units"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/script"
+	"github.com/haldir-lb/haldir/internal/util/secret"
 	"github.com/haldir-lb/haldir/vrrp/vrrpsock"
 )
 
 // internalCommand returns the hidden command that runs a process of a role.
-func internalCommand(role process.Role) string { return "internal-" + string(role) }
+func internalCommand(role supervisor.Role) string { return "internal-" + string(role) }
 
-func newRole(role process.Role, run func(context.Context, *process.Inherited) error, s *settings) *cobra.Command {
+func newRole(role supervisor.Role, run func(context.Context, *supervisor.Inherited) error, s *settings) *cobra.Command {
 	return &cobra.Command{
 		Use:    internalCommand(role),
 		Short:  "The " + string(role) + " process, started by haldir run",
@@ -41,7 +41,7 @@ func newRole(role process.Role, run func(context.Context, *process.Inherited) er
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM)
 			defer stop()
-			inherited, err := process.Inherit(role, newLogger(s.stderr, string(role)))
+			inherited, err := supervisor.Inherit(role, newLogger(s.stderr, string(role)))
 			if err != nil {
 				return err
 			}
@@ -53,28 +53,28 @@ func newRole(role process.Role, run func(context.Context, *process.Inherited) er
 
 func newSpeaker(s *settings) *cobra.Command {
 	var booted bool
-	cmd := newRole(process.Speaker, func(ctx context.Context, in *process.Inherited) error {
-		return speaker.Run(ctx, in.Links[process.Director], vrrpsock.Network{Deposit: in.Deposit}, booted, in.Orphaned, in.Pulse, newLogger(s.stderr, "speaker"))
+	cmd := newRole(supervisor.Speaker, func(ctx context.Context, in *supervisor.Inherited) error {
+		return speaker.Run(ctx, in.Links[supervisor.Director], vrrpsock.Network{Deposit: in.Deposit}, booted, in.Orphaned, in.Pulse, newLogger(s.stderr, "speaker"))
 	}, s)
 	cmd.Flags().BoolVar(&booted, "booted", false, "the host has just booted")
 	return cmd
 }
 
 func newChecker(s *settings) *cobra.Command {
-	return newRole(process.Checker, func(ctx context.Context, in *process.Inherited) error {
+	return newRole(supervisor.Checker, func(ctx context.Context, in *supervisor.Inherited) error {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		go func() {
 			<-in.Orphaned
 			cancel()
 		}()
-		return checker.Run(ctx, in.Links[process.Director], in.Pulse, newLogger(s.stderr, "checker"))
+		return checker.Run(ctx, in.Links[supervisor.Director], in.Pulse, newLogger(s.stderr, "checker"))
 	}, s)
 }
 
 func newDirector(s *settings) *cobra.Command {
 	var next string
-	cmd := newRole(process.Director, func(ctx context.Context, in *process.Inherited) error {
+	cmd := newRole(supervisor.Director, func(ctx context.Context, in *supervisor.Inherited) error {
 		log := newLogger(s.stderr, "director")
 		reload := make(chan os.Signal, 1)
 		signal.Notify(reload, syscall.SIGHUP)
@@ -85,14 +85,14 @@ func newDirector(s *settings) *cobra.Command {
 			Path: s.config,
 			Load: func(before *config.Config, files []config.Text) (*config.Config, error) {
 				c, err := s.loadForDirector(before, files, log)
-				if before != nil || process.Restarted() {
+				if before != nil || supervisor.Restarted() {
 					return c, err
 				}
 				if err == nil {
 					err = s.examine(ctx, c)
 				}
 				if err != nil {
-					return nil, &statusError{process.Refused, prefixed(err)}
+					return nil, &statusError{supervisor.Refused, prefixed(err)}
 				}
 				return c, nil
 			},
@@ -102,13 +102,13 @@ func newDirector(s *settings) *cobra.Command {
 				options.Known = known
 				return config.LoadTexts(texts, options)
 			},
-			Restarted:       process.Restarted(),
+			Restarted:       supervisor.Restarted(),
 			RunDir:          s.runDir,
 			StateDir:        s.stateDir,
 			UnitDir:         unitDir(),
-			Supervisor:      in.Links[process.Supervisor],
-			Speaker:         in.Links[process.Speaker],
-			Checker:         in.Links[process.Checker],
+			Supervisor:      in.Links[supervisor.Supervisor],
+			Speaker:         in.Links[supervisor.Speaker],
+			Checker:         in.Links[supervisor.Checker],
 			Pulse:           in.Pulse,
 			Memory:          in.Memory,
 			Host:            host,
@@ -122,7 +122,7 @@ func newDirector(s *settings) *cobra.Command {
 			Keys:            func() ([]secret.Key, error) { return secret.ReadKeys(s.configFolder()) },
 			AdvertKeys:      s.readAdvertKeys,
 			KeyIsCredential: secret.KeyIsCredential(),
-			Listen:          control.Listen,
+			Listen:          api.Listen,
 			Ready:           func() { tellSystemd(log, daemon.SdNotifyReady) },
 			Reloading:       func() { tellSystemd(log, daemon.SdNotifyReloading) },
 			Release:         release(),
@@ -165,7 +165,7 @@ func unitDir() string {
 	if os.Getenv("NOTIFY_SOCKET") == "" {
 		return ""
 	}
-	return units.RuntimeDir
+	return systemd.RuntimeDir
 }
 
 // readAdvertKeys reads the keys that sign VRRP adverts.

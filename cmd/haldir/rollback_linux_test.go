@@ -7,8 +7,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // The change is undone in the kernel too, even if the director dies in the meantime.
@@ -34,15 +34,15 @@ func TestUnconfirmedReloadIsUndone(t *testing.T) {
 	if got := m.addresses(); !slices.Equal(got, before) {
 		t.Errorf("addresses after a dry run %q, were %q", got, before)
 	}
-	director := pids(m.master(func(control.Status) bool { return true }))["director"]
+	director := pids(m.master(func(api.Status) bool { return true }))["director"]
 	expect(change, "reload", "--confirm", "3s")
 	if err := syscall.Kill(director, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 	testenv.Await(m.t, "the previous addresses", func() bool { return slices.Equal(m.addresses(), before) })
-	m.master(func(s control.Status) bool { return s.Config.Until == nil && s.Config.RolledBack != nil })
+	m.master(func(s api.Status) bool { return s.Config.Until == nil && s.Config.RolledBack != nil })
 	expect(change, "reload", "--confirm", "1h")
-	m.master(func(s control.Status) bool { return s.Config.Until != nil })
+	m.master(func(s api.Status) bool { return s.Config.Until != nil })
 	expect("stays", "confirm")
 	expect("the file on disk is unchanged", "rollback")
 	if got := m.addresses(); !slices.Equal(got, before) {

@@ -15,10 +15,10 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 	"github.com/spf13/cobra"
 
-	"github.com/haldir-lb/haldir/internal/apply"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/process"
+	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/supervisor"
 )
 
 // answerBound is how long a running haldir may take to answer at its API socket.
@@ -42,13 +42,13 @@ changes nothing.`,
 		Example: "  haldir run\n  haldir run -c /etc/haldir/haldir.toml --node lvs2",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return s.run(cmd.Context(), uptime) },
 	}
-	cmd.Flags().DurationVar(&uptime, "uptime", process.Uptime(), "time since this host booted")
+	cmd.Flags().DurationVar(&uptime, "uptime", supervisor.Uptime(), "time since this host booted")
 	_ = cmd.Flags().MarkHidden("uptime") // the flag exists
 	return withFlags(cmd, s.addConfig, s.addRunDir, s.addStateDir)
 }
 
 func (s *settings) run(ctx context.Context, uptime time.Duration) error {
-	booted := uptime < justBooted && !process.Upgraded()
+	booted := uptime < justBooted && !supervisor.Upgraded()
 	log, next := newLogger(s.stderr, "supervisor"), installed()
 	undo, err := s.makeRunDir()
 	if err != nil {
@@ -57,7 +57,7 @@ func (s *settings) run(ctx context.Context, uptime time.Duration) error {
 	if err := s.recoverDrill(); err != nil {
 		log.Warn("undoing the fault of an interrupted drill failed", "error", err)
 	}
-	signals := process.Listen()
+	signals := supervisor.Listen()
 	defer signals.Close()
 
 	watchdog, err := daemon.SdWatchdogEnabled(false) // zero without systemd's watchdog
@@ -69,18 +69,18 @@ func (s *settings) run(ctx context.Context, uptime time.Duration) error {
 			tellSystemd(log, fmt.Sprintf("WATCHDOG_USEC=%d", timeout.Microseconds()))
 		}
 	}
-	if process.Upgraded() {
+	if supervisor.Upgraded() {
 		setWatchdog(watchdog) // the previous program turned it off
 	}
-	err = process.Run(process.Config{
+	err = supervisor.Run(supervisor.Config{
 		RunDir: s.runDir,
-		Command: func(role process.Role, upgraded bool) *exec.Cmd {
+		Command: func(role supervisor.Role, upgraded bool) *exec.Cmd {
 			args := []string{internalCommand(role)}
-			if role == process.Director {
+			if role == supervisor.Director {
 				args = append(args, "--run-dir", s.runDir, "--state-dir", s.stateDir, "--next-program", next)
 				args = append(args, s.configArgs()...)
 			}
-			if role == process.Speaker && booted {
+			if role == supervisor.Speaker && booted {
 				args, booted = append(args, "--booted"), false // only the first speaker
 			}
 			path := next
@@ -106,11 +106,11 @@ func (s *settings) run(ctx context.Context, uptime time.Duration) error {
 		Log:    log,
 	})
 	switch {
-	case errors.Is(err, process.ErrRefused):
+	case errors.Is(err, supervisor.ErrRefused):
 		undo()
 		return &statusError{code: exitUsage} // the director has printed the reason
-	case errors.Is(err, process.ErrLocked):
-		return usage(cmp.Or(notRunning(ctx, filepath.Join(s.runDir, control.SocketName)), err))
+	case errors.Is(err, supervisor.ErrLocked):
+		return usage(cmp.Or(notRunning(ctx, filepath.Join(s.runDir, api.SocketName)), err))
 	}
 	return err
 }
@@ -147,7 +147,7 @@ func (s *settings) examine(ctx context.Context, cfg *config.Config) error {
 	if err := s.checkHost(ctx, cfg); err != nil {
 		return err
 	}
-	return notRunning(ctx, cmp.Or(cfg.API.Socket, filepath.Join(s.runDir, control.SocketName)))
+	return notRunning(ctx, cmp.Or(cfg.API.Socket, filepath.Join(s.runDir, api.SocketName)))
 }
 
 // notRunning returns an error if a running haldir answers at the API socket.
@@ -157,10 +157,10 @@ func notRunning(ctx context.Context, socket string) error {
 	}
 	bounded, cancel := context.WithTimeout(ctx, answerBound)
 	defer cancel()
-	switch _, err := control.NewSoleClient(socket).Status(bounded); {
+	switch _, err := api.NewSoleClient(socket).Status(bounded); {
 	case err == nil:
 		return fmt.Errorf("haldir is already running: it answers at %s", socket)
-	case !errors.Is(err, control.ErrNotRunning):
+	case !errors.Is(err, api.ErrNotRunning):
 		return fmt.Errorf("checking whether haldir is already running: %w", err)
 	}
 	return nil

@@ -17,10 +17,10 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/netif"
-	"github.com/haldir-lb/haldir/internal/process"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // patience bounds every wait of a test.
@@ -152,16 +152,16 @@ func (m *machine) runArgs(config string) []string {
 }
 
 // master waits until the daemon reports that it is master with the address, and want accepts its status.
-func (m *machine) master(want func(control.Status) bool) control.Status {
+func (m *machine) master(want func(api.Status) bool) api.Status {
 	m.t.Helper()
 	ticker := time.NewTicker(20 * time.Millisecond)
 	defer ticker.Stop()
 	ctx, cancel := context.WithTimeout(m.t.Context(), patience)
 	defer cancel()
-	var last control.Status
+	var last api.Status
 	var err error
 	for {
-		last, err = control.NewClient(filepath.Join(m.runDir, control.SocketName)).Status(ctx)
+		last, err = api.NewClient(filepath.Join(m.runDir, api.SocketName)).Status(ctx)
 		if err == nil && len(last.Routers) == 1 && last.Routers[0].State == "master" && want(last) &&
 			slices.Contains(m.addresses(), "192.0.2.100/24") {
 			return last
@@ -174,9 +174,9 @@ func (m *machine) master(want func(control.Status) bool) control.Status {
 	}
 }
 
-func whatever(control.Status) bool { return true }
+func whatever(api.Status) bool { return true }
 
-func pids(s control.Status) map[string]int {
+func pids(s api.Status) map[string]int {
 	all := make(map[string]int)
 	for _, p := range s.Processes {
 		all[p.Role] = p.PID
@@ -278,7 +278,7 @@ func TestInvalidFileInConfDDoesNotPreventAStart(t *testing.T) {
 		t.Errorf("check: exit status %d, %q", status, said)
 	}
 	m.serves()
-	complains := func(s control.Status) bool {
+	complains := func(s api.Status) bool {
 		return slices.ContainsFunc(s.Problems, func(p string) bool { return strings.Contains(p, "conf.d: ignored") })
 	}
 	m.master(complains)
@@ -291,7 +291,7 @@ func TestInvalidFileInConfDDoesNotPreventAStart(t *testing.T) {
 	if status, said := m.run(nil, "reload", "--run-dir", m.runDir); status != exitDone {
 		t.Errorf("reload without the file: exit status %d, %q", status, said)
 	}
-	m.master(func(s control.Status) bool { return !complains(s) })
+	m.master(func(s api.Status) bool { return !complains(s) })
 }
 
 func TestDaemonFromStartToStop(t *testing.T) {
@@ -323,7 +323,7 @@ func TestDaemonFromStartToStop(t *testing.T) {
 		if !slices.Contains(m.addresses(), "192.0.2.100/24") {
 			t.Errorf("the host lost the address when the %s was killed", role)
 		}
-		m.master(func(s control.Status) bool { return pids(s)[role] != before && pids(s)[role] != 0 })
+		m.master(func(s api.Status) bool { return pids(s)[role] != before && pids(s)[role] != 0 })
 	}
 	if s := m.master(whatever); !s.Routers[0].Since.Equal(first.Routers[0].Since) {
 		t.Errorf("master since %v, before the kills since %v: the role has changed", s.Routers[0].Since, first.Routers[0].Since)
@@ -396,7 +396,7 @@ func TestCleanupAfterTheDeathOfTheSupervisorWaitsForTheHandOver(t *testing.T) {
 	if status != exitDone || strings.Contains(output, "resigned") {
 		t.Errorf("cleanup: exit status %d, %q; want it to leave the handover to the director", status, output)
 	}
-	if _, err := control.NewClient(filepath.Join(m.runDir, control.SocketName)).Status(t.Context()); !errors.Is(err, control.ErrNotRunning) {
+	if _, err := api.NewClient(filepath.Join(m.runDir, api.SocketName)).Status(t.Context()); !errors.Is(err, api.ErrNotRunning) {
 		t.Errorf("after the cleanup a director answers (%v)", err)
 	}
 	if got := m.addresses(); !slices.Equal(got, []string{"192.0.2.1/24"}) {
@@ -410,10 +410,10 @@ func TestRunningNodeIsFoundAfterItsRunDirectoryWasRemoved(t *testing.T) {
 	before := pids(m.master(whatever))
 	testenv.Await(t, "the removal of the run directory", func() bool { return os.RemoveAll(m.runDir) == nil })
 	testenv.Await(t, "a new lock", func() bool {
-		running, _ := process.Running(m.runDir)
+		running, _ := supervisor.Running(m.runDir)
 		return running
 	})
-	after := m.master(func(s control.Status) bool {
+	after := m.master(func(s api.Status) bool {
 		return strings.Contains(strings.Join(s.Problems, "\n"), "removed the socket of the API")
 	})
 	if !maps.Equal(before, pids(after)) {

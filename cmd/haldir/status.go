@@ -13,12 +13,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/haldir-lb/haldir/internal/apply"
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/lists"
-	"github.com/haldir-lb/haldir/internal/plain"
-	"github.com/haldir-lb/haldir/internal/verdict"
-	"github.com/haldir-lb/haldir/internal/wake"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
 // watchEvery is how often status --watch redraws.
@@ -82,7 +82,7 @@ type view struct {
 }
 
 // render formats a status as text. It fails if the status lacks one of the names.
-func (v view) render(s control.Status, p paint) (string, error) {
+func (v view) render(s api.Status, p paint) (string, error) {
 	if len(v.names) > 0 {
 		var unknown []string
 		if s, unknown = only(s, v.names); len(unknown) > 0 {
@@ -96,30 +96,30 @@ func (v view) render(s control.Status, p paint) (string, error) {
 
 // fetchStatus asks the director for its status. If the director does not answer, the error names the
 // virtual addresses that the kernel has.
-func (s *settings) fetchStatus(ctx context.Context) (control.Status, error) {
+func (s *settings) fetchStatus(ctx context.Context) (api.Status, error) {
 	bounded, cancel := context.WithTimeout(ctx, statusBound)
 	defer cancel()
 	status, err := s.client().Status(bounded)
-	if errors.Is(err, control.ErrNotRunning) {
+	if errors.Is(err, api.ErrNotRunning) {
 		if ours, _ := s.heldAddresses(ctx); len(ours) > 0 {
-			return status, fmt.Errorf("%w, but this host still has %s (remedy: start haldir, or run haldir cleanup)", err, plain.List(ours))
+			return status, fmt.Errorf("%w, but this host still has %s (remedy: start haldir, or run haldir cleanup)", err, safetext.List(ours))
 		}
 		return status, explainNotRunning(err)
 	}
-	silent := errors.Is(err, control.ErrNoDirector)
+	silent := errors.Is(err, api.ErrNoDirector)
 	if err == nil || ctx.Err() != nil || bounded.Err() == nil && !silent {
 		return status, err
 	}
 	why := fmt.Sprintf("the director did not answer within %v", statusBound)
 	if silent {
-		why = control.ErrNoDirector.Error()
+		why = api.ErrNoDirector.Error()
 	}
 	has := "this host has no virtual address"
 	switch ours, err := s.heldAddresses(ctx); {
 	case err != nil:
 		has = err.Error()
 	case len(ours) > 0:
-		has = "this host has " + plain.List(ours)
+		has = "this host has " + safetext.List(ours)
 	}
 	return status, fmt.Errorf("unknown whether the pair is healthy: %s; %s", why, has)
 }
@@ -208,7 +208,7 @@ func (s *settings) watch(ctx context.Context, v view) error {
 		if _, err := io.WriteString(s.stdout, redraw(text, lines(s.stdout))); err != nil {
 			return err
 		}
-		_ = wake.After(ctx, time.Until(next))
+		_ = syncx.Sleep(ctx, time.Until(next))
 	}
 	return nil
 }
@@ -227,7 +227,7 @@ func redraw(text string, lines int) string {
 }
 
 // renderStatus shows every detail of a status.
-func renderStatus(s control.Status, p paint) string {
+func renderStatus(s api.Status, p paint) string {
 	var b strings.Builder
 	renderVerdict(&b, s, p)
 	fmt.Fprintf(&b, "%s  %s\n", p.head(s.Node), p.faint(fmt.Sprintf("haldir %s, %s, configuration %.8s of %s",
@@ -268,7 +268,7 @@ func renderStatus(s control.Status, p paint) string {
 }
 
 // renderVerdict shows the verdict on the pair, then the problems.
-func renderVerdict(b *strings.Builder, s control.Status, p paint) {
+func renderVerdict(b *strings.Builder, s api.Status, p paint) {
 	for i, line := range s.Pair.Lines {
 		if i == 0 {
 			line += ifSet(" Remedy: %s", s.Pair.Remedy)
@@ -294,7 +294,7 @@ func renderVerdict(b *strings.Builder, s control.Status, p paint) {
 	}
 }
 
-func renderRouter(b *strings.Builder, r control.RouterStatus, now time.Time, p paint) {
+func renderRouter(b *strings.Builder, r api.RouterStatus, now time.Time, p paint) {
 	state := strings.ToUpper(r.State)
 	switch r.State {
 	case "master":
@@ -349,14 +349,14 @@ func renderRouter(b *strings.Builder, r control.RouterStatus, now time.Time, p p
 }
 
 // priorityOf returns the effective priority, with the configured one if it differs.
-func priorityOf(r control.RouterStatus) string {
+func priorityOf(r api.RouterStatus) string {
 	if r.BasePriority == 0 || r.BasePriority == r.Priority {
 		return fmt.Sprintf("priority %d", r.Priority)
 	}
 	return fmt.Sprintf("priority %d of %d (%s)", r.Priority, r.BasePriority, cmp.Or(r.PriorityReason, "reason unknown"))
 }
 
-func renderService(b *strings.Builder, s control.ServiceStatus, now time.Time, p paint) {
+func renderService(b *strings.Builder, s api.ServiceStatus, now time.Time, p paint) {
 	loaded := describeFact(s.Loaded, p.good("loaded"), p.faint("not loaded"), p.middle("unknown whether loaded"))
 	fmt.Fprintf(b, "\n%s %s %s %s, %s, %s", p.head(s.Name), s.Protocol, s.Listen, s.Forward, s.Scheduler, loaded)
 	if s.Stats != nil {
@@ -380,13 +380,13 @@ func renderService(b *strings.Builder, s control.ServiceStatus, now time.Time, p
 	renderNotified(b, s.Notified, now, p)
 }
 
-func renderReal(b *strings.Builder, r control.RealStatus, now time.Time, p paint) {
+func renderReal(b *strings.Builder, r api.RealStatus, now time.Time, p paint) {
 	weight := "-"
 	if r.Weight != nil {
 		weight = fmt.Sprint(*r.Weight)
 	}
 	fmt.Fprintf(b, "  %-21s %s weight %-5s active %-6d inactive ", r.Address, p.health(r.Health, fmt.Sprintf("%-9s", r.Health)), weight, r.Active)
-	notes := lists.Map(r.Overrides, func(o control.Override) string { return renderOverride(o, now) })
+	notes := slicesx.Map(r.Overrides, func(o api.Override) string { return renderOverride(o, now) })
 	notes = append(notes, ifSet("rising to weight %d", r.Rising), describeChecked(r.Checked))
 	if r.Health == "down" {
 		notes = append(notes, r.Reason, r.Detail, "since "+age(r.HealthSince, now))
@@ -406,7 +406,7 @@ func renderReal(b *strings.Builder, r control.RealStatus, now time.Time, p paint
 	}
 }
 
-func renderProcess(b *strings.Builder, c control.ProcessStatus, now time.Time, p paint) {
+func renderProcess(b *strings.Builder, c api.ProcessStatus, now time.Time, p paint) {
 	state := p.good(fmt.Sprintf("pid %d", c.PID))
 	if c.PID == 0 {
 		state = p.bad("not running")
@@ -426,7 +426,7 @@ func renderProcess(b *strings.Builder, c control.ProcessStatus, now time.Time, p
 }
 
 // describeChecked returns how long ago the last check ended, or an empty string before the first check.
-func describeChecked(ago *control.Milliseconds) string {
+func describeChecked(ago *api.Milliseconds) string {
 	if ago == nil {
 		return ""
 	}

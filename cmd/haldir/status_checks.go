@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 )
 
 // checks prints the checks of one real server with their recent results. The command fails if one of
@@ -17,12 +17,12 @@ func (s *settings) checks(ctx context.Context, real string) error {
 	if err != nil {
 		return err
 	}
-	bad := func(c control.CheckReport) bool { return c.Health != "up" || c.Stale }
+	bad := func(c api.CheckReport) bool { return c.Health != "up" || c.Stale }
 	return s.print(report, renderChecks(report, s.paint()), report.Unknown == "" && !slices.ContainsFunc(report.Checks, bad))
 }
 
 // renderChecks formats the checks of a real server.
-func renderChecks(report control.ChecksReport, p paint) string {
+func renderChecks(report api.ChecksReport, p paint) string {
 	var b strings.Builder
 	for i, c := range report.Checks {
 		if i > 0 {
@@ -48,7 +48,7 @@ func renderChecks(report control.ChecksReport, p paint) string {
 	return b.String()
 }
 
-func renderRecord(b *strings.Builder, r control.CheckRecord, now time.Time, p paint) {
+func renderRecord(b *strings.Builder, r api.CheckRecord, now time.Time, p paint) {
 	outcome := fmt.Sprintf("%-17s", r.Outcome)
 	switch {
 	case r.Outcome == "passed" && !r.Warning:

@@ -5,22 +5,22 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 )
 
 func TestRenderChecks(t *testing.T) {
 	now := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 	ago := func(d time.Duration) time.Time { return now.Add(-d) }
-	recent, share := control.Of(740*time.Millisecond), 50
-	report := control.ChecksReport{At: now, Unknown: "the checker does not answer", Checks: []control.CheckReport{{
-		CheckStatus: control.CheckStatus{
+	recent, share := api.Of(740*time.Millisecond), 50
+	report := api.ChecksReport{At: now, Unknown: "the checker does not answer", Checks: []api.CheckReport{{
+		CheckStatus: api.CheckStatus{
 			Target: "http 192.0.2.11:80", Health: "down", Stale: true, Since: ago(time.Minute), Checked: &recent, Reason: "unexpected status",
-			Detail: "status 503", Duration: control.Of(1234 * time.Microsecond), Rising: 1, Falling: 2, Flapping: 8, Share: &share,
+			Detail: "status 503", Duration: api.Of(1234 * time.Microsecond), Rising: 1, Falling: 2, Flapping: 8, Share: &share,
 		},
 		Services: []string{"web", "shop"},
-		History: []control.CheckRecord{
-			{First: ago(time.Hour), Last: ago(time.Minute), Count: 1800, Outcome: "passed", Health: "up", Reason: "answered as expected", Longest: control.Of(20 * time.Millisecond)},
-			{First: ago(time.Second), Last: ago(time.Second), Count: 1, Outcome: "failed", Health: "down", Reason: "script failed", Detail: "exit status 3", Output: "a\nb", Longest: control.Of(time.Second)},
+		History: []api.CheckRecord{
+			{First: ago(time.Hour), Last: ago(time.Minute), Count: 1800, Outcome: "passed", Health: "up", Reason: "answered as expected", Longest: api.Of(20 * time.Millisecond)},
+			{First: ago(time.Second), Last: ago(time.Second), Count: 1, Outcome: "failed", Health: "down", Reason: "script failed", Detail: "exit status 3", Output: "a\nb", Longest: api.Of(time.Second)},
 		},
 	}}}
 	want := `http 192.0.2.11:80 down for 1m  used by web, shop

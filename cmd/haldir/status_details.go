@@ -7,12 +7,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // renderDirector shows the last report of another director.
-func renderDirector(b *strings.Builder, d control.DirectorStatus, p paint) {
+func renderDirector(b *strings.Builder, d api.DirectorStatus, p paint) {
 	heard := "heard " + short(d.Age.Duration()) + " ago"
 	if d.Silent {
 		heard = p.bad("silent for " + short(d.Age.Duration()))
@@ -22,7 +22,7 @@ func renderDirector(b *strings.Builder, d control.DirectorStatus, p paint) {
 		config = p.bad(fmt.Sprintf("different configuration, %.8s", d.Digest))
 	}
 	fmt.Fprintf(b, "\ndirector %s at %s %s, %s  %s\n", p.head(d.Node), d.Address, heard, config, p.faint("haldir "+d.Release))
-	routers := lists.Map(d.Routers, func(r control.PeerRouter) string {
+	routers := slicesx.Map(d.Routers, func(r api.PeerRouter) string {
 		return fmt.Sprintf("%s %s (priority %d)", r.Name, r.State, r.Priority)
 	})
 	printLines(b, "  ", listed(routers...))
@@ -32,7 +32,7 @@ func renderDirector(b *strings.Builder, d control.DirectorStatus, p paint) {
 }
 
 // renderDrift shows how another program changed the IPVS table.
-func renderDrift(b *strings.Builder, d *control.DriftStatus, p paint) {
+func renderDrift(b *strings.Builder, d *api.DriftStatus, p paint) {
 	if d == nil {
 		return
 	}
@@ -46,11 +46,11 @@ func renderDrift(b *strings.Builder, d *control.DriftStatus, p paint) {
 const strangersShown = 5
 
 // renderInterface shows the packets that VRRP has dropped on an interface, if any.
-func renderInterface(b *strings.Builder, i control.InterfaceStatus, p paint) {
+func renderInterface(b *strings.Builder, i api.InterfaceStatus, p paint) {
 	if len(i.Dropped) == 0 {
 		return
 	}
-	counts := lists.Map(slices.Sorted(maps.Keys(i.Dropped)), func(reason string) string { return fmt.Sprint(reason, " ", i.Dropped[reason]) })
+	counts := slicesx.Map(slices.Sorted(maps.Keys(i.Dropped)), func(reason string) string { return fmt.Sprint(reason, " ", i.Dropped[reason]) })
 	fmt.Fprintf(b, "\n%s over %s dropped VRRP packets: %s\n", p.head(i.Interface), i.Family, strings.Join(counts, ", "))
 	shown := min(len(i.Strangers), strangersShown)
 	for _, s := range i.Strangers[:shown] {
@@ -60,7 +60,7 @@ func renderInterface(b *strings.Builder, i control.InterfaceStatus, p paint) {
 }
 
 // renderSync shows the synchronisation of connections.
-func renderSync(b *strings.Builder, s *control.SyncStatus, p paint) {
+func renderSync(b *strings.Builder, s *api.SyncStatus, p paint) {
 	if s == nil {
 		return
 	}
@@ -95,7 +95,7 @@ func renderSync(b *strings.Builder, s *control.SyncStatus, p paint) {
 	}
 }
 
-func renderTracker(b *strings.Builder, t control.TrackerStatus, now time.Time, p paint) {
+func renderTracker(b *strings.Builder, t api.TrackerStatus, now time.Time, p paint) {
 	notes := listed(ifSet("for %s", elapsed(t.Since, now)), describeChecked(t.Checked), trackerProblem(t))
 	if t.Stale {
 		notes = listed(notes, "stale")
@@ -107,14 +107,14 @@ func renderTracker(b *strings.Builder, t control.TrackerStatus, now time.Time, p
 }
 
 // trackerProblem returns the result of the last check if that explains a problem.
-func trackerProblem(t control.TrackerStatus) string {
+func trackerProblem(t api.TrackerStatus) string {
 	if t.State == "up" && !t.Warning {
 		return ""
 	}
 	return listed(t.Reason, t.Detail)
 }
 
-func renderNotified(b *strings.Builder, n *control.NotifyStatus, now time.Time, p paint) {
+func renderNotified(b *strings.Builder, n *api.NotifyStatus, now time.Time, p paint) {
 	if n == nil {
 		return
 	}
@@ -131,7 +131,7 @@ func renderNotified(b *strings.Builder, n *control.NotifyStatus, now time.Time, 
 }
 
 // paintUnit returns the colour of the state of a unit.
-func paintUnit(u control.UnitStatus, r control.RouterStatus, p paint) func(string) string {
+func paintUnit(u api.UnitStatus, r api.RouterStatus, p paint) func(string) string {
 	switch {
 	case u.State == "active" && r.State == "master":
 		return p.good
@@ -144,7 +144,7 @@ func paintUnit(u control.UnitStatus, r control.RouterStatus, p paint) func(strin
 }
 
 // renderMoved shows the addresses that a cloud provider moves between the nodes.
-func renderMoved(b *strings.Builder, m *control.MovedStatus, now time.Time, p paint) {
+func renderMoved(b *strings.Builder, m *api.MovedStatus, now time.Time, p paint) {
 	if m == nil {
 		return
 	}

@@ -8,8 +8,8 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // cell is one field of a table.
@@ -42,21 +42,21 @@ func columns(b *strings.Builder, rows [][]cell) {
 }
 
 // renderOverview shows one line for each virtual router, tracker, service and other director.
-func renderOverview(s control.Status, p paint) string {
+func renderOverview(s api.Status, p paint) string {
 	var b strings.Builder
 	renderVerdict(&b, s, p)
 	if m := s.Maintenance; m != nil {
 		fmt.Fprintf(&b, "%s of %s %s\n\n", p.middle("MAINTENANCE"), s.Node, describeMaintenance(*m, s.At))
 	}
 	heading := func(names ...string) []cell {
-		return lists.Map(names, func(name string) cell { return cell{name, p.faint} })
+		return slicesx.Map(names, func(name string) cell { return cell{name, p.faint} })
 	}
 	routers := [][]cell{heading("ROUTER", "STATE", "FOR", "PRIORITY", "ADDRESSES")}
 	units := [][]cell{heading("UNIT", "ROUTER", "STATE")}
 	trackers := [][]cell{heading("TRACKER", "ROUTER", "STATE", "FOR", "RESULT")}
 	for _, r := range s.Routers {
 		routers = append(routers, routerRow(r, s.At, p))
-		if four, _, six := strings.Cut(r.Name, "/"); six && slices.ContainsFunc(s.Routers, func(o control.RouterStatus) bool { return o.Name == four }) {
+		if four, _, six := strings.Cut(r.Name, "/"); six && slices.ContainsFunc(s.Routers, func(o api.RouterStatus) bool { return o.Name == four }) {
 			continue // both families have the same trackers and units
 		}
 		for _, u := range r.Units {
@@ -72,7 +72,7 @@ func renderOverview(s control.Status, p paint) string {
 		services = append(services, serviceRow(service, p))
 	}
 	directors := [][]cell{heading("DIRECTOR", "HEARD", "HALDIR", "CONFIGURATION")}
-	if slices.ContainsFunc(s.Directors, func(d control.DirectorStatus) bool { return d.Sharing != nil }) {
+	if slices.ContainsFunc(s.Directors, func(d api.DirectorStatus) bool { return d.Sharing != nil }) {
 		directors[0] = append(directors[0], cell{"PAIR KEY", p.faint})
 	}
 	for _, d := range s.Directors {
@@ -93,7 +93,7 @@ func renderOverview(s control.Status, p paint) string {
 	return b.String()
 }
 
-func routerRow(r control.RouterStatus, now time.Time, p paint) []cell {
+func routerRow(r api.RouterStatus, now time.Time, p paint) []cell {
 	colour := p.bad
 	switch r.State {
 	case "master":
@@ -113,7 +113,7 @@ func routerRow(r control.RouterStatus, now time.Time, p paint) []cell {
 	return []cell{{r.Name, p.head}, {strings.ToUpper(r.State), colour}, {age(r.Since, now), nil}, {priority, nil}, {addresses, nil}}
 }
 
-func serviceRow(s control.ServiceStatus, p paint) []cell {
+func serviceRow(s api.ServiceStatus, p paint) []cell {
 	up, active := 0, uint32(0)
 	for _, r := range s.Real {
 		if r.Health == "up" || r.Health == "unchecked" {
@@ -135,7 +135,7 @@ func serviceRow(s control.ServiceStatus, p paint) []cell {
 	return []cell{{s.Name, p.head}, {s.Listen + " " + s.Protocol, nil}, {fmt.Sprintf("%d of %d up", up, len(s.Real)), colour}, {connections, nil}}
 }
 
-func directorRow(d control.DirectorStatus, p paint) []cell {
+func directorRow(d api.DirectorStatus, p paint) []cell {
 	heard, colour := short(d.Age.Duration())+" ago", p.good
 	if d.Silent {
 		colour = p.bad
@@ -158,7 +158,7 @@ func directorRow(d control.DirectorStatus, p paint) []cell {
 // only filters a status down to the objects with the given names. A virtual router with IPv4 and IPv6 addresses has two
 // entries, such as "edge" and "edge/ipv6", and the first name selects both. The second result lists the names that
 // match nothing.
-func only(s control.Status, names []string) (control.Status, []string) {
+func only(s api.Status, names []string) (api.Status, []string) {
 	found := map[string]bool{}
 	wanted := func(name string) bool {
 		common, _, _ := strings.Cut(name, "/")
@@ -170,22 +170,22 @@ func only(s control.Status, names []string) (control.Status, []string) {
 		}
 		return false
 	}
-	s.Routers = lists.Filter(s.Routers, func(r control.RouterStatus) bool { return wanted(r.Name) })
-	s.Services = lists.Filter(s.Services, func(v control.ServiceStatus) bool { return wanted(v.Name) })
-	s.Directors = lists.Filter(s.Directors, func(d control.DirectorStatus) bool { return wanted(d.Node) })
-	s.Groups = lists.Filter(s.Groups, func(g control.GroupStatus) bool { return wanted(g.Name) })
+	s.Routers = slicesx.Filter(s.Routers, func(r api.RouterStatus) bool { return wanted(r.Name) })
+	s.Services = slicesx.Filter(s.Services, func(v api.ServiceStatus) bool { return wanted(v.Name) })
+	s.Directors = slicesx.Filter(s.Directors, func(d api.DirectorStatus) bool { return wanted(d.Node) })
+	s.Groups = slicesx.Filter(s.Groups, func(g api.GroupStatus) bool { return wanted(g.Name) })
 	s.Interfaces, s.Processes, s.Removed, s.Foreign, s.Sync, s.Drift = nil, nil, nil, nil, nil, nil
 	return s, slices.DeleteFunc(slices.Clone(names), func(n string) bool { return found[n] })
 }
 
 // describeMaintenance returns the age, the author and the reason of a maintenance, and when it ends by itself.
-func describeMaintenance(m control.Maintenance, now time.Time) string {
+func describeMaintenance(m api.Maintenance, now time.Time) string {
 	return fmt.Sprintf("for %s, by %s%s%s", age(m.Since, now), m.By, inParentheses(m.Reason), ifSet(", ends in %s", elapsed(now, m.Until)))
 }
 
 // describeDrills describes the running drill. If none is running, it describes the latest drill and states when a drill
 // last passed.
-func describeDrills(d control.DrillStatus, now time.Time) string {
+func describeDrills(d api.DrillStatus, now time.Time) string {
 	if u := d.Underway; u != nil {
 		return fmt.Sprintf("drill %s by %s, ends in %s", u.Fault, u.By, short(u.Until.Sub(now)))
 	}

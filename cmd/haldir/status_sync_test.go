@@ -5,13 +5,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 )
 
 func TestRenderSync(t *testing.T) {
 	yes, no := true, false
-	s := control.SyncStatus{Interface: "eth1", ID: 51, Sends: &yes, Listens: &no, Connections: &control.SyncConnections{Own: 14, Learned: 2}}
-	s.Backlog = &control.SyncBacklog{Unread: 120, Lost: 7}
+	s := api.SyncStatus{Interface: "eth1", ID: 51, Sends: &yes, Listens: &no, Connections: &api.SyncConnections{Own: 14, Learned: 2}}
+	s.Backlog = &api.SyncBacklog{Unread: 120, Lost: 7}
 	render := func() string {
 		var b strings.Builder
 		renderSync(&b, &s, paint(false))
@@ -22,7 +22,7 @@ func TestRenderSync(t *testing.T) {
 	if got, want := render(), head+"  unknown how many the other director has: it does not report that\n"; got != want {
 		t.Errorf("without word from the other: %q, want %q", got, want)
 	}
-	s.Others = []control.SyncOther{{Node: "lvs2", Age: control.Of(3 * time.Second), SyncConnections: control.SyncConnections{Own: 2, Learned: 13}}}
+	s.Others = []api.SyncOther{{Node: "lvs2", Age: api.Of(3 * time.Second), SyncConnections: api.SyncConnections{Own: 2, Learned: 13}}}
 	if got, want := render(), head+"  lvs2 has learned 13 and has 2 of its own, as of 3s ago\n"; got != want {
 		t.Errorf("with word from the other: %q, want %q", got, want)
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/process"
+	"github.com/haldir-lb/haldir/internal/supervisor"
 )
 
 // successorCommand is a hidden command. Before an upgrade, the running haldir starts the new program with this command,
@@ -25,7 +25,7 @@ const outputWait = time.Second
 
 // examineNext runs the new program to check whether it can take over from this one.
 func (s *settings) examineNext(ctx context.Context, path string) error {
-	args := append([]string{successorCommand, strconv.Itoa(process.Protocol), "--run-dir", s.runDir}, s.configArgs()...)
+	args := append([]string{successorCommand, strconv.Itoa(supervisor.Protocol), "--run-dir", s.runDir}, s.configArgs()...)
 	cmd := exec.CommandContext(ctx, path, args...)
 	cmd.WaitDelay = outputWait
 	output, err := cmd.CombinedOutput()
@@ -44,7 +44,7 @@ func newSuccessor(s *settings) *cobra.Command {
 		Short:  "Check whether this program can take over from the running one",
 		Hidden: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if args[0] != strconv.Itoa(process.Protocol) {
+			if args[0] != strconv.Itoa(supervisor.Protocol) {
 				return usage(errors.New("its processes are not compatible with the running ones: " +
 					"hand over with haldir failover, then restart haldir"))
 			}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/plain"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
 // paint adds colours to text. The value false leaves text plain.
@@ -114,7 +114,7 @@ func short(d time.Duration) string {
 	case d < time.Minute:
 		return d.Truncate(100 * time.Millisecond).String()
 	case d < day:
-		return plain.Duration(d.Truncate(time.Second))
+		return safetext.Duration(d.Truncate(time.Second))
 	}
 	return fmt.Sprintf("%dd%dh", d/day, d%day/time.Hour)
 }

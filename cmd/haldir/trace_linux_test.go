@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/testenv"
-	"github.com/haldir-lb/haldir/internal/trace"
+	"github.com/haldir-lb/haldir/internal/doctor/trace"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 func (s *segment) trace(args ...string) (int, string) {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // asUnit returns the start of a command line that runs a program with the restrictions of a systemd unit.

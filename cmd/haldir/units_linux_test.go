@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // moment records when a unit starts or has stopped, and whether the node had the address at that time.
@@ -75,11 +75,11 @@ units = ["held.service"]
 	pid := func(role string) (found string) {
 		t.Helper()
 		testenv.Await(t, "a running "+role, func() bool { // the director, which answers, may just be replaced
-			var status control.Status
+			var status api.Status
 			if json.Unmarshal([]byte(first.haldir("status", "--json")), &status) != nil {
 				return false
 			}
-			i := slices.IndexFunc(status.Processes, func(p control.ProcessStatus) bool { return p.Role == role && p.PID != 0 })
+			i := slices.IndexFunc(status.Processes, func(p api.ProcessStatus) bool { return p.Role == role && p.PID != 0 })
 			if i >= 0 {
 				found = fmt.Sprint(status.Processes[i].PID)
 			}

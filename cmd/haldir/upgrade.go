@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/lists"
-	"github.com/haldir-lb/haldir/internal/process"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -44,7 +44,7 @@ type upgradeReport struct {
 	From string `json:"from"`
 	To   string `json:"to"`
 	// Silent is how long no speaker process was running.
-	Silent control.Milliseconds `json:"silent_ms"`
+	Silent api.Milliseconds `json:"silent_ms"`
 	// Adopted counts the services and real servers that stayed in the IPVS table, as their connection counters prove.
 	Adopted int `json:"ipvs_adopted"`
 	// Changed lists what differs from before the upgrade.
@@ -55,7 +55,7 @@ func (s *settings) upgrade(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, upgradeBound)
 	defer cancel()
 	before, after, err := s.client().GoOn(ctx)
-	if refused, ok := errors.AsType[control.RefusedError](err); ok {
+	if refused, ok := errors.AsType[api.RefusedError](err); ok {
 		return usage(refused)
 	}
 	if err != nil {
@@ -68,13 +68,13 @@ func (s *settings) upgrade(ctx context.Context) error {
 }
 
 // compare reports what an upgrade changed, from the status before and after it.
-func compare(before, after control.Status) upgradeReport {
-	r := upgradeReport{From: before.Release, To: after.Release, Silent: after.Process(process.Speaker).Down, Changed: []string{}}
+func compare(before, after api.Status) upgradeReport {
+	r := upgradeReport{From: before.Release, To: after.Release, Silent: after.Process(supervisor.Speaker).Down, Changed: []string{}}
 	for _, was := range before.Routers {
 		if was.State == "unknown" { // the speaker had just started
 			continue
 		}
-		is, _ := lists.Find(after.Routers, func(v control.RouterStatus) bool { return v.Name == was.Name })
+		is, _ := slicesx.Find(after.Routers, func(v api.RouterStatus) bool { return v.Name == was.Name })
 		// Only a master has something to lose. It does not matter if a backup has started again.
 		if is.State != was.State || is.State == vrrp.Master.String() && !is.Since.Equal(was.Since) {
 			r.Changed = append(r.Changed, fmt.Sprintf("%s was %s and is %s (%s)", was.Name, was.State, is.State, is.Reason))
@@ -93,7 +93,7 @@ func compare(before, after control.Status) upgradeReport {
 }
 
 // counters returns how many connections the kernel has counted for each entry of the IPVS table.
-func counters(s control.Status) map[string]uint64 {
+func counters(s api.Status) map[string]uint64 {
 	all := make(map[string]uint64)
 	for _, service := range s.Services {
 		name := fmt.Sprintf("%s at %s", service.Name, service.Listen)

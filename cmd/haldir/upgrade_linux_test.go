@@ -15,8 +15,8 @@ import (
 
 	"github.com/mdlayher/packet"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -161,7 +161,7 @@ func TestUpgradeKeepsTheRoleAndABadOneChangesNothing(t *testing.T) {
 	if err := json.Unmarshal([]byte(text), &report); err != nil || status != exitDone || len(report.Changed) > 0 || report.Silent <= 0 {
 		t.Errorf("exit status %d, %v, %q, want a report without changes", status, err, text)
 	}
-	last := m.master(func(s control.Status) bool { return s.UpgradeProblem == "" })
+	last := m.master(func(s api.Status) bool { return s.UpgradeProblem == "" })
 	there, err := os.Stat(program)
 	if err != nil {
 		t.Fatal(err)

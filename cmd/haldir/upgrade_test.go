@@ -16,28 +16,28 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 )
 
 func TestUpgradeIsJudgedByRolesAndCounters(t *testing.T) {
 	since := time.Unix(1000, 0)
-	status := func(release string, since time.Time, connections ...uint64) control.Status {
-		s := control.Status{
+	status := func(release string, since time.Time, connections ...uint64) api.Status {
+		s := api.Status{
 			Release:   release,
-			Processes: []control.ProcessStatus{{Role: "speaker", Down: 4}},
-			Routers:   []control.RouterStatus{{Name: "edge", State: "master", Since: since, Reason: "no master heard"}},
+			Processes: []api.ProcessStatus{{Role: "speaker", Down: 4}},
+			Routers:   []api.RouterStatus{{Name: "edge", State: "master", Since: since, Reason: "no master heard"}},
 		}
 		for i, n := range connections {
-			stats := &control.Stats{Connections: n}
+			stats := &api.Stats{Connections: n}
 			if i == 0 {
-				s.Services = append(s.Services, control.ServiceStatus{Name: "web", Listen: "vip", Stats: stats})
+				s.Services = append(s.Services, api.ServiceStatus{Name: "web", Listen: "vip", Stats: stats})
 				continue
 			}
-			s.Services[0].Real = append(s.Services[0].Real, control.RealStatus{Address: netip.MustParseAddrPort("192.0.2.11:80"), Stats: stats})
+			s.Services[0].Real = append(s.Services[0].Real, api.RealStatus{Address: netip.MustParseAddrPort("192.0.2.11:80"), Stats: stats})
 		}
 		return s
 	}
-	maintained := func(release string, since time.Time) control.Status {
+	maintained := func(release string, since time.Time) api.Status {
 		s := status(release, since)
 		s.Routers[0].State, s.Routers[0].Reason = "init", "maintenance"
 		return s
@@ -51,10 +51,10 @@ func TestUpgradeIsJudgedByRolesAndCounters(t *testing.T) {
 		t.Errorf("from a speaker that had just started, changed: %q", r.Changed)
 	}
 	before := status("1", since, 7, 7)
-	before.Services = append(before.Services, control.ServiceStatus{Name: "not loaded"})
+	before.Services = append(before.Services, api.ServiceStatus{Name: "not loaded"})
 	for _, test := range []struct {
 		name  string
-		after control.Status
+		after api.Status
 		want  upgradeReport
 	}{
 		{"all goes on", status("2", since, 7, 8), upgradeReport{From: "1", To: "2", Silent: 4, Adopted: 2, Changed: []string{}}},
@@ -89,26 +89,26 @@ func TestStatusReportsNewlyInstalledVersion(t *testing.T) {
 
 // dying is a daemon whose director dies at the first request for an upgrade.
 type dying struct {
-	control.Backend
+	api.Backend
 	mu    sync.Mutex
 	asked int
 }
 
-func (d *dying) Upgrade(context.Context) (control.UpgradeResult, error) {
+func (d *dying) Upgrade(context.Context) (api.UpgradeResult, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.asked++
 	panic(http.ErrAbortHandler)
 }
 
-func (d *dying) Status(context.Context) (control.Status, error) {
+func (d *dying) Status(context.Context) (api.Status, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	supervisor := control.ProcessStatus{Role: "supervisor", Since: time.Unix(1000, 0)}
+	supervisor := api.ProcessStatus{Role: "supervisor", Since: time.Unix(1000, 0)}
 	if d.asked > 1 {
 		supervisor.Since = time.Unix(2000, 0)
 	}
-	return control.Status{Processes: []control.ProcessStatus{supervisor, {Role: "director", Restarts: min(d.asked, 1)}}}, nil
+	return api.Status{Processes: []api.ProcessStatus{supervisor, {Role: "director", Restarts: min(d.asked, 1)}}}, nil
 }
 
 func TestUpgradeIsAskedForAgainIfTheDirectorDies(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/haldir-lb/haldir/internal/lazy"
+	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
 )
 
 // versionName is the number of this version. scripts/dist reads it from haldir --version. The linker replaces it in a
@@ -26,7 +26,7 @@ func release() string {
 }
 
 // pseudoVersion matches the version that Go gives to a commit without a tag, and finds the commit in it.
-var pseudoVersion = lazy.Regexp(`[-.]\d{14}-([0-9a-f]{12})$`)
+var pseudoVersion = lazyregexp.New(`[-.]\d{14}-([0-9a-f]{12})$`)
 
 // commitOf returns the commit from which a program was built, or an empty string if that is unknown.
 func commitOf(info *debug.BuildInfo) string {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 func TestCommitIsFoundInEveryKindOfBuild(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/process"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // inside configures a virtual router on an interface that the machine lacks at first.
@@ -36,13 +36,13 @@ func (m *machine) addLate() {
 }
 
 // routers waits until each virtual router has the wanted state.
-func (m *machine) routers(want map[string]string) control.Status {
+func (m *machine) routers(want map[string]string) api.Status {
 	m.t.Helper()
-	var last control.Status
+	var last api.Status
 	testenv.Await(m.t, "the routers to be as wanted", func() bool {
 		var err error
-		last, err = control.NewClient(filepath.Join(m.runDir, control.SocketName)).Status(m.t.Context())
-		return err == nil && !slices.ContainsFunc(last.Routers, func(r control.RouterStatus) bool { return r.State != want[r.Name] })
+		last, err = api.NewClient(filepath.Join(m.runDir, api.SocketName)).Status(m.t.Context())
+		return err == nil && !slices.ContainsFunc(last.Routers, func(r api.RouterStatus) bool { return r.State != want[r.Name] })
 	})
 	return last
 }
@@ -68,7 +68,7 @@ func TestMissingInterfaceBlocksOnlyItsRouter(t *testing.T) {
 	if status, text := reload(); status != exitDone || !strings.Contains(text, "third") {
 		t.Errorf("reload: exit status %d, %q", status, text)
 	}
-	if status, text := m.run(nil, successorCommand, strconv.Itoa(process.Protocol), "-c", m.config, "--node", "lvs1", "--run-dir", m.runDir); status != exitDone {
+	if status, text := m.run(nil, successorCommand, strconv.Itoa(supervisor.Protocol), "-c", m.config, "--node", "lvs1", "--run-dir", m.runDir); status != exitDone {
 		t.Errorf("the new program: exit status %d, %q", status, text)
 	}
 	right, err := os.ReadFile(m.config)

@@ -10,14 +10,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // An earlier version sends no signs of life to systemd, which would kill it.
 func TestUpgradeTurnsTheWatchdogOffForTheNextProgram(t *testing.T) {
 	testenv.Long(t)
-	notes := systemd(t)
+	notes := fakeSystemd(t)
 	m := newMachine(t)
 	folder := t.TempDir()
 	program, copied := filepath.Join(folder, "haldir"), filepath.Join(folder, "copy")
@@ -69,7 +69,7 @@ func TestUpgradeTurnsTheWatchdogOffForTheNextProgram(t *testing.T) {
 	}
 
 	install(t, program)
-	m.master(func(s control.Status) bool { return s.UpgradeProblem != "" })
+	m.master(func(s api.Status) bool { return s.UpgradeProblem != "" })
 	if status, text := m.run(nil, "upgrade", "--run-dir", m.runDir); status != exitDone {
 		t.Errorf("upgrade to the same program: exit status %d, %s", status, text)
 	}

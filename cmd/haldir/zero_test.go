@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 )
 
 // zeroing returns its request as the result.
@@ -17,12 +17,12 @@ type zeroing struct {
 	problem string
 }
 
-func (z zeroing) Zero(_ context.Context, r control.ZeroRequest) (control.ZeroResult, error) {
+func (z zeroing) Zero(_ context.Context, r api.ZeroRequest) (api.ZeroResult, error) {
 	if r.Service == "wbe" {
-		return control.ZeroResult{}, fmt.Errorf("%w: there is no service \"wbe\"", control.ErrInvalid)
+		return api.ZeroResult{}, fmt.Errorf("%w: there is no service \"wbe\"", api.ErrInvalid)
 	}
-	return control.ZeroResult{Services: []control.ZeroedService{
-		{Service: r.Service, Listen: "192.0.2.100:80", Before: &control.Stats{Connections: 7, InPackets: 70, OutPackets: 60}, Problem: z.problem},
+	return api.ZeroResult{Services: []api.ZeroedService{
+		{Service: r.Service, Listen: "192.0.2.100:80", Before: &api.Stats{Connections: 7, InPackets: 70, OutPackets: 60}, Problem: z.problem},
 		{Service: r.Service, Listen: "[2001:db8::100]:80"},
 	}}, nil
 }
@@ -40,14 +40,14 @@ func TestZero(t *testing.T) {
 		{"", []string{"wbe"}, exitUsage, "", "haldir: invalid request: there is no service \"wbe\"\n"},
 	} {
 		dir := t.TempDir()
-		listener, err := control.Listen(filepath.Join(dir, control.SocketName))
+		listener, err := api.Listen(filepath.Join(dir, api.SocketName))
 		if err != nil {
 			t.Fatal(err)
 		}
 		ctx, stop := context.WithCancel(context.Background())
 		ended := make(chan error)
 		go func() {
-			ended <- control.Serve(ctx, listener, zeroing{problem: c.problem}, slog.New(slog.DiscardHandler))
+			ended <- api.Serve(ctx, listener, zeroing{problem: c.problem}, slog.New(slog.DiscardHandler))
 		}()
 		var stdout, stderr bytes.Buffer
 		status := run(append([]string{"zero", "--run-dir", dir}, c.args...), &stdout, &stderr)

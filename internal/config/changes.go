@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/haldir-lb/haldir/internal/lists"
-	"github.com/haldir-lb/haldir/internal/secret"
+	"github.com/haldir-lb/haldir/internal/util/secret"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // Changes returns the differences between two configurations, one per line, in the terms that the configuration files
@@ -226,8 +226,8 @@ func present[T any](block *T) []T {
 	return []T{*block}
 }
 
-// each is short for lists.Map, which most files of this package need.
-func each[T, U any](values []T, of func(T) U) []U { return lists.Map(values, of) }
+// each is short for slicesx.Map, which most files of this package need.
+func each[T, U any](values []T, of func(T) U) []U { return slicesx.Map(values, of) }
 
 // blocks compares two lists of blocks with the function both. It compares matching blocks by the keys of section s.
 func blocks[T any](c *changes, format string, s *section, old, next []T, name func(*T) string) {

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/haldir-lb/haldir/healthcheck"
-	"github.com/haldir-lb/haldir/internal/lazy"
+	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
 )
 
 // bytes reads either the text of a key, such as "send", or the hexadecimal bytes of its variant, such as "send_hex".
@@ -111,7 +111,7 @@ func (t *table) statuses(key string) (ranges []healthcheck.StatusRange) {
 
 const hostNameLegal = "a host name of up to 253 letters, digits, '.', '_', '-'"
 
-var hostNamePattern = lazy.Regexp(`^[\w.-]{1,253}$`)
+var hostNamePattern = lazyregexp.New(`^[\w.-]{1,253}$`)
 
 func (t *table) hostName(key string) field[string] {
 	return read[string](t, key, matching(hostNameLegal, "not a host name", hostNamePattern().MatchString))

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
-	"github.com/haldir-lb/haldir/internal/plain"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
 func readHTTP(t *table) healthcheck.HTTP {
@@ -137,8 +137,8 @@ func readTLSKeys(t *table) healthcheck.TLS {
 	}
 	if warning.good && failure.good && warning.value != 0 && warning.value <= failure.value {
 		t.found.add(warning.place, problem{
-			message: fmt.Sprintf("not earlier than expiry_failure = %q: the warning would come too late", plain.Duration(failure.value)),
-			legal:   fmt.Sprintf("more than %q, or %q for no warning", plain.Duration(failure.value), "0s"),
+			message: fmt.Sprintf("not earlier than expiry_failure = %q: the warning would come too late", safetext.Duration(failure.value)),
+			legal:   fmt.Sprintf("more than %q, or %q for no warning", safetext.Duration(failure.value), "0s"),
 		})
 	}
 	return healthcheck.TLS{

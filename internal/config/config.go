@@ -12,7 +12,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/secret"
+	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
 // Config is a validated configuration. It is never changed after Load.

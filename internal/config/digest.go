@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/haldir-lb/haldir/internal/plain"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
 // Digest returns the SHA-256, in hexadecimal, of the canonical configuration. Directors use it to compare their
@@ -65,7 +65,7 @@ func (c *Config) canonicalHead() canonicalConfig {
 	if t := c.Timeouts; t != (Timeouts{}) {
 		doc.IPVS = struct {
 			Timeouts map[string]string `toml:"timeouts"`
-		}{map[string]string{"tcp": plain.Duration(t.TCP), "tcp_fin": plain.Duration(t.TCPFin), "udp": plain.Duration(t.UDP)}}
+		}{map[string]string{"tcp": safetext.Duration(t.TCP), "tcp_fin": safetext.Duration(t.TCPFin), "udp": safetext.Duration(t.UDP)}}
 	}
 	return doc
 }

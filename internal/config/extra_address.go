@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/haldir-lb/haldir/internal/lists"
-	"github.com/haldir-lb/haldir/internal/netif"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // ExtraAddress is an address that moves with a virtual router, with its attributes.
@@ -93,14 +93,14 @@ func (doc *document) checkDevices(b *vrrpBlock) {
 
 // advertised returns an entry of v.Addresses together with its attributes.
 func (v *VRRP) advertised(prefix netip.Prefix) ExtraAddress {
-	e, _ := lists.Find(v.Attributes, func(e ExtraAddress) bool { return e.Prefix == prefix })
+	e, _ := slicesx.Find(v.Attributes, func(e ExtraAddress) bool { return e.Prefix == prefix })
 	e.Prefix = prefix
 	return e
 }
 
 // InterfaceOf returns the interface that gets the given entry of v.Addresses.
 func (v *VRRP) InterfaceOf(address netip.Addr) string {
-	e, _ := lists.Find(v.Attributes, func(e ExtraAddress) bool { return e.Prefix.Addr() == address })
+	e, _ := slicesx.Find(v.Attributes, func(e ExtraAddress) bool { return e.Prefix.Addr() == address })
 	return cmp.Or(e.Interface, v.Interface)
 }
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // Routers returns the virtual routers of all [[vrrp]] blocks. Each router has addresses of only one family, and gets
@@ -64,8 +64,8 @@ func (v VRRP) of(six bool) VRRP {
 	return out
 }
 
-// only is short for lists.Filter, which most files of this package need.
-func only[T any](list []T, keep func(T) bool) []T { return lists.Filter(list, keep) }
+// only is short for slicesx.Filter, which most files of this package need.
+func only[T any](list []T, keep func(T) bool) []T { return slicesx.Filter(list, keep) }
 
 const ipv6Suffix = "/ipv6"
 

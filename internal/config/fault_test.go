@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // TestFaultsStart loads each file of testdata/fault like a node that starts, and compares the reported fault with

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/lazy"
-	"github.com/haldir-lb/haldir/internal/plain"
+	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
 // isTemplate reports whether text is a go-sockaddr template.
@@ -88,7 +88,7 @@ func parseName(text string) (string, problem) {
 
 const nameLegal = "1 to 63 letters, digits, dots, underscores and hyphens, starting with a letter or digit"
 
-var namePattern = lazy.Regexp(`^[A-Za-z0-9][\w.-]{0,62}$`)
+var namePattern = lazyregexp.New(`^[A-Za-z0-9][\w.-]{0,62}$`)
 
 func isName(s string) bool { return namePattern().MatchString(s) }
 
@@ -111,12 +111,12 @@ type span struct {
 }
 
 func (s span) legal() string {
-	text := fmt.Sprintf("a duration from %q to %q", plain.Duration(s.low), plain.Duration(s.high))
+	text := fmt.Sprintf("a duration from %q to %q", safetext.Duration(s.low), safetext.Duration(s.high))
 	if s.low == 0 && s.zero == "" {
-		text = fmt.Sprintf("a duration up to %q", plain.Duration(s.high))
+		text = fmt.Sprintf("a duration up to %q", safetext.Duration(s.high))
 	}
 	if s.step > 0 {
-		text += fmt.Sprintf(" in steps of %q", plain.Duration(s.step))
+		text += fmt.Sprintf(" in steps of %q", safetext.Duration(s.step))
 	}
 	if s.with != "" {
 		text += " with " + s.with
@@ -148,7 +148,7 @@ func parseDuration(text string, s span) (time.Duration, problem) {
 		return 0, problem{"a duration cannot be negative", s.legal(), ""}
 	case err == nil && s.step > 0 && s.low <= d && d <= s.high:
 		nearby := min(max(d.Round(s.step), s.low), s.high)
-		return 0, problem{fmt.Sprintf("not a multiple of %s", plain.Duration(s.step)), s.legal(), strconv.Quote(plain.Duration(nearby))}
+		return 0, problem{fmt.Sprintf("not a multiple of %s", safetext.Duration(s.step)), s.legal(), strconv.Quote(safetext.Duration(nearby))}
 	case err == nil:
 		return 0, problem{"out of range", s.legal(), ""}
 	}

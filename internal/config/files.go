@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/haldir-lb/haldir/internal/plain"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
 // dropInFolder lies next to mainFile. Its files are read after mainFile, in the order of their names.
@@ -115,7 +115,7 @@ func (s *source) read(from string) error {
 	if len(text) > maxFileSize {
 		return fmt.Errorf("%s is larger than %d MiB", s.name, maxFileSize>>20)
 	}
-	s.text = plain.Decode(string(text))
+	s.text = safetext.Decode(string(text))
 	return nil
 }
 

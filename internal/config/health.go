@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
-	"github.com/haldir-lb/haldir/internal/plain"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
 // Check is a health check of a real server.
@@ -51,7 +51,7 @@ func (c Check) text(options string) string {
 	text := c.Type + given(c.Address.IsValid(), "of", c.Address.String()) + given(c.Port != 0, "at port", strconv.Itoa(int(c.Port))) +
 		given(c.ThroughVIP, "through", "the virtual address") + given(c.Source != "", "from", c.Source) + given(c.Reset, "with", "resets")
 	text += fmt.Sprintf(" every %s (in doubt %s, down %s, steady %s), timeout %s, rise %d, fall %d",
-		plain.Duration(c.Every), plain.Duration(c.EveryDoubt), plain.Duration(c.EveryDown), plain.Duration(c.EverySteady), plain.Duration(c.Timeout), c.Rise, c.Fall)
+		safetext.Duration(c.Every), safetext.Duration(c.EveryDoubt), safetext.Duration(c.EveryDown), safetext.Duration(c.EverySteady), safetext.Duration(c.Timeout), c.Rise, c.Fall)
 	if !c.FlapDamping {
 		text += ", no flap damping"
 	}
@@ -176,8 +176,8 @@ func (c *Check) readTimes(t *table, defaults checkTimes) {
 	c.Fall = int(t.number("fall", 1, 100).or(defaults.fall))
 	if timeout.good && every.sound() && c.Timeout > c.Every {
 		t.found.add(timeout.place, problem{
-			message: fmt.Sprintf("longer than every = %q: checks would overlap", plain.Duration(c.Every)),
-			legal:   fmt.Sprintf("up to %q", plain.Duration(c.Every)),
+			message: fmt.Sprintf("longer than every = %q: checks would overlap", safetext.Duration(c.Every)),
+			legal:   fmt.Sprintf("up to %q", safetext.Duration(c.Every)),
 		})
 	}
 }
@@ -233,9 +233,9 @@ func canonicalChecks(checks []Check) any {
 // that trackers lack.
 func (c Check) ofReal() map[string]any {
 	keys := c.canonical()
-	keys["every_doubt"] = plain.Duration(c.EveryDoubt)
-	keys["every_down"] = plain.Duration(c.EveryDown)
-	keys["every_steady"] = plain.Duration(c.EverySteady)
+	keys["every_doubt"] = safetext.Duration(c.EveryDoubt)
+	keys["every_down"] = safetext.Duration(c.EveryDown)
+	keys["every_steady"] = safetext.Duration(c.EverySteady)
 	keys["flap_damping"] = c.FlapDamping
 	return keys
 }
@@ -246,8 +246,8 @@ func (c Check) canonical() map[string]any {
 		keys["helo"] = "localhost" // the default of 0.1.0: all releases must compute the same digest
 	}
 	keys["type"] = c.Type
-	keys["every"] = plain.Duration(c.Every)
-	keys["timeout"] = plain.Duration(c.Timeout)
+	keys["every"] = safetext.Duration(c.Every)
+	keys["timeout"] = safetext.Duration(c.Timeout)
 	keys["rise"] = c.Rise
 	keys["fall"] = c.Fall
 	maps.Copy(keys, withoutEmpty(map[string]any{"port": int(c.Port), "source": c.Source, "reset_connections": c.Reset}))

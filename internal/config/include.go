@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/haldir-lb/haldir/internal/secret"
+	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
 // include replaces each { file = "..." } and { credential = "..." } below v by the value in that file.

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/haldir-lb/haldir/internal/plain"
-	"github.com/haldir-lb/haldir/internal/statefile"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
 
 // Placed returns another host's files, renamed to the paths that they get in this host's configuration at path.
@@ -96,7 +96,7 @@ func (t Text) install() (undo func() error, err error) {
 		return nil, err
 	}
 	before, err := os.ReadFile(at)
-	if err != nil || plain.Decode(string(before)) == t.Text {
+	if err != nil || safetext.Decode(string(before)) == t.Text {
 		return func() error { return nil }, err
 	}
 	if err := os.Remove(at + keptSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/plain"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
 // The files of another host replace those of this one. Each replaced file is kept as
@@ -33,7 +33,7 @@ func TestInstalledFilesReplaceAllOthers(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	files, err := Placed(dir, []Text{{"/srv/haldir.toml", "new"}, {"/srv/conf.d/20-same.toml", plain.Decode("same\r")}, {"/srv/conf.d/30-more.toml", "more"}})
+	files, err := Placed(dir, []Text{{"/srv/haldir.toml", "new"}, {"/srv/conf.d/20-same.toml", safetext.Decode("same\r")}, {"/srv/conf.d/30-more.toml", "more"}})
 	if err == nil {
 		err = Install(dir, files)
 	}

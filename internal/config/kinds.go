@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/plain"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
 // kind is the type of a value.
@@ -179,7 +179,7 @@ func written(k kind, from any) any {
 	case *Secret:
 		return string(*from)
 	case *time.Duration:
-		return plain.Duration(*from)
+		return safetext.Duration(*from)
 	case *uint8, *uint16, *uint32, *int:
 		n := reflect.ValueOf(from).Elem().Convert(reflect.TypeFor[int64]()).Int()
 		if k == kind(share{}) {

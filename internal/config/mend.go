@@ -8,7 +8,7 @@ import (
 
 	"github.com/pelletier/go-toml/v2/unstable"
 
-	"github.com/haldir-lb/haldir/internal/lazy"
+	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
 )
 
 // mender corrects the syntax of a value.
@@ -23,7 +23,7 @@ type mender struct {
 	cause problem
 }
 
-var leadingDigits = lazy.Regexp(`^\d+`)
+var leadingDigits = lazyregexp.New(`^\d+`)
 
 // mend returns the corrected value of a key, and what was wrong with the original text. The value is empty if mend
 // cannot correct the text.

@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/plain"
-	"github.com/haldir-lb/haldir/internal/secret"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
 // Move describes how a cloud API moves the addresses of a virtual router to its master.
@@ -67,6 +67,6 @@ func canonicalMove(m *Move) map[string]any {
 	}
 	return withoutEmpty(map[string]any{
 		"take": []string(m.Take), "here": []string(m.Here), "addresses": sortedText(m.Addresses, netip.Addr.Compare),
-		"user": m.User, "timeout": plain.Duration(m.Timeout),
+		"user": m.User, "timeout": safetext.Duration(m.Timeout),
 	})
 }

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/plain"
-	"github.com/haldir-lb/haldir/internal/secret"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
 // Notify lists the hooks to run when a virtual router, a group or a service changes its state.
@@ -120,7 +120,7 @@ func canonicalNotify(n *Notify) map[string]any {
 	if n == nil {
 		return nil
 	}
-	c := map[string]any{"user": n.User, "timeout": plain.Duration(n.Timeout)}
+	c := map[string]any{"user": n.User, "timeout": safetext.Duration(n.Timeout)}
 	for state, hook := range n.On {
 		c[state] = withoutEmpty(map[string]any{"command": []string(hook.Command), "url": string(hook.URL)})
 	}

@@ -5,7 +5,7 @@ import (
 	"net"
 	"net/netip"
 
-	"github.com/haldir-lb/haldir/internal/secret"
+	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
 // Options select the node that a configuration is read for, and give Load access to values of this

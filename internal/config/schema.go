@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // key describes one key of the configuration. Reading, messages, suggestions, the digest and the
@@ -189,7 +189,7 @@ func homeOf(key string) string {
 // described returns the description of n's key, or nil if there is none. The parent of n must be a table.
 func (n *node) described() *key {
 	header := place{node: n.parent}.header()
-	if s, found := lists.Find(sections(), func(s *section) bool { return strings.Trim(s.header, "[]") == header }); found {
+	if s, found := slicesx.Find(sections(), func(s *section) bool { return strings.Trim(s.header, "[]") == header }); found {
 		return s.find(n.key)
 	}
 	return nil

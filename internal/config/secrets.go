@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/haldir-lb/haldir/healthcheck"
-	"github.com/haldir-lb/haldir/internal/lazy"
-	"github.com/haldir-lb/haldir/internal/secret"
+	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
+	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
 // mayBeSecret reports whether messages must not show the value of n.
@@ -57,7 +57,7 @@ func (n *node) holds(f form) bool {
 }
 
 // credential matches keys whose value is almost always a secret.
-var credential = lazy.Regexp(`(?i)\b(url|authentication|[\w-]*(authorization|cookie|password|secret|token|api-?key))["']?[ \t]*=[ \t]*["']`)
+var credential = lazyregexp.New(`(?i)\b(url|authentication|[\w-]*(authorization|cookie|password|secret|token|api-?key))["']?[ \t]*=[ \t]*["']`)
 
 // warnExposed warns of world-readable files that contain a password or token.
 func warnExposed(sources []*source) (warnings Diagnostics) {

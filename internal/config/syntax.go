@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/haldir-lb/haldir/internal/lazy"
+	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
 )
 
 // syntaxError is an error in the syntax, with the range of its text.
@@ -28,18 +28,18 @@ func (m *syntaxError) finding(src *source) place {
 
 var (
 	// assignment matches a key and its equals sign.
-	assignment = lazy.Regexp(`^\s*([\w.-]+)\s*=[ \t]*`)
+	assignment = lazyregexp.New(`^\s*([\w.-]+)\s*=[ \t]*`)
 	// unassigned matches a key and a value without an equals sign.
-	unassigned = lazy.Regexp(`^\s*([\w-]+)\s*(?::=|=>|[:\s])\s*(\S.*)$`)
+	unassigned = lazyregexp.New(`^\s*([\w-]+)\s*(?::=|=>|[:\s])\s*(\S.*)$`)
 	// numbered matches a line that was copied with its number.
-	numbered = lazy.Regexp(`^\s*\d+[.:|)]?\s+(?:\[|[\w.-]+\s*=)`)
+	numbered = lazyregexp.New(`^\s*\d+[.:|)]?\s+(?:\[|[\w.-]+\s*=)`)
 	// otherComment matches comments of other languages.
-	otherComment = lazy.Regexp(`^\s*(//|;|!|--|/\*)`)
+	otherComment = lazyregexp.New(`^\s*(//|;|!|--|/\*)`)
 	// yamlText and jsonText match the beginning of a YAML file and of a JSON file.
-	yamlText = lazy.Regexp(`^(?:\s*#[^\n]*\n|\s*\n|---\s*\n)*\w+:[ \t]*\n\s*(?:- |\w+: )`)
-	jsonText = lazy.Regexp(`^\s*\{\s*"`)
+	yamlText = lazyregexp.New(`^(?:\s*#[^\n]*\n|\s*\n|---\s*\n)*\w+:[ \t]*\n\s*(?:- |\w+: )`)
+	jsonText = lazyregexp.New(`^\s*\{\s*"`)
 	// otherProgram matches lines from keepalived, HAProxy and nginx configurations.
-	otherProgram = lazy.Regexp(`(?m)^\s*(?:(vrrp_instance|virtual_server|vrrp_script|global_defs)\b.*(?:\{|$)|(frontend|backend|listen|defaults) ?[\w.-]*\s*$|(upstream|server|http|stream)\s*[\w.-]*\s*\{)`)
+	otherProgram = lazyregexp.New(`(?m)^\s*(?:(vrrp_instance|virtual_server|vrrp_script|global_defs)\b.*(?:\{|$)|(frontend|backend|listen|defaults) ?[\w.-]*\s*$|(upstream|server|http|stream)\s*[\w.-]*\s*\{)`)
 )
 
 const (

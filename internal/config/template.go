@@ -13,7 +13,7 @@ import (
 	sockaddr "github.com/hashicorp/go-sockaddr"
 	sockaddrtemplate "github.com/hashicorp/go-sockaddr/template"
 
-	"github.com/haldir-lb/haldir/internal/netif"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
 )
 
 // host evaluates templates over this host's addresses. It omits the virtual ones, which would

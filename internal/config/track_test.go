@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/haldir-lb/haldir/healthcheck"
-	"github.com/haldir-lb/haldir/internal/script"
+	"github.com/haldir-lb/haldir/internal/util/script"
 )
 
 func TestTrackValues(t *testing.T) {

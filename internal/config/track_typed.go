@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/haldir-lb/haldir/internal/lazy"
+	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
 )
 
 // This file recognises common mistakes in trackers, and suggests corrections.
@@ -143,4 +143,4 @@ func trackedByName(text string) problem {
 }
 
 // ethernet matches the usual names of interfaces.
-var ethernet = lazy.Regexp(`^(eth|en[opsx]|ens|bond|br|vlan|wlan|team)[0-9a-z.]*[0-9]$`)
+var ethernet = lazyregexp.New(`^(eth|en[opsx]|ens|bond|br|vlan|wlan|team)[0-9a-z.]*[0-9]$`)

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/lazy"
-	"github.com/haldir-lb/haldir/internal/plain"
-	"github.com/haldir-lb/haldir/internal/secret"
 	"github.com/haldir-lb/haldir/internal/track"
+	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
 // Kinds of trackers.
@@ -64,7 +64,7 @@ func (t Tracker) Name() string {
 }
 
 // ordinary matches paths of plain words. Any other path might contain a secret token.
-var ordinary = lazy.Regexp(`^(/(v[0-9]+|[a-z._-]{0,16}))+$`)
+var ordinary = lazyregexp.New(`^(/(v[0-9]+|[a-z._-]{0,16}))+$`)
 
 // subject describes a check and its destination without secrets.
 func (c Check) subject(address netip.Addr) string {
@@ -157,7 +157,7 @@ func (t Tracker) String() string {
 		parts = append(parts, fmt.Sprintf("weight %+d", t.Weight))
 	}
 	if t.UpDelay != 0 || t.DownDelay != 0 {
-		parts = append(parts, fmt.Sprintf("down after %s, up after %s", plain.Duration(t.DownDelay), plain.Duration(t.UpDelay)))
+		parts = append(parts, fmt.Sprintf("down after %s, up after %s", safetext.Duration(t.DownDelay), safetext.Duration(t.UpDelay)))
 	}
 	if t.Check != nil {
 		parts = append(parts, t.Check.String())
@@ -183,7 +183,7 @@ func (t Tracker) canonical() map[string]any {
 	}
 	switch t.Kind {
 	case TrackInterface:
-		c["interface"], c["up_delay"], c["down_delay"] = t.Subject, plain.Duration(t.UpDelay), plain.Duration(t.DownDelay)
+		c["interface"], c["up_delay"], c["down_delay"] = t.Subject, safetext.Duration(t.UpDelay), safetext.Duration(t.DownDelay)
 	case TrackScript:
 		move("command", "script")
 	case TrackFile:

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/pelletier/go-toml/v2/unstable"
 )
 
@@ -60,7 +60,7 @@ const fewKeys = 16
 
 // child returns the value of the given key in a table, or nil.
 func (n *node) child(name string) *node {
-	if c, found := lists.Find(n.children[:min(len(n.children), fewKeys)], func(c *node) bool { return c.key == name }); found {
+	if c, found := slicesx.Find(n.children[:min(len(n.children), fewKeys)], func(c *node) bool { return c.key == name }); found {
 		return c
 	}
 	return n.names[name]

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/haldir-lb/haldir/internal/lazy"
+	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
 )
 
 const unitLegal = `a unit of systemd, as in "wg-quick@wg0.service"`
@@ -13,7 +13,7 @@ const unitLegal = `a unit of systemd, as in "wg-quick@wg0.service"`
 // unitTypes are the types of units that haldir can start and stop.
 func unitTypes() []string { return []string{"service", "target", "socket", "timer", "path", "mount"} }
 
-var unitPattern = lazy.Regexp(`^[\w:.\\@-]+$`)
+var unitPattern = lazyregexp.New(`^[\w:.\\@-]+$`)
 
 // parseUnit reads the name of a unit.
 func parseUnit(name string) (string, problem) {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/plain"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
 // vrrpBlock is one [[vrrp]]: the result, and the places of its parts.
@@ -156,9 +156,9 @@ func (b *vrrpBlock) checkGARP() {
 	}
 	at, what := t.at(next), "the first burst is not complete by then"
 	if !t.has(next) {
-		at, what = t.place, fmt.Sprintf("the first burst takes longer than %s = %q", next, plain.Duration(after))
+		at, what = t.place, fmt.Sprintf("the first burst takes longer than %s = %q", next, safetext.Duration(after))
 	}
-	t.found.add(at, problem{message: what, legal: fmt.Sprintf("more than (burst - 1) * spacing = %q", plain.Duration(length))})
+	t.found.add(at, problem{message: what, legal: fmt.Sprintf("more than (burst - 1) * spacing = %q", safetext.Duration(length))})
 }
 
 // resolveVIPs sets the addresses of all blocks. Templates come last, because they ignore the other

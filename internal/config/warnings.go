@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/haldir-lb/haldir/internal/lazy"
+	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
 )
 
 // bracketed converts a comma-separated string to a TOML list. It returns an
@@ -89,7 +89,7 @@ func (t *table) command(key string) []field[string] {
 }
 
 // variable matches a word that a shell would replace.
-var variable = lazy.Regexp(`^\$\{?([A-Z_]+)\}?$`)
+var variable = lazyregexp.New(`^\$\{?([A-Z_]+)\}?$`)
 
 // warnCommand warns of commands that need a shell.
 func (f *reading) warnCommand(words []field[string]) {
@@ -105,8 +105,8 @@ func (f *reading) warnCommand(words []field[string]) {
 }
 
 var (
-	localURL  = lazy.Regexp(`\b(https?)://(?:localhost|127\.0\.0\.1|\[::1\])(?::(\d+))?`)
-	localPort = lazy.Regexp(`\b(?:nc|ncat|netcat)\b.*\b(?:localhost|127\.0\.0\.1)\s+(\d+)`)
+	localURL  = lazyregexp.New(`\b(https?)://(?:localhost|127\.0\.0\.1|\[::1\])(?::(\d+))?`)
+	localPort = lazyregexp.New(`\b(?:nc|ncat|netcat)\b.*\b(?:localhost|127\.0\.0\.1)\s+(\d+)`)
 )
 
 // ownCheck suggests the tracker that replaces a command. It omits the path of a URL, which may
@@ -218,7 +218,7 @@ func (doc *document) warnPersistence(b *serviceBlock) {
 }
 
 // escape matches an escape sequence, which works only in double quotes.
-var escape = lazy.Regexp(`\\(r|n|t|x[0-9a-fA-F]{2}|u[0-9a-fA-F]{4})`)
+var escape = lazyregexp.New(`\\(r|n|t|x[0-9a-fA-F]{2}|u[0-9a-fA-F]{4})`)
 
 // warnEscapes warns of escape sequences in single quotes.
 func (t *table) warnEscapes(keys ...string) {
@@ -232,7 +232,7 @@ func (t *table) warnEscapes(keys ...string) {
 }
 
 // placeholder matches a word that looks like a placeholder in a path.
-var placeholder = lazy.Regexp(`\{[A-Za-z_]+\}`)
+var placeholder = lazyregexp.New(`\{[A-Za-z_]+\}`)
 
 func (t *table) warnPlaceholders(f field[string]) {
 	for _, word := range placeholder().FindAllString(f.value, -1) {

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"net/netip"
 
-	"github.com/haldir-lb/haldir/internal/facts"
-	"github.com/haldir-lb/haldir/internal/lists"
-	"github.com/haldir-lb/haldir/internal/netif"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // arpKinds concern how this host answers and sends ARP requests.
@@ -45,7 +45,7 @@ func (p *examination) ignore(link netif.Link, ignore int, hidden []facts.Address
 		p.found("arp-ignore-deaf", evidence, remedy, "arp_ignore is 8 on %s, so it answers no ARP request", link.Name)
 	case 1, 2:
 	case 3:
-		if a, found := lists.Find(hidden, func(a facts.Address) bool { return a.Scope != "host" }); found {
+		if a, found := slicesx.Find(hidden, func(a facts.Address) bool { return a.Scope != "host" }); found {
 			p.found("arp-ignore", evidence+fmt.Sprintf("; %s has scope %s", a.Address, a.Scope), remedy,
 				"arp_ignore is 3 on %s, which hides only addresses of scope host, but %s has another scope", link.Name, a.Prefix.Addr())
 		}

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -43,7 +43,7 @@ func (p *examination) syncDaemons() {
 	configured := at(want.Interface, want.ID, want.Group, want.Port)
 	for _, role := range []ipvsctl.SyncRole{ipvsctl.SyncMaster, ipvsctl.SyncBackup} {
 		is := "does not run"
-		if d, runs := lists.Find(p.Host.SyncDaemons, func(d ipvsctl.SyncDaemon) bool { return d.Role == role }); runs {
+		if d, runs := slicesx.Find(p.Host.SyncDaemons, func(d ipvsctl.SyncDaemon) bool { return d.Role == role }); runs {
 			d = d.Canonical()
 			if is = "has " + at(d.Interface, d.ID, d.Group, d.Port); is == "has "+configured {
 				continue

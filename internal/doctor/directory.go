@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/haldir-lb/haldir/arp"
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // Directory maps Ethernet addresses to the names of machines.
@@ -67,7 +67,7 @@ func (d *Directory) Ask() map[netip.Addr]string { return d.ask }
 
 // Learn adds a name for a MAC.
 func (d *Directory) Learn(mac net.HardwareAddr, name string) {
-	d.names[mac.String()] = lists.Include(d.names[mac.String()], name)
+	d.names[mac.String()] = slicesx.Include(d.names[mac.String()], name)
 }
 
 // Name returns the names of the machine with this MAC, or "" if it is unknown.

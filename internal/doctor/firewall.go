@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/firewall"
-	"github.com/haldir-lb/haldir/internal/lists"
-	"github.com/haldir-lb/haldir/internal/nftrace"
-	"github.com/haldir-lb/haldir/internal/rawip"
+	"github.com/haldir-lb/haldir/internal/linux/firewall"
+	"github.com/haldir-lb/haldir/internal/linux/nftrace"
+	"github.com/haldir-lb/haldir/internal/util/rawip"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -89,7 +89,7 @@ func (p *examination) firewall() {
 			d.path = firewall.Path{Interface: cmp.Or(t.packet.In, t.packet.Out), Out: t.packet.In == ""}
 			drops[key], order = &d, append(order, key)
 		}
-		drops[key].accept = lists.Include(drops[key].accept, matchOf(t.packet))
+		drops[key].accept = slicesx.Include(drops[key].accept, matchOf(t.packet))
 	}
 	for _, key := range order {
 		d := drops[key]

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/facts"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // nft loads rules into the kernel with nft.
@@ -68,7 +68,7 @@ func checks(host func(*testing.T, string) *ward) func(*testing.T, string) *ward 
 // the rules that accept packets between directors.
 func saved(name string) func(*ward) {
 	return func(w *ward) {
-		text, err := os.ReadFile("../firewall/testdata/" + name + ".nft")
+		text, err := os.ReadFile("../linux/firewall/testdata/" + name + ".nft")
 		if err != nil {
 			w.t.Fatal(err)
 		}

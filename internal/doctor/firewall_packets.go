@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/nftrace"
+	"github.com/haldir-lb/haldir/internal/linux/nftrace"
 	"github.com/haldir-lb/haldir/internal/peer"
-	"github.com/haldir-lb/haldir/internal/rawip"
+	"github.com/haldir-lb/haldir/internal/util/rawip"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/vrrp"
 )

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/haldir-lb/haldir/internal/lists"
-	"github.com/haldir-lb/haldir/internal/netif"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -83,7 +83,7 @@ func (p *examination) replyInterfaces(four bool) []string {
 		for _, real := range servers(s) {
 			way, ok := p.Host.Ways[real.Address]
 			if s.Forward == "nat" && ok && !way.Local && real.Address.Is4() == four {
-				names = lists.Include(names, way.Interface)
+				names = slicesx.Include(names, way.Interface)
 			}
 		}
 	}

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/netif"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
 )
 
 // clusterText is the configuration of the tests, with IPv4 and IPv6. MODE is a placeholder.
@@ -147,8 +147,8 @@ func bystander(t *testing.T, mode string) *ward {
 
 // role sets the state of the virtual routers in the daemon's status.
 func (w *ward) role(state string) {
-	w.status = &control.Status{}
+	w.status = &api.Status{}
 	for _, v := range w.cfg.Routers() {
-		w.status.Routers = append(w.status.Routers, control.RouterStatus{Name: v.Name, State: state, Interface: v.Interface, VRID: v.RouterID})
+		w.status.Routers = append(w.status.Routers, api.RouterStatus{Name: v.Name, State: state, Interface: v.Interface, VRID: v.RouterID})
 	}
 }

@@ -5,11 +5,11 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/facts"
-	"github.com/haldir-lb/haldir/internal/lists"
-	"github.com/haldir-lb/haldir/internal/netif"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -19,7 +19,7 @@ type Input struct {
 	// Config is the cluster's configuration; nil if this host has none.
 	Config *config.Config
 	// Status is the status of the daemon; nil if it does not answer.
-	Status *control.Status
+	Status *api.Status
 	// Segment holds the observations of the segment; nil if it was not observed.
 	Segment *facts.Segment
 }
@@ -79,7 +79,7 @@ func newExamination(in Input) *examination {
 			p.absent = append(p.absent, v)
 		}
 	}
-	p.served = lists.Filter(in.Config.Services, func(s config.Service) bool {
+	p.served = slicesx.Filter(in.Config.Services, func(s config.Service) bool {
 		return slices.ContainsFunc(p.routers, func(v config.VRRP) bool { return v.Name == s.VRRP })
 	})
 	return p
@@ -94,9 +94,9 @@ func (p *examination) hides(vip netip.Addr) bool {
 // Roles describes the roles of this host in the configuration.
 func Roles(in Input) []string {
 	p := newExamination(in)
-	roles := lists.Map(slices.Concat(p.routers, p.absent), func(v config.VRRP) string { return "director of " + v.Name })
+	roles := slicesx.Map(slices.Concat(p.routers, p.absent), func(v config.VRRP) string { return "director of " + v.Name })
 	for _, d := range p.duties {
-		roles = lists.Include(roles, "real server of "+d.service.Name)
+		roles = slicesx.Include(roles, "real server of "+d.service.Name)
 	}
 	return roles
 }
@@ -111,7 +111,7 @@ func (p *examination) active() bool {
 func (p *examination) interfaces() []string {
 	var names []string
 	for _, v := range p.routers {
-		names = lists.Include(names, v.Interfaces()...)
+		names = slicesx.Include(names, v.Interfaces()...)
 	}
 	return names
 }
@@ -156,7 +156,7 @@ func (d duty) serves(vip netip.Addr) bool {
 
 // endpoints returns the listeners of the service whose packets the real server can receive.
 func (d duty) endpoints() []netip.AddrPort {
-	return lists.Filter(d.service.Endpoints(), func(at netip.AddrPort) bool { return d.serves(at.Addr()) })
+	return slicesx.Filter(d.service.Endpoints(), func(at netip.AddrPort) bool { return d.serves(at.Addr()) })
 }
 
 // answers reports whether the kernel answers ARP on an interface for its addresses.
@@ -164,14 +164,14 @@ func answers(l netif.Link) bool { return !l.Loopback && !l.NoARP }
 
 // directs returns the virtual router that the address belongs to, if this host is a director of that router.
 func (p *examination) directs(vip netip.Addr) (config.VRRP, bool) {
-	return lists.Find(p.routers, func(v config.VRRP) bool {
+	return slicesx.Find(p.routers, func(v config.VRRP) bool {
 		return slices.ContainsFunc(v.Addresses, func(a netip.Prefix) bool { return a.Addr() == vip })
 	})
 }
 
 // master reports whether the daemon is master of a router.
 func (p *examination) master(router string) bool {
-	return p.Status != nil && slices.ContainsFunc(p.Status.Routers, func(r control.RouterStatus) bool {
+	return p.Status != nil && slices.ContainsFunc(p.Status.Routers, func(r api.RouterStatus) bool {
 		return r.Name == router && r.State == "master"
 	})
 }

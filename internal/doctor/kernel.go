@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/haldir-lb/haldir/internal/lists"
-	"github.com/haldir-lb/haldir/internal/netif"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -22,7 +22,7 @@ var kernelKinds = []Kind{
 
 // Modules returns the kernel modules that the configuration needs on this host.
 func Modules(in Input) []string {
-	return lists.Map(newExamination(in).modulesFor(), func(n need) string { return n.module })
+	return slicesx.Map(newExamination(in).modulesFor(), func(n need) string { return n.module })
 }
 
 // need describes a required kernel module. The field id is the kind of finding if the module is missing, and the field

@@ -10,7 +10,7 @@ import (
 	"os/exec"
 	"strings"
 
-	"github.com/haldir-lb/haldir/internal/facts"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
 )
 
 // lookVariable makes this binary observe the segment, as the variable describes. That takes many threads, so it needs a process whose

@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // idleVariable makes this binary wait for the end of its input.

@@ -8,8 +8,8 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/mark"
-	"github.com/haldir-lb/haldir/internal/rawip"
+	"github.com/haldir-lb/haldir/internal/linux/fwmark"
+	"github.com/haldir-lb/haldir/internal/util/rawip"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -66,18 +66,18 @@ func marked(t *testing.T, mode string) *ward {
 		key := ipvsctl.ServiceKey{FWMark: 7, Family: ipvsctl.FamilyOf(v.Addr())}
 		w.table = append(w.table, ipvsctl.LiveService{Service: ipvsctl.Service{Key: key}})
 	}
-	var rules []mark.Rule
+	var rules []fwmark.Rule
 	for _, r := range w.cfg.Services[0].Marked {
-		rules = append(rules, mark.Rule{Mark: 7, Protocol: rawip.TCP, FromPort: r.FromPort, ToPort: r.ToPort, Addresses: []mark.Span{{From: r.From, To: r.To}}})
+		rules = append(rules, fwmark.Rule{Mark: 7, Protocol: rawip.TCP, FromPort: r.FromPort, ToPort: r.ToPort, Addresses: []fwmark.Span{{From: r.From, To: r.To}}})
 	}
 	w.setMarks(rules)
 	return w
 }
 
-func (w *ward) setMarks(rules []mark.Rule) {
+func (w *ward) setMarks(rules []fwmark.Rule) {
 	w.t.Helper()
 	w.do(func() error {
-		_, err := mark.Set(w.t.Context(), rules)
+		_, err := fwmark.Set(w.t.Context(), rules)
 		return err
 	})
 }

@@ -6,8 +6,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/haldir-lb/haldir/internal/lists"
-	"github.com/haldir-lb/haldir/internal/netif"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // pathKinds concern the routes of requests and replies.
@@ -51,7 +51,7 @@ func (p *examination) entrances() []string {
 	}
 	for _, d := range p.duties {
 		if d.service.Forward == "dr" && d.real.Address.Is4() {
-			names = lists.Include(names, d.ifname)
+			names = slicesx.Include(names, d.ifname)
 		}
 	}
 	return names
@@ -59,8 +59,8 @@ func (p *examination) entrances() []string {
 
 // best returns the default routes that the kernel uses for the IP family of the given address.
 func best(routes []netif.Route, family netip.Addr) []netif.Route {
-	same := lists.Filter(routes, func(r netif.Route) bool { return !r.Gateway.IsValid() || r.Gateway.Is4() == family.Is4() })
-	return lists.Filter(same, func(r netif.Route) bool { return r.Metric == same[0].Metric })
+	same := slicesx.Filter(routes, func(r netif.Route) bool { return !r.Gateway.IsValid() || r.Gateway.Is4() == family.Is4() })
+	return slicesx.Filter(same, func(r netif.Route) bool { return r.Metric == same[0].Metric })
 }
 
 // replyPath checks the routes of replies, once for each source address.
@@ -120,7 +120,7 @@ func familyFlag(four bool) string {
 // addresses of the family, one of which is in the real server's network.
 func natRemedy(d duty, vips []netip.Addr) string {
 	four := d.real.Address.Is4()
-	same := lists.Filter(vips, func(a netip.Addr) bool { return a.Is4() == four })
+	same := slicesx.Filter(vips, func(a netip.Addr) bool { return a.Is4() == four })
 	return fmt.Sprintf("ip%s route replace default via %s, the directors' address in this host's network, and the same in the system's network configuration",
 		familyFlag(four), anyOf(same))
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/arp"
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 )
 
 // peerKinds concern what the other directors report.
@@ -40,7 +40,7 @@ func (p *examination) peers() {
 const grace = 5 * time.Second
 
 // unheard looks for announcements of this node that the other director did not receive.
-func (p *examination) unheard(d control.DirectorStatus) {
+func (p *examination) unheard(d api.DirectorStatus) {
 	for _, r := range p.Status.Routers {
 		if r.State != "master" || r.Interface != d.Interface {
 			continue
@@ -52,7 +52,7 @@ func (p *examination) unheard(d control.DirectorStatus) {
 			}
 			announced := p.Status.At.Sub(a.Announced)
 			vip, _, _ := strings.Cut(a.Address, "/")
-			heard := slices.ContainsFunc(d.Heard, func(e control.AnnouncementEar) bool {
+			heard := slices.ContainsFunc(d.Heard, func(e api.AnnouncementEar) bool {
 				mac, err := net.ParseMAC(e.MAC)
 				id, virtual := arp.VirtualRouter(mac)
 				return e.Address == vip && err == nil && (mac.String() == link.MAC.String() || virtual && id == r.VRID)

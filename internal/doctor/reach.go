@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/facts"
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -95,7 +95,7 @@ func (p *examination) listens(protocol string, at netip.AddrPort) bool {
 }
 
 func (p *examination) listenersAt(protocol string, port uint16) string {
-	at := lists.Filter(p.Host.Listeners, func(l facts.Listener) bool { return l.Protocol == protocol && l.At.Port() == port })
+	at := slicesx.Filter(p.Host.Listeners, func(l facts.Listener) bool { return l.Protocol == protocol && l.At.Port() == port })
 	if len(at) == 0 {
 		return fmt.Sprintf("no %s socket listens on port %d", protocol, port)
 	}

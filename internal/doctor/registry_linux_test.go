@@ -15,8 +15,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/netif"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // fault is a fault on an otherwise healthy host, caused on a real kernel.

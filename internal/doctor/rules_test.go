@@ -7,10 +7,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/facts"
-	"github.com/haldir-lb/haldir/internal/netif"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -102,7 +102,7 @@ func TestRulesOfDirectors(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			got := ids(Examine(Input{Host: tt.host, Config: cluster(tt.mode), Status: &control.Status{}}))
+			got := ids(Examine(Input{Host: tt.host, Config: cluster(tt.mode), Status: &api.Status{}}))
 			if d := cmp.Diff(tt.want, got); d != "" {
 				t.Errorf("kinds of findings (-want +got):\n%s", d)
 			}
@@ -165,7 +165,7 @@ func TestTheWorstComesFirst(t *testing.T) {
 		h.Sysctls["net/ipv4/ip_forward"] = "1"            // a note
 		h.Sysctls["net/ipv4/vs/expire_nodest_conn"] = "0" // a warning
 	})
-	got := ids(Examine(Input{Host: host, Config: cluster("dr"), Status: &control.Status{}}))
+	got := ids(Examine(Input{Host: host, Config: cluster("dr"), Status: &api.Status{}}))
 	if d := cmp.Diff([]string{"port-mismatch", "expire-nodest", "forwarding-needless"}, got); d != "" {
 		t.Errorf("order (-want +got):\n%s", d)
 	}

@@ -9,8 +9,8 @@ import (
 
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/facts"
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // segmentKinds concern ARP answers and VRRP adverts in the segment.
@@ -95,7 +95,7 @@ func (p *examination) segment() {
 // owners examines the stations that answered for a virtual address.
 func (p *examination) owners(ifname string, vip netip.Addr, directory *Directory) {
 	all := p.Segment.Owners[facts.Question{Interface: ifname, Address: vip}]
-	stations := lists.Filter(all, func(a arp.Answer) bool { return !a.Own })
+	stations := slicesx.Filter(all, func(a arp.Answer) bool { return !a.Own })
 	here := len(stations) < len(all) || slices.ContainsFunc(p.Host.Has(vip), func(a facts.Address) bool { return p.answersOn(ifname, a) })
 	var who []string
 	if here {
@@ -162,7 +162,7 @@ func (p *examination) adverts(v config.VRRP) {
 				"use the same version and interval on both directors; keepalived calls them vrrp_version and advert_int", "the adverts of %s for %s differ from this host's configuration", a.Source, v.Name)
 		}
 		if a.Priority != 0 {
-			masters = lists.Include(masters, a.Source.String())
+			masters = slicesx.Include(masters, a.Source.String())
 		}
 	}
 	if len(masters) > 1 {
@@ -178,7 +178,7 @@ func addressesOf(v config.VRRP) []netip.Addr {
 	if len(v.Addresses) == 0 {
 		return []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 0, 8})}
 	}
-	return lists.Map(v.Addresses, netip.Prefix.Addr)
+	return slicesx.Map(v.Addresses, netip.Prefix.Addr)
 }
 
 // sameAddresses compares regardless of order.
@@ -202,7 +202,7 @@ func (p *examination) foreignAdverts() {
 	var foreign []string
 	for _, a := range p.Segment.Adverts {
 		if !slices.ContainsFunc(p.Config.VRRP, func(v config.VRRP) bool { return v.RouterID == a.VRID && v.Interface == a.Interface }) {
-			foreign = lists.Include(foreign, fmt.Sprintf("virtual router %d of %s on %s", a.VRID, a.Source, a.Interface))
+			foreign = slicesx.Include(foreign, fmt.Sprintf("virtual router %d of %s on %s", a.VRID, a.Source, a.Interface))
 		}
 	}
 	if len(foreign) > 0 {

@@ -12,10 +12,10 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/haldir-lb/haldir/arp"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/facts"
-	"github.com/haldir-lb/haldir/internal/netif"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
 )
 
 var (
@@ -70,8 +70,8 @@ func advert(change func(*facts.Advert)) facts.Advert {
 	return a
 }
 
-func status(state string) *control.Status {
-	return &control.Status{Routers: []control.RouterStatus{{Name: "edge", State: state, Interface: "eth0", VRID: 51}}}
+func status(state string) *api.Status {
+	return &api.Status{Routers: []api.RouterStatus{{Name: "edge", State: state, Interface: "eth0", VRID: 51}}}
 }
 
 func TestFindingsOnTheSegment(t *testing.T) {
@@ -79,7 +79,7 @@ func TestFindingsOnTheSegment(t *testing.T) {
 	tests := []struct {
 		name    string
 		host    *facts.Host
-		status  *control.Status
+		status  *api.Status
 		segment *facts.Segment
 		want    []string
 		with    string // a part of the first finding's evidence
@@ -245,29 +245,29 @@ func TestFindingsFromReportsOfTheOtherDirector(t *testing.T) {
 	tests := []struct {
 		name      string
 		announced time.Duration // ago
-		change    func(*control.DirectorStatus)
+		change    func(*api.DirectorStatus)
 		want      []string
 	}{
-		{"all is well", time.Minute, func(*control.DirectorStatus) {}, nil},
-		{"another configuration", time.Minute, func(d *control.DirectorStatus) { d.SameConfig = false }, []string{"config-differs"}},
-		{"another configuration of one that is silent", time.Minute, func(d *control.DirectorStatus) { d.SameConfig, d.Silent = false, true }, nil},
-		{"it heard no announcement", time.Minute, func(d *control.DirectorStatus) { d.Heard = nil }, []string{"announcements-unheard"}},
-		{"it may not have said so yet", time.Second, func(d *control.DirectorStatus) { d.Heard = nil }, nil},
-		{"it does not say all", time.Minute, func(d *control.DirectorStatus) { d.Heard, d.Partial = nil, true }, nil},
-		{"it heard another station", time.Minute, func(d *control.DirectorStatus) { d.Heard[0].MAC = "02:00:00:00:00:09" }, []string{"announcements-unheard"}},
-		{"it heard the virtual MAC", time.Minute, func(d *control.DirectorStatus) { d.Heard[0].MAC = "00:00:5e:00:01:33" }, nil},
-		{"it is elsewhere", time.Minute, func(d *control.DirectorStatus) { d.Heard, d.Interface = nil, "eth1" }, nil},
+		{"all is well", time.Minute, func(*api.DirectorStatus) {}, nil},
+		{"another configuration", time.Minute, func(d *api.DirectorStatus) { d.SameConfig = false }, []string{"config-differs"}},
+		{"another configuration of one that is silent", time.Minute, func(d *api.DirectorStatus) { d.SameConfig, d.Silent = false, true }, nil},
+		{"it heard no announcement", time.Minute, func(d *api.DirectorStatus) { d.Heard = nil }, []string{"announcements-unheard"}},
+		{"it may not have said so yet", time.Second, func(d *api.DirectorStatus) { d.Heard = nil }, nil},
+		{"it does not say all", time.Minute, func(d *api.DirectorStatus) { d.Heard, d.Partial = nil, true }, nil},
+		{"it heard another station", time.Minute, func(d *api.DirectorStatus) { d.Heard[0].MAC = "02:00:00:00:00:09" }, []string{"announcements-unheard"}},
+		{"it heard the virtual MAC", time.Minute, func(d *api.DirectorStatus) { d.Heard[0].MAC = "00:00:5e:00:01:33" }, nil},
+		{"it is elsewhere", time.Minute, func(d *api.DirectorStatus) { d.Heard, d.Interface = nil, "eth1" }, nil},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			s := status("master")
 			s.At = now
-			s.Routers[0].Addresses = []control.AddressStatus{{Address: "192.0.2.100/24", Announced: now.Add(-tt.announced)}}
-			d := control.DirectorStatus{
-				Node: "d2", Interface: "eth0", SameConfig: true, Heard: []control.AnnouncementEar{{Address: "192.0.2.100", MAC: ownMAC.String()}},
+			s.Routers[0].Addresses = []api.AddressStatus{{Address: "192.0.2.100/24", Announced: now.Add(-tt.announced)}}
+			d := api.DirectorStatus{
+				Node: "d2", Interface: "eth0", SameConfig: true, Heard: []api.AnnouncementEar{{Address: "192.0.2.100", MAC: ownMAC.String()}},
 			}
 			tt.change(&d)
-			s.Directors = []control.DirectorStatus{d}
+			s.Directors = []api.DirectorStatus{d}
 			got := ids(Examine(Input{Host: onSegment(holdsVIP), Config: cluster("dr"), Status: s}))
 			if d := cmp.Diff(tt.want, got); d != "" {
 				t.Errorf("kinds of findings (-want +got):\n%s", d)

@@ -17,11 +17,11 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/facts"
-	"github.com/haldir-lb/haldir/internal/netif"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -31,7 +31,7 @@ type ward struct {
 	ns        *testenv.Netns
 	far       *testenv.Netns // the other ends of its cables
 	cfg       *config.Config
-	status    *control.Status
+	status    *api.Status
 	files     fstest.MapFS
 	listeners []net.Listener
 	// kernel changes the kernel modules that this thread sees. If it is nil, the doctor does not look for modules.

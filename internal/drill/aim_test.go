@@ -6,28 +6,28 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 )
 
 // serving returns a node with a service that has two real servers and a quorum.
-func serving(quorum uint32, health ...string) control.Status {
+func serving(quorum uint32, health ...string) api.Status {
 	s := well()
-	web := control.ServiceStatus{Name: "web", Pool: control.PoolStatus{State: "ok", Quorum: quorum}}
+	web := api.ServiceStatus{Name: "web", Pool: api.PoolStatus{State: "ok", Quorum: quorum}}
 	for i, h := range health {
 		address := netip.AddrPortFrom(netip.AddrFrom4([4]byte{192, 0, 2, byte(11 + i)}), 80)
-		web.Real = append(web.Real, control.RealStatus{Address: address, Health: h, Configured: 1})
+		web.Real = append(web.Real, api.RealStatus{Address: address, Health: h, Configured: 1})
 		if h == "up" {
 			web.Pool.Up++
 		}
 	}
-	s.Services = []control.ServiceStatus{web}
+	s.Services = []api.ServiceStatus{web}
 	return s
 }
 
 func TestDrillKeepsNeededRealServers(t *testing.T) {
 	for _, test := range []struct {
 		name   string
-		status control.Status
+		status api.Status
 		given  []string
 		want   string // the target, or a part of the error
 	}{
@@ -48,7 +48,7 @@ func TestDrillKeepsNeededRealServers(t *testing.T) {
 
 func TestDrillAcceptsOnlyInterfacesOfRouters(t *testing.T) {
 	s := well()
-	s.Routers = []control.RouterStatus{{Interface: "eth0"}, {Interface: "eth0"}}
+	s.Routers = []api.RouterStatus{{Interface: "eth0"}, {Interface: "eth0"}}
 	if got, err := link.aim(nil, s); !slices.Equal(got, []string{"eth0"}) {
 		t.Errorf("the only one: %q, %v", got, err)
 	}

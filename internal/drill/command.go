@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 )
 
 var failover = Fault{
@@ -14,7 +14,7 @@ var failover = Fault{
 	What:  "This node hands over to the other director, as haldir failover does.",
 	Moves: true, MasterOnly: true,
 	do: func(ctx context.Context, n *Node, _ Record) error {
-		result, err := n.Client.Failover(ctx, control.FailoverRequest{})
+		result, err := n.Client.Failover(ctx, api.FailoverRequest{})
 		if err != nil {
 			return err
 		}

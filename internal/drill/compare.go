@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/journal"
-	"github.com/haldir-lb/haldir/internal/process"
+	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -17,7 +17,7 @@ import (
 const hearingBound = 5 * time.Second
 
 // director returns the latest status of another director, unless that director is silent.
-func director(s control.Status, name string) (found control.DirectorStatus, heard bool) {
+func director(s api.Status, name string) (found api.DirectorStatus, heard bool) {
 	for _, d := range s.Directors {
 		if d.Node == name && !d.Silent && (!heard || d.Known < found.Known) {
 			found, heard = d, true
@@ -28,10 +28,10 @@ func director(s control.Status, name string) (found control.DirectorStatus, hear
 
 // Disturbance describes an event that is not part of the drill but invalidates the measurement. It returns an empty string if
 // there was none.
-func Disturbance(before, now control.Status) string {
+func Disturbance(before, now api.Status) string {
 	// A new director process may not have heard the other directors yet.
-	begun := now.Process(process.Director).Since
-	same := before.Process(process.Director).Since.Equal(begun)
+	begun := now.Process(supervisor.Director).Since
+	same := before.Process(supervisor.Director).Since.Equal(begun)
 	for _, was := range before.Directors {
 		if was.Silent || now.At.Sub(begun) < hearingBound {
 			continue
@@ -45,12 +45,12 @@ func Disturbance(before, now control.Status) string {
 		}
 	}
 	for _, was := range before.Routers {
-		i := slices.IndexFunc(now.Routers, func(r control.RouterStatus) bool { return r.Name == was.Name })
+		i := slices.IndexFunc(now.Routers, func(r api.RouterStatus) bool { return r.Name == was.Name })
 		if i < 0 {
 			return "the configuration was changed"
 		}
 		for _, t := range now.Routers[i].Trackers {
-			if t.State == "down" && slices.ContainsFunc(was.Trackers, func(old control.TrackerStatus) bool { return old.Name == t.Name && old.State != "down" }) {
+			if t.State == "down" && slices.ContainsFunc(was.Trackers, func(old api.TrackerStatus) bool { return old.Name == t.Name && old.State != "down" }) {
 				return fmt.Sprintf("the tracker %s of %s went down", t.Name, was.Name)
 			}
 		}
@@ -63,7 +63,7 @@ func Disturbance(before, now control.Status) string {
 
 // otherFault describes a tracker or link that failed on any node during the drill, for a reason other than the drill. It
 // returns an empty string if there was none.
-func (d *Drill) otherFault(c *course, all []control.OtherEvents) string {
+func (d *Drill) otherFault(c *course, all []api.OtherEvents) string {
 	for _, node := range all {
 		if node.Node == d.Plan.Node && d.Fault.Deafens {
 			continue
@@ -92,7 +92,7 @@ func (c *course) stepAt(at time.Time) bool {
 }
 
 // Left describes what differs from the state before the drill. It returns an empty string if nothing does.
-func Left(p Plan, before, now control.Status) string {
+func Left(p Plan, before, now api.Status) string {
 	left := rolesLeft(p, before, now)
 	for _, was := range before.Directors {
 		if _, heard := director(now, was.Node); !heard && !was.Silent {
@@ -106,9 +106,9 @@ func Left(p Plan, before, now control.Status) string {
 }
 
 // rolesLeft lists the virtual routers whose role on this node differs from the one before the drill.
-func rolesLeft(p Plan, before, now control.Status) (left []string) {
+func rolesLeft(p Plan, before, now api.Status) (left []string) {
 	for _, was := range before.Routers {
-		i := slices.IndexFunc(now.Routers, func(r control.RouterStatus) bool { return r.Name == was.Name })
+		i := slices.IndexFunc(now.Routers, func(r api.RouterStatus) bool { return r.Name == was.Name })
 		want := was.State
 		if slices.Contains(p.Stays, was.Name) {
 			want = vrrp.Backup.String()

@@ -7,12 +7,12 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/process"
-	"github.com/haldir-lb/haldir/internal/wake"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
 // death returns the fault that kills one process.
-func death(role process.Role, what string) Fault {
+func death(role supervisor.Role, what string) Fault {
 	return Fault{
 		Name: string(role), Short: fmt.Sprintf("Kill the %s process, which the supervisor restarts", role),
 		What: fmt.Sprintf("The %s process of this node is killed. %s The supervisor restarts it immediately.", role, what),
@@ -40,7 +40,7 @@ var silence = Fault{
 		if err != nil {
 			return err
 		}
-		started, err := process.InvocationOf(s.Process(process.Supervisor).PID)
+		started, err := supervisor.InvocationOf(s.Process(supervisor.Supervisor).PID)
 		r.Started = &started
 		return err
 	},
@@ -55,7 +55,7 @@ var silence = Fault{
 				all = append(all, p.PID)
 			}
 		}
-		n.silence, err = process.Silence(n.RunDir, all)
+		n.silence, err = supervisor.Silence(n.RunDir, all)
 		n.killed = time.Now()
 		return err
 	},
@@ -81,7 +81,7 @@ func managerDeadline(killed, tried, now time.Time) time.Time {
 
 // revive allows a killed node to start again, and starts it if no service manager does.
 func revive(ctx context.Context, n *Node, r Record) error {
-	tried, err := process.Wanted(n.RunDir)
+	tried, err := supervisor.Wanted(n.RunDir)
 	if err != nil {
 		return err
 	}
@@ -91,13 +91,13 @@ func revive(ctx context.Context, n *Node, r Record) error {
 		killed, n.silence = n.killed, nil
 	}
 	for until := managerDeadline(killed, tried, time.Now()); ; {
-		if runs, err := process.Running(n.RunDir); runs || err != nil {
+		if runs, err := supervisor.Running(n.RunDir); runs || err != nil {
 			return err
 		}
 		if !time.Now().Before(until) {
 			break
 		}
-		if err := wake.After(ctx, look); err != nil {
+		if err := syncx.Sleep(ctx, look); err != nil {
 			return err
 		}
 	}

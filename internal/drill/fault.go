@@ -6,9 +6,9 @@ import (
 	"context"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/lists"
-	"github.com/haldir-lb/haldir/internal/process"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // Fault is a failure that a drill causes on this node.
@@ -32,7 +32,7 @@ type Fault struct {
 	MasterOnly bool
 
 	// aim returns the target of the fault for the given arguments. It is nil if the fault has no target.
-	aim func(given []string, s control.Status) ([]string, error)
+	aim func(given []string, s api.Status) ([]string, error)
 	// prepare records the data that the function undo will need. It may be nil.
 	prepare func(context.Context, *Node, *Record) error
 	do      func(context.Context, *Node, Record) error
@@ -46,9 +46,9 @@ var Faults = []Fault{
 	failover,
 	reload,
 	upgrade,
-	death(process.Checker, "Until its restart real servers keep their health status."),
-	death(process.Director, "Addresses and connections stay."),
-	death(process.Speaker, "Its successor sends adverts before the other director would take over."),
+	death(supervisor.Checker, "Until its restart real servers keep their health status."),
+	death(supervisor.Director, "Addresses and connections stay."),
+	death(supervisor.Speaker, "Its successor sends adverts before the other director would take over."),
 	server,
 	link,
 	silence,
@@ -56,7 +56,7 @@ var Faults = []Fault{
 
 // Find returns the fault with this name.
 func Find(name string) (Fault, bool) {
-	return lists.Find(Faults, func(f Fault) bool { return f.Name == name })
+	return slicesx.Find(Faults, func(f Fault) bool { return f.Name == name })
 }
 
 // Timers describes a failover of this node according to the configuration. Each duration is the maximum over the node's

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/drill/history"
-	"github.com/haldir-lb/haldir/internal/netif"
-	"github.com/haldir-lb/haldir/internal/process"
-	"github.com/haldir-lb/haldir/internal/statefile"
-	"github.com/haldir-lb/haldir/internal/wake"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
 // Moment reports a step of the guard.
@@ -88,7 +88,7 @@ func (n *Node) endFault(f Fault, r Record) (Moment, error) {
 		if err == nil {
 			return n.undone(f, r)
 		}
-		if wake.After(ctx, undoAgain) != nil {
+		if syncx.Sleep(ctx, undoAgain) != nil {
 			err = errors.Join(fmt.Errorf("ending the fault %q", f.Name), err)
 			return momentOf(Undone, err), err
 		}
@@ -115,7 +115,7 @@ type Record struct {
 	Until time.Time `json:"until"`
 
 	// Started describes how haldir was started, if the fault stops it.
-	Started *process.Invocation `json:"started,omitempty"`
+	Started *supervisor.Invocation `json:"started,omitempty"`
 	// Outage contains the settings that an interface loses when it is taken down.
 	Outage *netif.Outage `json:"outage,omitempty"`
 }

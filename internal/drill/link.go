@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/lists"
-	"github.com/haldir-lb/haldir/internal/netif"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 var link = Fault{
@@ -17,10 +17,10 @@ var link = Fault{
 	What: "The interface is taken down. At the end it comes up again with its routes and addresses. " +
 		"Until then it carries no traffic, including your own session if that uses it.",
 	Silences: true, Moves: true, Deafens: true,
-	aim: func(given []string, s control.Status) ([]string, error) {
+	aim: func(given []string, s api.Status) ([]string, error) {
 		var all []string
 		for _, r := range s.Routers {
-			all = lists.Include(all, r.Interface)
+			all = slicesx.Include(all, r.Interface)
 		}
 		switch {
 		case len(given) == 1 && !slices.Contains(all, given[0]):

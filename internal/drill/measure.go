@@ -8,10 +8,10 @@ import (
 	"math"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/drill/probe"
 	"github.com/haldir-lb/haldir/internal/drill/report"
-	"github.com/haldir-lb/haldir/internal/wake"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
 const (
@@ -59,7 +59,7 @@ func (d *Drill) quiet(ctx context.Context) bool {
 		case p.Silent < calm && p.Calm >= calm:
 			return true
 		}
-		if wake.After(ctx, look) != nil {
+		if syncx.Sleep(ctx, look) != nil {
 			return false
 		}
 	}
@@ -93,14 +93,14 @@ func (d *Drill) account(c *course) {
 }
 
 // events returns the events of this node, and those of the other directors that answer.
-func (d *Drill) events(ctx context.Context, since time.Time) []control.OtherEvents {
+func (d *Drill) events(ctx context.Context, since time.Time) []api.OtherEvents {
 	ctx, cancel := context.WithTimeout(ctx, answerBound)
 	defer cancel()
-	r, err := d.Client.Events(ctx, control.EventsRequest{Since: since, Others: true})
+	r, err := d.Client.Events(ctx, api.EventsRequest{Since: since, Others: true})
 	if err != nil {
 		return nil
 	}
-	return append([]control.OtherEvents{{Node: d.Plan.Node, Events: r.Events}}, r.Others...)
+	return append([]api.OtherEvents{{Node: d.Plan.Node, Events: r.Events}}, r.Others...)
 }
 
 const (
@@ -109,7 +109,7 @@ const (
 	allowance = 1.1
 	// underWay is the longest duration of a normal request. If a fault cuts connections, a client loses this time in
 	// addition to the outage.
-	underWay control.Milliseconds = 50
+	underWay api.Milliseconds = 50
 )
 
 // BudgetOf returns the default budget, which follows from the plan.
@@ -121,15 +121,15 @@ func BudgetOf(p Plan, o probe.Options) report.Budget {
 	if outage == 0 {
 		return report.Budget{}
 	}
-	between := control.Milliseconds(0) // an outage is measured from one good request to the next
+	between := api.Milliseconds(0) // an outage is measured from one good request to the next
 	for _, t := range o.Targets {
-		between = max(between, control.Milliseconds(1000/float64(t.Rate)))
+		between = max(between, api.Milliseconds(1000/float64(t.Rate)))
 	}
-	return BudgetFor(control.Milliseconds(10*math.Ceil(float64(outage+2*between)/10)), o)
+	return BudgetFor(api.Milliseconds(10*math.Ceil(float64(outage+2*between)/10)), o)
 }
 
 // BudgetFor returns a budget for an outage and the requests that it costs.
-func BudgetFor(outage control.Milliseconds, o probe.Options) report.Budget {
+func BudgetFor(outage api.Milliseconds, o probe.Options) report.Budget {
 	b := report.Budget{MaxOutage: outage}
 	if outage == 0 {
 		return b

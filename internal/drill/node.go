@@ -5,15 +5,15 @@ import (
 	"os"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/drill/history"
-	"github.com/haldir-lb/haldir/internal/statefile"
-	"github.com/haldir-lb/haldir/internal/wake"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
 // Node gives access to the haldir on this node.
 type Node struct {
-	Client *control.Client
+	Client *api.Client
 	RunDir string
 	// StateDir contains the reports.
 	StateDir string
@@ -23,7 +23,7 @@ type Node struct {
 	killed  time.Time
 }
 
-func (n *Node) status(ctx context.Context) (control.Status, error) {
+func (n *Node) status(ctx context.Context) (api.Status, error) {
 	bounded, cancel := context.WithTimeout(ctx, answerBound)
 	defer cancel()
 	return n.Client.Status(bounded)
@@ -41,8 +41,8 @@ func (n *Node) note(fault, what, detail string) {
 	ctx, cancel := context.WithTimeout(context.Background(), answerBound)
 	defer cancel()
 	for {
-		err := n.Client.NoteDrill(ctx, control.DrillNote{Fault: fault, What: what, Detail: detail})
-		if !control.Missing(err) || wake.After(ctx, look) != nil {
+		err := n.Client.NoteDrill(ctx, api.DrillNote{Fault: fault, What: what, Detail: detail})
+		if !api.Missing(err) || syncx.Sleep(ctx, look) != nil {
 			return
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/control"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -24,12 +24,12 @@ type Plan struct {
 	Master bool   `json:"master"`
 	What   string `json:"what"`
 	// Notice is how long clients might get no answer.
-	Notice control.Milliseconds `json:"clients_notice_ms"`
+	Notice api.Milliseconds `json:"clients_notice_ms"`
 	// Breaks describes the connections that are cut, if any.
 	Breaks string `json:"connections_cut,omitempty"`
 	// Restores is set if the guard ends the fault. The field Lasts is how long the fault lasts until then.
-	Restores bool                 `json:"restores"`
-	Lasts    control.Milliseconds `json:"lasts_ms"`
+	Restores bool             `json:"restores"`
+	Lasts    api.Milliseconds `json:"lasts_ms"`
 	// Stays lists the virtual routers whose master is the other director afterwards.
 	Stays []string `json:"peer_stays_master_of,omitempty"`
 }
@@ -42,7 +42,7 @@ const LongestFault = 10 * time.Minute
 
 // NewPlan describes what a fault would do to the node with this status. It returns an error if no drill may start now.
 // The parameter target holds the operator's arguments. If the parameter lasts is 0, the duration depends on the timers.
-func NewPlan(f Fault, target []string, lasts time.Duration, t Timers, s control.Status) (Plan, error) {
+func NewPlan(f Fault, target []string, lasts time.Duration, t Timers, s api.Status) (Plan, error) {
 	p := Plan{Fault: f.Name, Restores: f.undo != nil, Node: s.Node, What: f.What, Master: len(masterOf(s)) > 0}
 	for _, d := range s.Directors {
 		if !d.Silent && !slices.Contains(p.Peers, d.Node) {
@@ -50,9 +50,9 @@ func NewPlan(f Fault, target []string, lasts time.Duration, t Timers, s control.
 		}
 	}
 	lasts = cmp.Or(lasts, (shortest + 2*t.Crash).Round(time.Second))
-	p.Lasts = control.Of(lasts)
+	p.Lasts = api.Of(lasts)
 	if f.Silences && p.Master {
-		p.Notice = control.Of(t.Crash)
+		p.Notice = api.Of(t.Crash)
 	}
 	if p.Breaks = f.Breaks; f.Moves && p.Master && t.Forgets {
 		p.Breaks = "open connections are cut, because the other director does not know them"
@@ -80,13 +80,13 @@ func NewPlan(f Fault, target []string, lasts time.Duration, t Timers, s control.
 }
 
 // Unfit returns an error if this node knows a reason against a drill.
-func Unfit(s control.Status) error {
+func Unfit(s api.Status) error {
 	switch {
 	case s.Maintenance != nil:
 		return errors.New("this node is in maintenance: run haldir maintenance off first")
 	case !s.Pair.Well():
 		return fmt.Errorf("the pair is not healthy, so a drill could interrupt the service: solve this first (see haldir status)\n%s", strings.Join(s.Pair.Lines, "\n"))
-	case !slices.ContainsFunc(s.Directors, func(d control.DirectorStatus) bool { return !d.Silent }):
+	case !slices.ContainsFunc(s.Directors, func(d api.DirectorStatus) bool { return !d.Silent }):
 		return errors.New("no other director can take over: a drill needs a pair")
 	case s.Config.Until != nil:
 		return errors.New("the running configuration is not confirmed yet: run haldir confirm to keep it, or haldir rollback")
@@ -105,7 +105,7 @@ func Unfit(s control.Status) error {
 
 // preferredIsBackup returns an error if the preferred node has handed over to this node, possibly for a drill on the
 // preferred node.
-func preferredIsBackup(t Timers, s control.Status) error {
+func preferredIsBackup(t Timers, s api.Status) error {
 	for _, r := range s.Routers {
 		for _, d := range s.Directors {
 			for _, other := range d.Routers {
@@ -119,7 +119,7 @@ func preferredIsBackup(t Timers, s control.Status) error {
 }
 
 // masterOf returns the virtual routers whose master is the node with this status.
-func masterOf(s control.Status) []string {
+func masterOf(s api.Status) []string {
 	var all []string
 	for _, r := range s.Routers {
 		if r.State == vrrp.Master.String() {

@@ -5,20 +5,20 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 )
 
 var begin = time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 
 // well returns the status of lvs1, the master of a healthy pair.
-func well() control.Status {
-	return control.Status{
+func well() api.Status {
+	return api.Status{
 		At: begin, Node: "lvs1",
-		Pair:      control.PairStatus{State: "ok", Text: "OK: lvs1 serves, lvs2 can take over.", By: []string{"lvs1"}},
-		Config:    control.ConfigStatus{Digest: "1"},
-		Processes: []control.ProcessStatus{{Role: "director", PID: 7, Since: begin.Add(-time.Hour)}},
-		Directors: []control.DirectorStatus{{Node: "lvs2", Known: control.Of(time.Hour)}},
-		Routers:   []control.RouterStatus{{Name: "edge", State: "master", Trackers: []control.TrackerStatus{{Name: "uplink", State: "up"}}}},
+		Pair:      api.PairStatus{State: "ok", Text: "OK: lvs1 serves, lvs2 can take over.", By: []string{"lvs1"}},
+		Config:    api.ConfigStatus{Digest: "1"},
+		Processes: []api.ProcessStatus{{Role: "director", PID: 7, Since: begin.Add(-time.Hour)}},
+		Directors: []api.DirectorStatus{{Node: "lvs2", Known: api.Of(time.Hour)}},
+		Routers:   []api.RouterStatus{{Name: "edge", State: "master", Trackers: []api.TrackerStatus{{Name: "uplink", State: "up"}}}},
 	}
 }
 
@@ -27,20 +27,20 @@ func TestPlanRefusesUnhealthyPair(t *testing.T) {
 		t.Fatalf("a pair that is well: %v", err)
 	}
 	for name, test := range map[string]struct {
-		change func(*control.Status)
+		change func(*api.Status)
 		want   string // what to do
 	}{
-		"in maintenance": {func(s *control.Status) { s.Maintenance = &control.Maintenance{} }, "haldir maintenance off"},
-		"not redundant": {func(s *control.Status) {
-			s.Pair = control.PairStatus{State: "not redundant", Lines: []string{"lvs2 is silent"}}
+		"in maintenance": {func(s *api.Status) { s.Maintenance = &api.Maintenance{} }, "haldir maintenance off"},
+		"not redundant": {func(s *api.Status) {
+			s.Pair = api.PairStatus{State: "not redundant", Lines: []string{"lvs2 is silent"}}
 		}, "lvs2 is silent"},
-		"alone":               {func(s *control.Status) { s.Directors = nil }, "needs a pair"},
-		"the other is silent": {func(s *control.Status) { s.Directors[0].Silent = true }, "needs a pair"},
-		"to be confirmed":     {func(s *control.Status) { s.Config.Until = &begin }, "haldir confirm"},
-		"rolled back":         {func(s *control.Status) { s.Config.RolledBack = &begin }, "haldir reload"},
-		"partly unknown":      {func(s *control.Status) { s.Unknown = []string{"the IPVS table"} }, "the IPVS table"},
-		"without a director":  {func(s *control.Status) { s.Processes[0].PID = 0 }, "the director is not running"},
-		"backup":              {func(s *control.Status) { s.Routers[0].State, s.Pair.By = "backup", []string{"lvs2"} }, "on lvs2, which is master"},
+		"alone":               {func(s *api.Status) { s.Directors = nil }, "needs a pair"},
+		"the other is silent": {func(s *api.Status) { s.Directors[0].Silent = true }, "needs a pair"},
+		"to be confirmed":     {func(s *api.Status) { s.Config.Until = &begin }, "haldir confirm"},
+		"rolled back":         {func(s *api.Status) { s.Config.RolledBack = &begin }, "haldir reload"},
+		"partly unknown":      {func(s *api.Status) { s.Unknown = []string{"the IPVS table"} }, "the IPVS table"},
+		"without a director":  {func(s *api.Status) { s.Processes[0].PID = 0 }, "the director is not running"},
+		"backup":              {func(s *api.Status) { s.Routers[0].State, s.Pair.By = "backup", []string{"lvs2"} }, "on lvs2, which is master"},
 	} {
 		s := well()
 		test.change(&s)
@@ -53,7 +53,7 @@ func TestPlanRefusesUnhealthyPair(t *testing.T) {
 func TestPlanRefusesWhilePreferredNodeIsBackup(t *testing.T) {
 	s := well()
 	s.Routers[0].Priority = 100
-	s.Directors[0].Routers = []control.PeerRouter{{Name: "edge", State: "backup", Priority: 150}}
+	s.Directors[0].Routers = []api.PeerRouter{{Name: "edge", State: "backup", Priority: 150}}
 	if _, err := NewPlan(failover, nil, 0, Timers{Preempts: map[string]bool{"edge": true}}, s); err == nil || !strings.Contains(err.Error(), "lvs2 has the higher priority") {
 		t.Errorf("the preferred node is backup: %v", err)
 	}
@@ -79,16 +79,16 @@ func TestPlanWithoutPreemption(t *testing.T) {
 
 func TestDisturbance(t *testing.T) {
 	for name, test := range map[string]struct {
-		change func(*control.Status)
+		change func(*api.Status)
 		want   string
 	}{
-		"nothing":                  {func(*control.Status) {}, ""},
-		"the other fell silent":    {func(s *control.Status) { s.Directors[0].Silent = true }, "lvs2 fell silent"},
-		"the other is gone":        {func(s *control.Status) { s.Directors = nil }, "lvs2 fell silent"},
-		"the other was restarted":  {func(s *control.Status) { s.Directors[0].Known = 1 }, "lvs2 was restarted"},
-		"this director is another": {func(s *control.Status) { s.Directors[0].Known, s.Processes[0].Since = 1, begin }, ""},
-		"a tracker":                {func(s *control.Status) { s.Routers[0].Trackers[0].State = "down" }, "uplink"},
-		"a reload":                 {func(s *control.Status) { s.Config.Digest = "2" }, "the configuration was changed"},
+		"nothing":                  {func(*api.Status) {}, ""},
+		"the other fell silent":    {func(s *api.Status) { s.Directors[0].Silent = true }, "lvs2 fell silent"},
+		"the other is gone":        {func(s *api.Status) { s.Directors = nil }, "lvs2 fell silent"},
+		"the other was restarted":  {func(s *api.Status) { s.Directors[0].Known = 1 }, "lvs2 was restarted"},
+		"this director is another": {func(s *api.Status) { s.Directors[0].Known, s.Processes[0].Since = 1, begin }, ""},
+		"a tracker":                {func(s *api.Status) { s.Routers[0].Trackers[0].State = "down" }, "uplink"},
+		"a reload":                 {func(s *api.Status) { s.Config.Digest = "2" }, "the configuration was changed"},
 	} {
 		s := well()
 		s.At = begin.Add(time.Minute)

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/drill/report"
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // report returns the report of a drill with its result.
@@ -84,7 +84,7 @@ func timeline(node string, f Fault, c course) []report.Moment {
 		all = append(all, c.clients.Moments()...)
 	}
 	// The events of a node are more exact than the roles that follow from its packets.
-	all = append(all, lists.Filter(c.heard, func(m report.Moment) bool { return m.Kind != report.Role || !reported[m.Node] })...)
+	all = append(all, slicesx.Filter(c.heard, func(m report.Moment) bool { return m.Kind != report.Role || !reported[m.Node] })...)
 	slices.SortStableFunc(all, func(a, b report.Moment) int { return a.At.Compare(b.At) })
 	return all
 }

@@ -4,20 +4,20 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/drill/report"
-	"github.com/haldir-lb/haldir/internal/journal"
 )
 
 // lvs1 is killed, and lvs2 takes over.
 func TestTimelineHasEventsOfBothNodes(t *testing.T) {
 	at := func(ms int) time.Time { return begin.Add(time.Duration(ms) * time.Millisecond) }
 	before := well()
-	before.Directors[0].Routers = []control.PeerRouter{{Name: "edge", State: "backup"}}
+	before.Directors[0].Routers = []api.PeerRouter{{Name: "edge", State: "backup"}}
 	got := timeline("lvs1", silence, course{
 		began: at(0), before: before,
 		moments: []Moment{{At: at(100), Step: Begun}, {At: at(101), Step: Done}, {At: at(6000), Step: Undone}},
-		events: []control.OtherEvents{
+		events: []api.OtherEvents{
 			{Node: "lvs1", Events: []journal.Event{
 				{At: at(50), Kind: journal.KindDrill, Subject: "node", To: "began"},
 				{At: at(7000), Kind: journal.KindTransition, Subject: "edge", To: "master", Reason: "higher priority"},

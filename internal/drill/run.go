@@ -12,13 +12,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/drill/history"
 	"github.com/haldir-lb/haldir/internal/drill/probe"
 	"github.com/haldir-lb/haldir/internal/drill/report"
 	"github.com/haldir-lb/haldir/internal/drill/wire"
-	"github.com/haldir-lb/haldir/internal/process"
-	"github.com/haldir-lb/haldir/internal/statefile"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
 
 // ErrBusy is returned while another drill runs on this node.
@@ -33,7 +33,7 @@ type Drill struct {
 	// By is the operator, and Reason is the reason that the operator gave.
 	By, Reason string
 	// Guard starts the guard process, which inherits the lock.
-	Guard func(lock *os.File) (*process.Detached, error)
+	Guard func(lock *os.File) (*supervisor.Detached, error)
 	// Probe sends requests according to Options. It is nil if nothing is measured.
 	Probe   probe.Prober
 	Options probe.Options
@@ -53,9 +53,9 @@ type Drill struct {
 type course struct {
 	record        Record
 	began, ended  time.Time
-	before, after control.Status
+	before, after api.Status
 	moments       []Moment
-	events        []control.OtherEvents           // of all directors
+	events        []api.OtherEvents               // of all directors
 	hear          func() ([]report.Moment, error) // stops the packet listener; may be nil
 	heard         []report.Moment                 // packets of the directors
 	// disturbed describes an unrelated event that invalidates the measurement, if any.
@@ -137,7 +137,7 @@ func (d *Drill) begin(ctx context.Context, c *course, lock *os.File) error {
 	c.hear, _ = wire.ListenAll(wire.Segments(c.before))
 	c.record.Report, c.record.Began = unfinished.ID, time.Now()
 	c.record.Until = c.record.Began.Add(d.Plan.Lasts.Duration())
-	var g *process.Detached
+	var g *supervisor.Detached
 	err := statefile.Save(history.RecordPath(d.RunDir), c.record)
 	if err == nil {
 		d.note(d.Fault.Name, began, d.description())
@@ -167,7 +167,7 @@ func (d *Drill) description() string {
 
 // followGuard records the steps of the guard until the fault has ended. It releases the guard early if the drill is
 // disturbed or interrupted, or if clients get no answer for too long.
-func (d *Drill) followGuard(ctx context.Context, g *process.Detached, c *course) {
+func (d *Drill) followGuard(ctx context.Context, g *supervisor.Detached, c *course) {
 	moments := make(chan Moment)
 	go func() {
 		defer close(moments)
@@ -272,8 +272,8 @@ func (d *Drill) awaitRecovery(c *course) {
 
 // lock prevents other drills on this node until the returned file is closed.
 func (n *Node) lock() (*os.File, error) {
-	lock, err := process.LockAs(n.RunDir, history.LockName)
-	if errors.Is(err, process.ErrLocked) {
+	lock, err := supervisor.LockAs(n.RunDir, history.LockName)
+	if errors.Is(err, supervisor.ErrLocked) {
 		return nil, ErrBusy
 	}
 	return lock, err

@@ -15,27 +15,27 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/drill/history"
 	"github.com/haldir-lb/haldir/internal/drill/probe"
 	"github.com/haldir-lb/haldir/internal/drill/report"
-	"github.com/haldir-lb/haldir/internal/journal"
-	"github.com/haldir-lb/haldir/internal/process"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // rehearsed simulates lvs1 of a pair.
 type rehearsed struct {
-	control.Backend
+	api.Backend
 
 	mu     sync.Mutex
-	status control.Status
+	status api.Status
 	notes  []string
-	others []control.OtherEvents
+	others []api.OtherEvents
 	meddle func(*rehearsed) // called during the fault, with the lock held
 }
 
-func (r *rehearsed) Status(context.Context) (control.Status, error) {
+func (r *rehearsed) Status(context.Context) (api.Status, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.status
@@ -43,38 +43,38 @@ func (r *rehearsed) Status(context.Context) (control.Status, error) {
 	return s, nil
 }
 
-func (r *rehearsed) Reload(context.Context) (control.ReloadResult, error) {
-	return control.ReloadResult{}, errors.New("nobody asked for that")
+func (r *rehearsed) Reload(context.Context) (api.ReloadResult, error) {
+	return api.ReloadResult{}, errors.New("nobody asked for that")
 }
 
-func (r *rehearsed) Failover(context.Context, control.FailoverRequest) (control.FailoverResult, error) {
+func (r *rehearsed) Failover(context.Context, api.FailoverRequest) (api.FailoverResult, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.status.Routers[0].State = "backup"
 	if r.meddle != nil {
 		r.meddle(r)
 	}
-	return control.FailoverResult{}, nil
+	return api.FailoverResult{}, nil
 }
 
-func (r *rehearsed) Failback(context.Context) (control.FailoverResult, error) {
+func (r *rehearsed) Failback(context.Context) (api.FailoverResult, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.status.Routers[0].State = "master"
-	return control.FailoverResult{}, nil
+	return api.FailoverResult{}, nil
 }
 
-func (r *rehearsed) NoteDrill(_ context.Context, n control.DrillNote) (control.DrillNote, error) {
+func (r *rehearsed) NoteDrill(_ context.Context, n api.DrillNote) (api.DrillNote, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.notes = append(r.notes, n.What)
 	return n, nil
 }
 
-func (r *rehearsed) Events(context.Context, control.EventsRequest) (control.EventsResult, error) {
+func (r *rehearsed) Events(context.Context, api.EventsRequest) (api.EventsResult, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return control.EventsResult{Others: r.others}, nil
+	return api.EventsResult{Others: r.others}, nil
 }
 
 // watcher is a probe that gets an answer to every request.
@@ -103,17 +103,17 @@ func rehearsal(t *testing.T, r *rehearsed, w *watcher) (d *Drill, said *strings.
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	listener, err := control.Listen(filepath.Join(dir, control.SocketName))
+	listener, err := api.Listen(filepath.Join(dir, api.SocketName))
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	served := make(chan error, 1)
-	go func() { served <- control.Serve(ctx, listener, r, slog.New(slog.DiscardHandler)) }()
+	go func() { served <- api.Serve(ctx, listener, r, slog.New(slog.DiscardHandler)) }()
 	t.Cleanup(func() { stop(); <-served })
 
 	node := func() *Node {
-		return &Node{Client: control.NewClient(filepath.Join(dir, control.SocketName)), RunDir: dir}
+		return &Node{Client: api.NewClient(filepath.Join(dir, api.SocketName)), RunDir: dir}
 	}
 	r.status = well()
 	r.status.Processes[0].Since = time.Now().Add(-time.Hour)
@@ -125,11 +125,11 @@ func rehearsal(t *testing.T, r *rehearsed, w *watcher) (d *Drill, said *strings.
 	said = new(strings.Builder)
 	return &Drill{
 		Node: node(), Fault: failover, Plan: plan, Probe: w,
-		Guard: func(*os.File) (*process.Detached, error) {
+		Guard: func(*os.File) (*supervisor.Detached, error) {
 			released := make(chan struct{})
 			output, write := io.Pipe()
 			go func() { _ = write.CloseWithError(node().Guard(released, write)) }()
-			return &process.Detached{Hold: closer(sync.OnceFunc(func() { close(released) })), Output: output}, nil
+			return &supervisor.Detached{Hold: closer(sync.OnceFunc(func() { close(released) })), Output: output}, nil
 		},
 		Keep: func(report.Report) error { return nil },
 		Say:  func(format string, args ...any) { fmt.Fprintf(said, format+"\n", args...) },
@@ -151,16 +151,16 @@ func TestDisturbedDrillDoesNotPass(t *testing.T) {
 	}{
 		{name: "nothing", want: report.Passed, reason: "All 100 requests were answered."},
 		{name: "a tracker of this node fails", want: report.NotMeasured, reason: "the tracker uplink of edge went down", meddle: func(r *rehearsed) {
-			r.status.Routers[0].Trackers = []control.TrackerStatus{{Name: "uplink", State: "down"}}
+			r.status.Routers[0].Trackers = []api.TrackerStatus{{Name: "uplink", State: "down"}}
 		}},
 		{name: "a tracker of the other node fails", want: report.NotMeasured, reason: "the tracker uplink went down on lvs2", meddle: func(r *rehearsed) {
-			r.others = []control.OtherEvents{{Node: "lvs2", Events: []journal.Event{
+			r.others = []api.OtherEvents{{Node: "lvs2", Events: []journal.Event{
 				{At: time.Now(), Kind: journal.KindHealth, Subject: "192.0.2.11:80 tcp", From: "up", To: "down"},
 				{At: time.Now(), Kind: journal.KindHealth, Subject: "track uplink #1234", From: "up", To: "down"},
 			}}}
 		}},
 		{name: "the other node is cut off for a while", want: report.NotMeasured, reason: "the link of edge went down on lvs2", meddle: func(r *rehearsed) {
-			r.others = []control.OtherEvents{{Node: "lvs2", Events: []journal.Event{
+			r.others = []api.OtherEvents{{Node: "lvs2", Events: []journal.Event{
 				{At: time.Now(), Kind: journal.KindTransition, Subject: "edge", From: "master", To: "init", Reason: "link down"},
 			}}}
 		}},
@@ -211,7 +211,7 @@ func TestRefusedDrillDoesNothing(t *testing.T) {
 		want    error
 	}{
 		{"another one is under way", func(t *testing.T, d *Drill) {
-			lock, err := process.LockAs(d.RunDir, history.LockName)
+			lock, err := supervisor.LockAs(d.RunDir, history.LockName)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -243,7 +243,7 @@ func TestDrillThatCannotStartStopsListening(t *testing.T) {
 	r, noGuard := &rehearsed{}, errors.New("cannot start a process")
 	d, _ := rehearsal(t, r, &watcher{})
 	r.status.Routers[0].Interface = "lo"
-	d.Guard = func(*os.File) (*process.Detached, error) {
+	d.Guard = func(*os.File) (*supervisor.Detached, error) {
 		testenv.Await(t, "the drill to listen", listening)
 		return nil, noGuard
 	}
@@ -257,7 +257,7 @@ func TestDrillReportsSilentProbe(t *testing.T) {
 	r := &rehearsed{meddle: func(r *rehearsed) { r.status.Directors[0].Silent = true }}
 	d, said := rehearsal(t, r, &watcher{})
 	d.Probe = silent{&watcher{gone: errors.New("nothing was heard")}}
-	d.Plan.Lasts = control.Of(time.Hour)
+	d.Plan.Lasts = api.Of(time.Hour)
 	if _, err := d.Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -271,7 +271,7 @@ func TestDrillReportsSilentProbe(t *testing.T) {
 // The other director becomes master but does not answer.
 func TestDrillEndsFaultIfClientsGetNoAnswer(t *testing.T) {
 	d, said := rehearsal(t, &rehearsed{}, &watcher{})
-	d.Plan.Lasts = control.Of(time.Hour)
+	d.Plan.Lasts = api.Of(time.Hour)
 	if _, err := d.Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 )
 
 var server = Fault{
@@ -15,7 +15,7 @@ var server = Fault{
 	What: "The real server is disabled, as haldir disable does, and enabled again at the end. " +
 		"Its connections are cut, and new ones go to the other real servers.",
 	MasterOnly: true, Breaks: "connections to the real server are cut",
-	aim: func(given []string, s control.Status) ([]string, error) {
+	aim: func(given []string, s api.Status) ([]string, error) {
 		var spare []string
 		for _, service := range s.Services {
 			for _, real := range service.Real {
@@ -40,20 +40,20 @@ var server = Fault{
 		return nil, errors.New("no real server can be disabled: too few would remain in its service")
 	},
 	do: func(ctx context.Context, n *Node, r Record) error {
-		_, err := n.Client.Order(ctx, control.Order{Action: "disable", Service: r.Target[0], Real: r.Target[1], Reason: "drill"})
+		_, err := n.Client.Order(ctx, api.Order{Action: "disable", Service: r.Target[0], Real: r.Target[1], Reason: "drill"})
 		return err
 	},
 	undo: func(ctx context.Context, n *Node, r Record) error {
-		_, err := n.Client.Order(ctx, control.Order{Action: "enable", Service: r.Target[0], Real: r.Target[1]})
+		_, err := n.Client.Order(ctx, api.Order{Action: "enable", Service: r.Target[0], Real: r.Target[1]})
 		return err
 	},
 }
 
 // spared reports whether the service has enough other real servers.
-func spared(s control.ServiceStatus, real control.RealStatus) bool {
-	up := slices.DeleteFunc(slices.Clone(s.Real), func(r control.RealStatus) bool {
+func spared(s api.ServiceStatus, real api.RealStatus) bool {
+	up := slices.DeleteFunc(slices.Clone(s.Real), func(r api.RealStatus) bool {
 		return r.Health != "up" && r.Health != "unchecked" || r.Configured == 0
 	})
-	return len(real.Overrides) == 0 && len(up) > 1 && slices.ContainsFunc(up, func(r control.RealStatus) bool { return r.Address == real.Address }) &&
+	return len(real.Overrides) == 0 && len(up) > 1 && slices.ContainsFunc(up, func(r api.RealStatus) bool { return r.Address == real.Address }) &&
 		s.Pool.State == "ok" && s.Pool.Up-float64(real.Configured) >= float64(s.Pool.Quorum)
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/rawip"
+	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
 
 // send sends a beacon through the default gateway of its interface. It does nothing if there is no gateway, or if the

@@ -7,7 +7,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 func TestBeaconMakesTheKernelAskOnlyForAGatewayThatMayAnswer(t *testing.T) {

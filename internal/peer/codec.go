@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/haldir-lb/haldir/internal/plain"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
 const (
@@ -156,7 +156,7 @@ func decode(data []byte) (page, error) {
 		if len(text) > maxText {
 			return page{}, errors.New("reading a peer's message: a text is too long")
 		}
-		if !plain.IsLine(text) {
+		if !safetext.IsLine(text) {
 			return page{}, fmt.Errorf("reading a peer's message: %q is not printable", text)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
-	"github.com/haldir-lb/haldir/internal/plain"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
 func sample(notUp int) Message {
@@ -147,7 +147,7 @@ func FuzzHear(f *testing.F) {
 		book.Hear(epoch, Datagram{Payload: data})
 		book.Hear(epoch, Datagram{Payload: data})
 		for _, p := range book.Peers(epoch) {
-			if p.Node == "" || !plain.IsLine(p.Node) {
+			if p.Node == "" || !safetext.IsLine(p.Node) {
 				t.Errorf("a peer that cannot be shown: %q", p.Node)
 			}
 		}

@@ -9,7 +9,8 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/haldir-lb/haldir/internal/wake"
+	"github.com/haldir-lb/haldir/internal/util/retry"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
 // UDP is a Link with a UDP socket for each interface and address family.
@@ -34,12 +35,12 @@ func NewUDP(log *slog.Logger) *UDP {
 // Send implements Link.
 func (u *UDP) Send(paths []Path, datagrams [][]byte) {
 	u.last.Store(&outgoing{paths, datagrams})
-	wake.Up(u.wake)
+	syncx.Wake(u.wake)
 }
 
 // SendBeacon implements Link.
 func (u *UDP) SendBeacon(b Beacon, ifname string, to netip.Addr) {
-	wake.Offer(u.beacons, detour{b, ifname, to})
+	syncx.Offer(u.beacons, detour{b, ifname, to})
 }
 
 // Run implements Link. If a socket cannot be opened, Run tries again with the next message.
@@ -47,7 +48,7 @@ func (u *UDP) Run(ctx context.Context, sink func(Datagram)) error {
 	r := sockets{open: map[link]*socket{}, receive: func(s *socket) { u.receive(s, sink) }}
 	defer r.receivers.Wait()
 	defer r.closeStale(nil, nil)
-	var last wake.LastError
+	var last retry.LastError
 	var out *outgoing
 	for {
 		select {

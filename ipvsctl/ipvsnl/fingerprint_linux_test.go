@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/ipvsctl/ipvsnl"
 	"github.com/haldir-lb/haldir/ipvsctl/ipvstest"

@@ -14,7 +14,7 @@ import (
 	"github.com/mdlayher/genetlink"
 	"github.com/mdlayher/netlink"
 
-	"github.com/haldir-lb/haldir/internal/dump"
+	"github.com/haldir-lb/haldir/internal/util/nldump"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -143,7 +143,7 @@ func (l *link) resolve(ctx context.Context) error {
 // list sends a request for a list and returns its entries without duplicates. The kernel may list an entry twice
 // if another program changes the table at the same time.
 func list[T any, K comparable](ctx context.Context, l *link, request []byte, decode func([]byte) (T, error), key func(T) K) ([]T, error) {
-	return dump.Whole(ctx, func() ([]T, error) {
+	return nldump.Whole(ctx, func() ([]T, error) {
 		answers, err := l.ask(ctx, netlink.Dump, request)
 		if err != nil {
 			return nil, err
@@ -151,13 +151,13 @@ func list[T any, K comparable](ctx context.Context, l *link, request []byte, dec
 		entries := make([]T, len(answers))
 		for i, m := range answers {
 			if m.Header.Flags&netlink.DumpInterrupted != 0 {
-				return nil, dump.ErrInterrupted
+				return nil, nldump.ErrInterrupted
 			}
 			if entries[i], err = decode(m.Data); err != nil {
 				return nil, err
 			}
 		}
-		return dump.Unique(entries, key), nil
+		return nldump.Unique(entries, key), nil
 	})
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/thread"
+	"github.com/haldir-lb/haldir/internal/util/osthread"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -19,7 +19,7 @@ import (
 func SupportsTunnel(ctx context.Context, tunnel ipvsctl.Tunnel) (bool, error) {
 	var h *Handle
 	var err error
-	thread.Do(func() {
+	osthread.Do(func() {
 		// The namespace exists as long as this thread or the socket of h.
 		if err = unix.Unshare(unix.CLONE_NEWNET); err != nil {
 			err = fmt.Errorf("creating a network namespace: %w", err)

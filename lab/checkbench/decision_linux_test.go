@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // BenchmarkDecision measures the time from the failed answer of a real server to the arrival of

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }

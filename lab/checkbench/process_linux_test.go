@@ -14,14 +14,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/healthcheck"
-	"github.com/haldir-lb/haldir/internal/checker"
-	"github.com/haldir-lb/haldir/internal/process"
+	"github.com/haldir-lb/haldir/internal/daemon/checker"
+	"github.com/haldir-lb/haldir/internal/supervisor"
 )
 
 // checkerProcess is a checker process, and the director's end of its link.
 type checkerProcess struct {
 	observed
-	director *process.Conn
+	director *supervisor.Conn
 }
 
 // binary returns the path of haldir. It skips the benchmark if HALDIR_BINARY is not set.
@@ -54,7 +54,7 @@ func startChecker(b *testing.B, environment ...string) *checkerProcess {
 		b.Fatal(err)
 	}
 	_, _ = read.Close(), theirs.Close()
-	link, err := process.NewConn(ours, slog.New(slog.DiscardHandler))
+	link, err := supervisor.NewConn(ours, slog.New(slog.DiscardHandler))
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 var soakFor = flag.Duration("soak", time.Minute, "duration of BenchmarkSoak")

@@ -5,7 +5,7 @@ import (
 	"os/exec"
 	"syscall"
 
-	"github.com/haldir-lb/haldir/internal/thread"
+	"github.com/haldir-lb/haldir/internal/util/osthread"
 )
 
 // isolate protects QEMU from the terminal's signals, and ends it with this process.
@@ -15,7 +15,7 @@ func isolate(cmd *exec.Cmd) {
 
 // background runs fn with the lowest priority, which the programs that it starts inherit.
 func background(fn func()) {
-	thread.Do(func() {
+	osthread.Do(func() {
 		_ = syscall.Setpriority(syscall.PRIO_PROCESS, 0, 19) // 0 is this thread
 		fn()
 	})

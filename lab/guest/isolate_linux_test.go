@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 func TestBackgroundProgramsHaveLowPriorityUntilForeground(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/wake"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
 // CacheVariable is the environment variable with the directory for kernels. The default is
@@ -87,7 +87,7 @@ func lock(ctx context.Context, progress Progress) (unlock func()) {
 	announce := sync.OnceFunc(func() { progress.begin("waiting for another process that prepares a guest") })
 	for errors.Is(syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
 		announce()
-		if wake.After(ctx, 100*time.Millisecond) != nil {
+		if syncx.Sleep(ctx, 100*time.Millisecond) != nil {
 			break // the caller's next step reports that ctx has ended
 		}
 	}

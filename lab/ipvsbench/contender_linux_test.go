@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // contender is a running daemon.
@@ -60,7 +60,7 @@ func haldirWith(b *testing.B, ns *testenv.Netns, text func(special int) string) 
 		b.Fatal("HALDIR_BINARY is not set: make bench-ipvs sets it")
 	}
 	dir := b.TempDir()
-	c := contender{config: filepath.Join(dir, "haldir.toml"), text: text, socket: filepath.Join(dir, "run", control.SocketName)}
+	c := contender{config: filepath.Join(dir, "haldir.toml"), text: text, socket: filepath.Join(dir, "run", api.SocketName)}
 	if err := os.WriteFile(c.config, []byte(text(10)), 0o600); err != nil {
 		b.Fatal(err)
 	}

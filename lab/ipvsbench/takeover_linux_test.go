@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/ipvsctl/ipvsnl"
 )
@@ -29,7 +29,7 @@ func BenchmarkTakeover(b *testing.B) {
 		await(b, h, size.key(0), func(ipvsctl.LiveService) bool { return true })
 		await(b, h, size.key(size.services-1), func(s ipvsctl.LiveService) bool { return len(s.Dests) == size.servers })
 		complete := time.Now()
-		status, err := control.NewClient(c.socket).Status(context.Background())
+		status, err := api.NewClient(c.socket).Status(context.Background())
 		if err := errors.Join(err, h.Close()); err != nil {
 			b.Fatal(err)
 		}

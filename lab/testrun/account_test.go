@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"gotest.tools/gotestsum/testjson"
 
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // said is the output of go test -json for a package with a test of each kind.

@@ -41,7 +41,7 @@ func (h here) run(ctx context.Context, r *runner, tests []name) (*testjson.Execu
 	case len(r.packages) > 0:
 		args = append(args, r.packages...)
 	default:
-		args = append(args, "./lab", "./cmd/haldir", "./internal/director", "./...") // the longest first
+		args = append(args, "./lab", "./cmd/haldir", "./internal/daemon/director", "./...") // the longest first
 	}
 	for _, t := range tests { // a failure to repeat
 		args = append(args, "-count=1", "-run="+pattern(t), t.pkg)

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"gotest.tools/gotestsum/testjson"
 
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/lab/guest"
 )
 

@@ -96,7 +96,7 @@ func (r *runner) guests(ctx context.Context, kernels []string, lacking []name) e
 // a regular expression.
 var aboutAddresses = []name{
 	{module + "cmd/haldir", "TestCleanup.*"},
-	{module + "internal/netif", "TestKernel.*"},
+	{module + "internal/linux/netif", "TestKernel.*"},
 }
 
 // onEveryKernel returns the tests for the other kernels: tests of features that this machine's

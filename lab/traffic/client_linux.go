@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/drill/ledger"
 	"github.com/haldir-lb/haldir/internal/drill/probe"
-	"github.com/haldir-lb/haldir/internal/ledger"
-	"github.com/haldir-lb/haldir/internal/wake"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
 // request is the payload of each UDP request. Responders ignore any other payload, so they never reply to one
@@ -64,7 +64,7 @@ func Start(cfg ClientConfig, namespace string, watch func(Tick)) (*Client, error
 
 // report reports ticks until the client ends.
 func (c *Client) report(begin time.Time, watch func(Tick)) {
-	for wake.After(c.sending, ledger.TickLength/2) == nil {
+	for syncx.Sleep(c.sending, ledger.TickLength/2) == nil {
 		for _, s := range c.streams {
 			for _, t := range s.Ticks(time.Since(begin)) {
 				if watch != nil {

@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/ledger"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/drill/ledger"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // Mark waits for pending requests, so that a fault after it does not count for the previous phase.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/ledger"
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/drill/ledger"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // The client reports its requests in the types of package ledger.
@@ -56,7 +56,7 @@ type TCPConfig struct {
 
 // streams returns all streams of the client.
 func (c ClientConfig) streams() []StreamConfig {
-	return slices.Concat(c.Streams, lists.Map(c.TCP, func(t TCPConfig) StreamConfig {
+	return slices.Concat(c.Streams, slicesx.Map(c.TCP, func(t TCPConfig) StreamConfig {
 		return StreamConfig{Protocol: "tcp", Target: t.Target, Rate: t.Rate, Sources: t.Sources}
 	}))
 }

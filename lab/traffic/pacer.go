@@ -3,7 +3,7 @@ package traffic
 import (
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/ledger"
+	"github.com/haldir-lb/haldir/internal/drill/ledger"
 )
 
 // Pacer determines when to send each request, at the same even pace as a Client. Times are offsets from any fixed point.

@@ -14,7 +14,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/thread"
+	"github.com/haldir-lb/haldir/internal/util/osthread"
 )
 
 // Responder answers with the name of its server.
@@ -118,7 +118,7 @@ func (s *Responder) answerTCP(cfg ServerConfig, port uint16, answer func(net.Con
 
 // in runs fn on a thread in the network namespace with this path.
 func in(namespace string, fn func() error) (err error) {
-	thread.Do(func() {
+	osthread.Do(func() {
 		var ns netns.NsHandle
 		if ns, err = netns.GetFromPath(namespace); err != nil {
 			return

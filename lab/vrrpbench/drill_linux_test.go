@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/arp"
-	"github.com/haldir-lb/haldir/internal/process"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/lab"
 	"github.com/haldir-lb/haldir/vrrp/vrrpsock"
 )
@@ -136,7 +136,7 @@ func BenchmarkProcessDeath(b *testing.B) {
 		b.Run(interval.String(), func(b *testing.B) {
 			haldir, keepalived := needs(b)
 			for b.Loop() {
-				for _, role := range []process.Role{process.Speaker, process.Director, process.Checker} {
+				for _, role := range []supervisor.Role{supervisor.Speaker, supervisor.Director, supervisor.Checker} {
 					killOne(b, interval, haldir, role)
 				}
 				killKeepalived(b, interval, haldir, keepalived)
@@ -145,7 +145,7 @@ func BenchmarkProcessDeath(b *testing.B) {
 	}
 }
 
-func killOne(b *testing.B, interval time.Duration, haldir string, role process.Role) {
+func killOne(b *testing.B, interval time.Duration, haldir string, role supervisor.Role) {
 	p := newPair(b, interval, true, haldir, "")
 	conflicts := p.watchOwners()
 	before, err := p.nodes[0].AwaitState(p.ctx, "master")
@@ -182,7 +182,7 @@ func killOne(b *testing.B, interval time.Duration, haldir string, role process.R
 }
 
 // kill kills a process of the master for the i-th time.
-func (p *pair) kill(role process.Role, i int) {
+func (p *pair) kill(role supervisor.Role, i int) {
 	p.Helper()
 	testenv.Await(p.B, fmt.Sprintf("the %s to run, and to be killed", role), func() bool {
 		_, err := p.nodes[0].Kill(role)

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/net/ipv4"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -87,7 +87,7 @@ func (m *many) lines() int {
 // are still master.
 func (m *many) dropped(socket string) string {
 	m.Helper()
-	status, err := control.NewClient(socket).Status(context.Background())
+	status, err := api.NewClient(socket).Status(context.Background())
 	if err != nil {
 		m.Fatal(err)
 	}

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/thread"
+	"github.com/haldir-lb/haldir/internal/util/osthread"
 )
 
 const (
@@ -61,7 +61,7 @@ func watchPauses(b *testing.B) *pauses {
 				last = now
 			}
 		}
-		p.all.Go(func() { thread.Do(watch) })
+		p.all.Go(func() { osthread.Do(watch) })
 		if err := <-ready; err != nil {
 			b.Fatalf("watching processor %d: %v", cpu, err)
 		}

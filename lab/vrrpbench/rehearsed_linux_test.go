@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/process"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/lab"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
@@ -26,9 +26,9 @@ func BenchmarkRehearsed(b *testing.B) {
 		do      func(p *pair, i int) time.Time
 	}{
 		{"failover", true, (*pair).handOverOnRequest},
-		{"speaker", true, killing(process.Speaker)},
-		{"director", true, killing(process.Director)},
-		{"checker", true, killing(process.Checker)},
+		{"speaker", true, killing(supervisor.Speaker)},
+		{"director", true, killing(supervisor.Director)},
+		{"checker", true, killing(supervisor.Checker)},
 		{"node", false, (*pair).death},
 	} {
 		b.Run(drill.name, func(b *testing.B) {
@@ -72,7 +72,7 @@ func (p *pair) undisturbed(n int, drill func(i int) time.Time) (reports []traffi
 	return reports, tries
 }
 
-func killing(role process.Role) func(*pair, int) time.Time {
+func killing(role supervisor.Role) func(*pair, int) time.Time {
 	return func(p *pair, i int) time.Time {
 		p.mark(fmt.Sprint("kill ", i))
 		p.kill(role, i)
@@ -83,22 +83,22 @@ func killing(role process.Role) func(*pair, int) time.Time {
 // handOverOnRequest moves the master role to the other node and back, like an operator.
 func (p *pair) handOverOnRequest(i int) time.Time {
 	p.Helper()
-	api := control.NewClient(filepath.Join(p.nodes[0].RunDir(), control.SocketName))
+	client := api.NewClient(filepath.Join(p.nodes[0].RunDir(), api.SocketName))
 	p.must(lab.Await(p.ctx, "a pair that is ready", func(ctx context.Context) error {
-		status, err := api.Status(ctx)
+		status, err := client.Status(ctx)
 		if err == nil && !status.Pair.Well() {
 			err = errors.New(status.Pair.Text)
 		}
 		return err
 	}))
 	p.mark(fmt.Sprint("failover ", i))
-	result, err := api.Failover(p.ctx, control.FailoverRequest{})
+	result, err := client.Failover(p.ctx, api.FailoverRequest{})
 	p.must(err)
 	if !result.Done {
 		p.Fatalf("failover %d: %+v", i, result)
 	}
 	p.servedBy(1)
-	_, err = api.Failback(p.ctx)
+	_, err = client.Failback(p.ctx)
 	p.must(err)
 	p.servedBy(0)
 	return time.Now()

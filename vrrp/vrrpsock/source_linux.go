@@ -10,7 +10,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/dump"
+	"github.com/haldir-lb/haldir/internal/util/nldump"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -79,7 +79,7 @@ func (p *port) addresses() (addresses, pending []netip.Prefix, err error) {
 		family = netlink.FAMILY_V6
 	}
 	// Package net would not retry a dump that a concurrent change has interrupted.
-	all, err := dump.Whole(context.Background(), func() ([]netlink.Addr, error) { return netlink.AddrList(link, family) })
+	all, err := nldump.Whole(context.Background(), func() ([]netlink.Addr, error) { return netlink.AddrList(link, family) })
 	for _, one := range all {
 		a, ok := netip.AddrFromSlice(one.IP)
 		bits, _ := one.Mask.Size()

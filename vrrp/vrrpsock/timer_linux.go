@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/wake"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -34,7 +34,7 @@ func (t *timer) run() {
 		if _, err := t.file.Read(expirations); err != nil {
 			return // stopped
 		}
-		wake.Offer(t.c, time.Now())
+		syncx.Offer(t.c, time.Now())
 	}
 }
 

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/lists"
-	"github.com/haldir-lb/haldir/internal/wake"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -80,7 +80,7 @@ func (h *Host) changeWait(change func()) {
 	defer h.lan.mu.Unlock()
 	change()
 	for _, p := range h.ports {
-		wake.Up(p.ready)
+		syncx.Wake(p.ready)
 	}
 }
 
@@ -94,7 +94,7 @@ func (h *Host) OpenPorts() (n int) {
 func (h *Host) Listening(vrid uint8) int {
 	h.lan.mu.Lock()
 	defer h.lan.mu.Unlock()
-	return len(lists.Filter(h.ports, func(p *port) bool { return p.vrids.Has(vrid) }))
+	return len(slicesx.Filter(h.ports, func(p *port) bool { return p.vrids.Has(vrid) }))
 }
 
 // Open implements vrrp.Network.
@@ -272,7 +272,7 @@ func (p *port) enqueue(d *vrrp.Datagram) {
 	*slot = *d
 	slot.Buffer, slot.Payload = buffer, buffer
 	p.used++
-	wake.Up(p.ready)
+	syncx.Wake(p.ready)
 }
 
 // Receive copies the queued datagrams into the given ones, as many as fit.

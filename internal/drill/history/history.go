@@ -10,11 +10,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/drill/report"
-	"github.com/haldir-lb/haldir/internal/lists"
-	"github.com/haldir-lb/haldir/internal/process"
-	"github.com/haldir-lb/haldir/internal/statefile"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
 
 // most is the maximum number of stored drills.
@@ -72,7 +72,7 @@ func Report(stateDir, id string) (report.Report, error) {
 	}
 	id = cmp.Or(id, h.Drills[0].ID)
 	if !slices.ContainsFunc(h.Drills, func(f report.Figures) bool { return f.ID == id }) {
-		known := lists.Map(h.Drills[:min(len(h.Drills), 5)], func(f report.Figures) string { return f.ID })
+		known := slicesx.Map(h.Drills[:min(len(h.Drills), 5)], func(f report.Figures) string { return f.ID })
 		return r, fmt.Errorf("this node has no drill %q; the newest are %s", id, strings.Join(known, ", "))
 	}
 	return r, statefile.Load(reportPath(stateDir, id), &r)
@@ -94,12 +94,12 @@ func Awaited(runDir string, r report.Report) (bool, error) {
 	if !r.To.IsZero() {
 		return false, nil
 	}
-	return process.Locked(runDir, LockName)
+	return supervisor.Locked(runDir, LockName)
 }
 
 // Earlier returns up to n drills of a fault, newest first.
 func (h History) Earlier(fault string, n int) []report.Figures {
-	all := lists.Filter(h.Drills, func(f report.Figures) bool { return f.Fault == fault })
+	all := slicesx.Filter(h.Drills, func(f report.Figures) bool { return f.Fault == fault })
 	return all[:min(len(all), n)]
 }
 
@@ -130,30 +130,30 @@ func RecordPath(runDir string) string { return filepath.Join(runDir, "drill.json
 const LockName = "drill.lock"
 
 // Underway returns the drill whose fault has not ended, or nil.
-func Underway(runDir string) (*control.DrillUnderway, error) {
-	var u control.DrillUnderway
+func Underway(runDir string) (*api.DrillUnderway, error) {
+	var u api.DrillUnderway
 	if err := statefile.Load(RecordPath(runDir), &u); err != nil || u.Fault == "" {
 		return nil, err
 	}
-	lives, err := process.Locked(runDir, LockName)
+	lives, err := supervisor.Locked(runDir, LockName)
 	u.Abandoned = !lives
 	return &u, err
 }
 
 // Status returns the summary of the drills for the status of a node, or nil if there was no drill. An error concerns only
 // the running drill.
-func (h History) Status(runDir string) (*control.DrillStatus, error) {
+func (h History) Status(runDir string) (*api.DrillStatus, error) {
 	if len(h.Drills) == 0 {
 		return nil, nil
 	}
-	s := &control.DrillStatus{Last: outcomeOf(h.Drills[0])}
+	s := &api.DrillStatus{Last: outcomeOf(h.Drills[0])}
 	if failed := h.Failed(); failed != nil {
 		s.Failed = new(outcomeOf(*failed))
 	}
-	passed, _ := lists.Find(h.Drills, func(f report.Figures) bool { return f.Result == report.Passed })
+	passed, _ := slicesx.Find(h.Drills, func(f report.Figures) bool { return f.Result == report.Passed })
 	s.Passed = passed.At
 	if h.Drills[0].Unfinished {
-		goesOn, err := process.Locked(runDir, LockName)
+		goesOn, err := supervisor.Locked(runDir, LockName)
 		if err != nil {
 			return s, err
 		}
@@ -166,6 +166,6 @@ func (h History) Status(runDir string) (*control.DrillStatus, error) {
 	return s, err
 }
 
-func outcomeOf(f report.Figures) control.DrillOutcome {
-	return control.DrillOutcome{ID: f.ID, At: f.At, Fault: f.Fault, Result: string(f.Result)}
+func outcomeOf(f report.Figures) api.DrillOutcome {
+	return api.DrillOutcome{ID: f.ID, At: f.At, Fault: f.Fault, Result: string(f.Result)}
 }

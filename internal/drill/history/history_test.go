@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/drill/report"
-	"github.com/haldir-lb/haldir/internal/process"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 var begin = time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
@@ -29,7 +29,7 @@ func TestFailureRemainsUntilAccepted(t *testing.T) {
 		must(t, err)
 		return h
 	}
-	status := func() *control.DrillStatus {
+	status := func() *api.DrillStatus {
 		s, err := load().Status(dir)
 		must(t, err)
 		return s
@@ -45,7 +45,7 @@ func TestFailureRemainsUntilAccepted(t *testing.T) {
 	if len(load().Drills) != 3 || s.Failed == nil || s.Failed.ID != "drill-2" || !s.Passed.Equal(begin.Add(time.Hour)) || s.Last.ID != "drill-3" {
 		t.Errorf("the status is %+v, failed %+v", s, s.Failed)
 	}
-	lock, err := process.LockAs(dir, LockName) // as if the newest drill were still running
+	lock, err := supervisor.LockAs(dir, LockName) // as if the newest drill were still running
 	must(t, err)
 	if s := status(); s.Last.Result != "under way" {
 		t.Errorf("the result of a running drill is %q", s.Last.Result)

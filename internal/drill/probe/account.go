@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/drill/ledger"
 	"github.com/haldir-lb/haldir/internal/drill/report"
-	"github.com/haldir-lb/haldir/internal/ledger"
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 const (
@@ -48,7 +48,7 @@ func (b *book) server(name string) uint8 {
 	if len(b.servers) >= maxServers && !slices.Contains(b.servers, name) {
 		name = "others"
 	}
-	b.servers = lists.Include(b.servers, name)
+	b.servers = slicesx.Include(b.servers, name)
 	return uint8(slices.Index(b.servers, name) + 1)
 }
 
@@ -167,7 +167,7 @@ func (b *book) picture(begin time.Time, times []blind) report.Picture {
 		step *= 2
 	}
 	n := int((last-first)/step) + 1
-	p := report.Picture{From: begin.Add(first), Step: control.Of(step), Good: make([]int, n), Bad: make([]int, n)}
+	p := report.Picture{From: begin.Add(first), Step: api.Of(step), Good: make([]int, n), Bad: make([]int, n)}
 	for _, r := range b.records {
 		i := int((r.sent - first) / step)
 		switch {
@@ -189,7 +189,7 @@ func reported(times []blind, begin time.Time) []report.Blind {
 		for times = times[1:]; len(times) > 0 && times[0].from <= t.to && times[0].why == t.why; times = times[1:] {
 			t.to = max(t.to, times[0].to)
 		}
-		all = append(all, report.Blind{From: begin.Add(t.from), For: control.Of(t.to - t.from), Why: t.why})
+		all = append(all, report.Blind{From: begin.Add(t.from), For: api.Of(t.to - t.from), Why: t.why})
 	}
 	return all
 }

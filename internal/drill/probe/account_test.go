@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/ledger"
+	"github.com/haldir-lb/haldir/internal/drill/ledger"
 )
 
 const ms = time.Millisecond

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/haldir-lb/haldir/internal/plain"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
 const (
@@ -51,11 +51,11 @@ func (t Target) judge(answer []byte, last bool) judgement {
 	case !last && (!found || t.Who != "" && !ended):
 		return judgement{}
 	case !found:
-		return judgement{whole: true, wrong: fmt.Sprintf("the answer %q does not contain %q", plain.Line(string(line), maxName), t.Expect)}
+		return judgement{whole: true, wrong: fmt.Sprintf("the answer %q does not contain %q", safetext.Line(string(line), maxName), t.Expect)}
 	case t.Who == "":
 		return judgement{whole: true}
 	}
-	return judgement{whole: true, who: plain.Line(string(line), maxName)}
+	return judgement{whole: true, who: safetext.Line(string(line), maxName)}
 }
 
 func (t Target) judgeHTTP(answer []byte, last bool) judgement {
@@ -72,9 +72,9 @@ func (t Target) judgeHTTP(answer []byte, last bool) judgement {
 	switch t.Who {
 	case "":
 	case "line":
-		j.who = plain.Line(string(line), maxName)
+		j.who = safetext.Line(string(line), maxName)
 	default:
-		j.who = plain.Line(headerOf(head, t.Who), maxName)
+		j.who = safetext.Line(headerOf(head, t.Who), maxName)
 	}
 	switch {
 	case t.Status != 0 && status != t.Status, t.Status == 0 && status >= http.StatusInternalServerError:

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/thread"
+	"github.com/haldir-lb/haldir/internal/util/osthread"
 )
 
 // BenchmarkStream measures the processor time of a probe at its highest rate. It includes the network stack of the server, which runs
@@ -47,7 +47,7 @@ func BenchmarkStream(b *testing.B) {
 			ctx, cancel := context.WithTimeout(b.Context(), time.Duration(b.N)*time.Second/MaxRate)
 			defer cancel()
 			var before, after unix.Rusage
-			thread.Do(func() {
+			osthread.Do(func() {
 				_ = unix.Getrusage(unix.RUSAGE_THREAD, &before)
 				s.pace(ctx)
 				_ = unix.Getrusage(unix.RUSAGE_THREAD, &after)

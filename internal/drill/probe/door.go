@@ -14,9 +14,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/drill/report"
-	"github.com/haldir-lb/haldir/internal/plain"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
 // Door accepts one probe from a different machine, and implements Prober with it.
@@ -58,7 +58,7 @@ func Open(listener net.Listener, key Key) (*Door, error) {
 		Handler: mux, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: gone, WriteTimeout: gone, IdleTimeout: gone,
 		MaxHeaderBytes: 16 << 10, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug),
 	}
-	control.Bound(d.server)
+	api.Bound(d.server)
 	d.served.Go(func() { _ = d.server.Serve(tls.NewListener(listener, config)) }) // ends with Close
 	return d, nil
 }
@@ -164,7 +164,7 @@ func (d *Door) beat(w http.ResponseWriter, r *http.Request) {
 	var b beat
 	var now order
 	if !d.take(w, r, &b, &b.ID, func() {
-		b.Node, b.Problem = plain.Line(b.Node, 100), plain.Line(b.Problem, 500)
+		b.Node, b.Problem = safetext.Line(b.Node, 100), safetext.Line(b.Problem, 500)
 		d.latest, d.heard, now = b, time.Now(), d.order
 		d.told = d.order.Stop
 	}) {
@@ -179,7 +179,7 @@ func (d *Door) beat(w http.ResponseWriter, r *http.Request) {
 func (d *Door) account(w http.ResponseWriter, r *http.Request) {
 	var a account
 	d.take(w, r, &a, &a.ID, func() {
-		a.Problem = plain.Line(a.Problem, 500)
+		a.Problem = safetext.Line(a.Problem, 500)
 		d.result = &a
 	})
 }

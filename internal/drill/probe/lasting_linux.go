@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/internal/drill/report"
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 const (
@@ -61,10 +61,10 @@ func (l lasting) stop() report.Lasting {
 			result.Kept++
 		case open:
 			result.Broken++
-			result.Errors = lists.Include(result.Errors, "the other end is silent")
+			result.Errors = slicesx.Include(result.Errors, "the other end is silent")
 		case err != nil:
 			result.Broken++
-			result.Errors = lists.Include(result.Errors, reason(err))
+			result.Errors = slicesx.Include(result.Errors, reason(err))
 		default:
 			result.Ended++
 		}

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/drill/report"
-	"github.com/haldir-lb/haldir/internal/lists"
-	"github.com/haldir-lb/haldir/internal/wake"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
 const (
@@ -100,7 +100,7 @@ func (l *local) ready(ctx context.Context) error {
 	defer cancel()
 	for _, s := range l.streams {
 		for s.counted.answered.Load() == 0 {
-			if wake.After(bounded, lookEvery) != nil {
+			if syncx.Sleep(bounded, lookEvery) != nil {
 				why := cmp.Or(s.counted.why.Load(), new("no answer"))
 				return fmt.Errorf("%s does not answer the probe: %s", s.target.Address, *why)
 			}
@@ -150,7 +150,7 @@ func (l *local) finish(exchanges []exchange) (report.Clients, error) {
 	for _, s := range l.streams {
 		times, books = append(times, s.held...), append(books, &s.book)
 	}
-	touch := lists.Map(exchanges, func(e exchange) span { return span{e.asked.Sub(l.begin), e.answered.Sub(l.begin)} })
+	touch := slicesx.Map(exchanges, func(e exchange) span { return span{e.asked.Sub(l.begin), e.answered.Sub(l.begin)} })
 	if touch != nil && !l.options.Silent {
 		times = append(times, isolated(books, touch)...)
 	}

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/drill/report"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 func addressOf(a net.Addr) netip.AddrPort { return netip.MustParseAddrPort(a.String()) }

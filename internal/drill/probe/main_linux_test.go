@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // TestMain runs everything in a network namespace of its own.

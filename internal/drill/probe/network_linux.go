@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/netif"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
 )
 
 // watchNetwork watches the conditions for valid measurements: the interfaces of the probe are up and keep their

@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/ledger"
-	"github.com/haldir-lb/haldir/internal/testenv"
+	"github.com/haldir-lb/haldir/internal/drill/ledger"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 func TestRecordUsesAllSources(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/haldir-lb/haldir/internal/netif"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
 )
 
 // accept makes the kernel accept packets from the virtual addresses even while this machine holds them, because real

@@ -14,9 +14,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/haldir-lb/haldir/internal/drill/ledger"
 	"github.com/haldir-lb/haldir/internal/drill/report"
-	"github.com/haldir-lb/haldir/internal/ledger"
-	"github.com/haldir-lb/haldir/internal/thread"
+	"github.com/haldir-lb/haldir/internal/util/osthread"
 )
 
 const (
@@ -129,7 +129,7 @@ func (s *stream) elapsed() time.Duration { return time.Since(s.begin) }
 
 // run sends requests until ctx ends, and returns when every request has an outcome.
 func (s *stream) run(ctx context.Context) {
-	thread.Do(func() {
+	osthread.Do(func() {
 		// Without the privilege the thread is delayed more often, and the report shows that.
 		_ = unix.SchedSetAttr(0, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: 1}, 0)
 		s.pace(ctx)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 )
 
 func TestTargetsUseRequestsOfChecks(t *testing.T) {

@@ -17,10 +17,10 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/drill/report"
-	"github.com/haldir-lb/haldir/internal/secret"
-	"github.com/haldir-lb/haldir/internal/wake"
+	"github.com/haldir-lb/haldir/internal/util/secret"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
 // Visit is a probe for a drill on a different machine. It connects only to the drill and to the services that the drill names.
@@ -84,7 +84,7 @@ func (v Visit) Run(ctx context.Context) (report.Clients, error) {
 		return report.Clients{}, err
 	}
 	clients, err := prober.finish(p.exchanges)
-	result := account{ID: p.said.ID, Clients: clients, Clock: report.Clock{Node: p.said.Node, Ahead: control.Of(p.ahead), Error: control.Of(p.quickest / 2)}}
+	result := account{ID: p.said.ID, Clients: clients, Clock: report.Clock{Node: p.said.Node, Ahead: api.Of(p.ahead), Error: api.Of(p.quickest / 2)}}
 	if err != nil {
 		result.Problem = err.Error()
 	}
@@ -131,7 +131,7 @@ func (p *visit) orders(ctx context.Context) (Options, error) {
 			}
 			met = time.Now()
 		}
-		if err := wake.After(ctx, every); err != nil {
+		if err := syncx.Sleep(ctx, every); err != nil {
 			return Options{}, err
 		}
 	}
@@ -184,7 +184,7 @@ func (p *visit) follow(ctx context.Context, prober *local, started <-chan error,
 			missed = true
 			p.Say("The drill does not answer (%v)%s. The probe continues until %s at the latest.", err, why, limit.Format(time.TimeOnly))
 		}
-		if err := wake.After(ctx, beatEvery); err != nil {
+		if err := syncx.Sleep(ctx, beatEvery); err != nil {
 			return err
 		}
 	}
@@ -199,7 +199,7 @@ func (p *visit) deliver(ctx context.Context, a account) error {
 		if err == nil || final(err) || over(err) || time.Now().After(until) {
 			return err
 		}
-		if err := wake.After(ctx, beatEvery); err != nil {
+		if err := syncx.Sleep(ctx, beatEvery); err != nil {
 			return err
 		}
 	}

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/ledger"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/drill/ledger"
 )
 
 // Clients contains the measurements of a probe.
@@ -23,9 +23,9 @@ type Clients struct {
 
 // Blind is a time in which the probe could not measure.
 type Blind struct {
-	From time.Time            `json:"from"`
-	For  control.Milliseconds `json:"for_ms"`
-	Why  string               `json:"why"`
+	From time.Time        `json:"from"`
+	For  api.Milliseconds `json:"for_ms"`
+	Why  string           `json:"why"`
 }
 
 func (b Blind) end() time.Time { return b.From.Add(b.For.Duration()) }
@@ -55,11 +55,11 @@ type Stream struct {
 	Servers  []Server  `json:"servers,omitempty"`
 	Troubles []Trouble `json:"troubles,omitempty"`
 
-	Median control.Milliseconds `json:"median_ms"` // median response time
-	P99    control.Milliseconds `json:"p99_ms"`
-	Max    control.Milliseconds `json:"max_ms"`
+	Median api.Milliseconds `json:"median_ms"` // median response time
+	P99    api.Milliseconds `json:"p99_ms"`
+	Max    api.Milliseconds `json:"max_ms"`
 	// Late is the 99th percentile of the probe's own delay when it sent requests.
-	Late control.Milliseconds `json:"probe_late_ms"`
+	Late api.Milliseconds `json:"probe_late_ms"`
 
 	Lasting *Lasting `json:"lasting,omitempty"`
 	Picture Picture  `json:"picture"`
@@ -75,12 +75,12 @@ type Server struct {
 type Trouble struct {
 	// From is when the probe sent the last good request before the trouble. For is the time from then until the first
 	// good request after the trouble.
-	From time.Time            `json:"from"`
-	For  control.Milliseconds `json:"for_ms"`
+	From time.Time        `json:"from"`
+	For  api.Milliseconds `json:"for_ms"`
 	// Outage is the longest time during the trouble without a good request. The real outage was between AtLeast and Outage.
-	Outage  control.Milliseconds `json:"outage_ms"`
-	AtLeast control.Milliseconds `json:"at_least_ms"`
-	Lost    uint64               `json:"lost"` // requests without a good answer
+	Outage  api.Milliseconds `json:"outage_ms"`
+	AtLeast api.Milliseconds `json:"at_least_ms"`
+	Lost    uint64           `json:"lost"` // requests without a good answer
 	// Open is set if the trouble lasted until the end of the probe.
 	Open bool `json:"open,omitempty"`
 }
@@ -99,12 +99,12 @@ func troubles(streams []Stream) (all []Trouble) {
 func (s *Stream) Add(r ledger.Report) {
 	s.Sent, s.Answered, s.Unmeasured = s.Sent+r.Sent, s.Answered+r.Answered, s.Unmeasured+r.Unsent
 	s.Lost, s.Refused, s.Reset, s.Wrong = s.Lost+r.Lost, s.Refused+r.Refused, s.Reset+r.Reset, s.Wrong+r.Wrong
-	s.Median, s.P99 = max(s.Median, control.Of(r.Latency.Median)), max(s.P99, control.Of(r.Latency.P99))
-	s.Max, s.Late = max(s.Max, control.Of(r.Latency.Max)), max(s.Late, control.Of(r.Lateness.P99))
+	s.Median, s.P99 = max(s.Median, api.Of(r.Latency.Median)), max(s.P99, api.Of(r.Latency.P99))
+	s.Max, s.Late = max(s.Max, api.Of(r.Latency.Max)), max(s.Late, api.Of(r.Lateness.P99))
 	for _, e := range r.Episodes {
 		s.Troubles = append(s.Troubles, Trouble{
-			From: e.Start, For: control.Of(e.Duration), Lost: e.Failed(), Open: e.Open,
-			Outage: control.Of(e.Gap.Duration), AtLeast: control.Of(e.Gap.AtLeast),
+			From: e.Start, For: api.Of(e.Duration), Lost: e.Failed(), Open: e.Open,
+			Outage: api.Of(e.Gap.Duration), AtLeast: api.Of(e.Gap.AtLeast),
 		})
 	}
 	for _, server := range r.Servers {
@@ -128,14 +128,14 @@ type Lasting struct {
 
 // Picture counts the requests that were sent in each time step.
 type Picture struct {
-	From time.Time            `json:"from"`
-	Step control.Milliseconds `json:"step_ms"`
-	Good []int                `json:"good"`
-	Bad  []int                `json:"bad"`
+	From time.Time        `json:"from"`
+	Step api.Milliseconds `json:"step_ms"`
+	Good []int            `json:"good"`
+	Bad  []int            `json:"bad"`
 }
 
 // Outage returns the longest outage of any service.
-func (c Clients) Outage() (longest control.Milliseconds) {
+func (c Clients) Outage() (longest api.Milliseconds) {
 	for _, t := range troubles(c.Streams) {
 		longest = max(longest, t.Outage)
 	}
@@ -186,7 +186,7 @@ func (c *Clients) Shift(by time.Duration) {
 type Cause struct {
 	Why          string
 	times        int
-	all, longest control.Milliseconds
+	all, longest api.Milliseconds
 }
 
 // Text describes how many blind times there were, and how long they took.

@@ -8,8 +8,8 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // drawing shows a part of the timeline as shapes, which are painted in this order. Units are pixels.
@@ -78,7 +78,7 @@ func (r Report) draw(d drawing, from, to time.Time, requests float64) drawing {
 		w.requests(*r.Clients, requests)
 	}
 	for _, node := range r.machines() {
-		w.machine(node, lists.Filter(r.Timeline, func(m Moment) bool { return m.Node == node }))
+		w.machine(node, slicesx.Filter(r.Timeline, func(m Moment) bool { return m.Node == node }))
 	}
 	w.axis(top)
 	d.Height = int(w.y) + 4
@@ -197,7 +197,7 @@ func (w *window) outages(c Clients) {
 		switch last := len(shown) - 1; {
 		case !w.shows(t.From, t.end()):
 		case last >= 0 && t.From.Before(shown[last].end()):
-			shown[last].For = max(shown[last].For, control.Of(t.end().Sub(shown[last].From)))
+			shown[last].For = max(shown[last].For, api.Of(t.end().Sub(shown[last].From)))
 			shown[last].Outage = max(shown[last].Outage, t.Outage)
 		default:
 			shown = append(shown, t)

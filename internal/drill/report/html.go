@@ -1,7 +1,7 @@
 package report
 
 import (
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 
 	_ "embed"
 	"fmt"
@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 )
 
 //go:embed page.html
@@ -75,7 +75,7 @@ func (r Report) HTML(w io.Writer) error { return HTML(w, r) }
 
 // HTML writes reports as one self-contained web page.
 func HTML(w io.Writer, reports ...Report) error {
-	if err := pageTemplate().Execute(w, lists.Map(reports, Report.view)); err != nil {
+	if err := pageTemplate().Execute(w, slicesx.Map(reports, Report.view)); err != nil {
 		return fmt.Errorf("writing the report as HTML: %w", err)
 	}
 	return nil
@@ -113,17 +113,17 @@ func (r Report) pictures() []picture {
 			heading = Capital(f.Subject)
 		}
 		if len(faults) == 1 || trouble {
-			add(heading, fmt.Sprintf("%s, in steps of %s", Duration(control.Of(to.Sub(from))), r.step()), from, to, 96)
+			add(heading, fmt.Sprintf("%s, in steps of %s", Duration(api.Of(to.Sub(from))), r.step()), from, to, 96)
 		}
 	}
 	from, to := r.span()
-	add("The whole drill", Duration(control.Of(to.Sub(from))), from, to, 48)
+	add("The whole drill", Duration(api.Of(to.Sub(from))), from, to, 48)
 	return all
 }
 
 // faultMoments returns when faults began. A drill has one fault, a lab may have many.
 func (r Report) faultMoments() []Moment {
-	all := lists.Filter(r.Timeline, func(m Moment) bool { return m.Kind == Injected })
+	all := slicesx.Filter(r.Timeline, func(m Moment) bool { return m.Kind == Injected })
 	if len(all) == 0 && !r.Fault.At.IsZero() {
 		all = append(all, Moment{At: r.Fault.At, Kind: Injected})
 	}
@@ -132,7 +132,7 @@ func (r Report) faultMoments() []Moment {
 
 // step returns the time step in which requests are counted.
 func (r Report) step() string {
-	step := control.Milliseconds(10)
+	step := api.Milliseconds(10)
 	for _, s := range r.streams() {
 		step = max(step, s.Picture.Step)
 	}

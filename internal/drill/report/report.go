@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/journal"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
 )
 
 // Report describes one drill. Its times are based on the clock of Node.
@@ -66,7 +66,7 @@ type Fault struct {
 
 // Announced is the predicted effect of a fault on clients.
 type Announced struct {
-	Outage control.Milliseconds `json:"outage_ms"`
+	Outage api.Milliseconds `json:"outage_ms"`
 	// Breaks is set if open connections may break.
 	Breaks bool   `json:"connections_may_break,omitempty"`
 	Text   string `json:"text"`
@@ -74,8 +74,8 @@ type Announced struct {
 
 // Budget is the largest effect on clients with which a drill still passes.
 type Budget struct {
-	MaxOutage control.Milliseconds `json:"max_outage_ms"`
-	MaxLost   uint64               `json:"max_lost"` // requests without a good answer
+	MaxOutage api.Milliseconds `json:"max_outage_ms"`
+	MaxLost   uint64           `json:"max_lost"` // requests without a good answer
 }
 
 // State is the state of the pair according to one director.
@@ -88,7 +88,7 @@ type State struct {
 }
 
 // StateOf returns the state of the pair according to the director with this status.
-func StateOf(s control.Status) State {
+func StateOf(s api.Status) State {
 	return State{Node: s.Node, Well: s.Pair.Well(), Verdict: s.Pair.Text, Problems: s.Problems}
 }
 
@@ -125,19 +125,19 @@ type Moment struct {
 
 // Clock is the difference between the clock of a machine and that of the drill, and its uncertainty.
 type Clock struct {
-	Node  string               `json:"node"`
-	Ahead control.Milliseconds `json:"ahead_ms"`
-	Error control.Milliseconds `json:"error_ms"`
+	Node  string           `json:"node"`
+	Ahead api.Milliseconds `json:"ahead_ms"`
+	Error api.Milliseconds `json:"error_ms"`
 }
 
 // Figures summarises a drill for comparison with others.
 type Figures struct {
-	ID     string               `json:"id"`
-	At     time.Time            `json:"at"`
-	Fault  string               `json:"fault"`
-	Result Result               `json:"result"`
-	Outage control.Milliseconds `json:"outage_ms"`
-	Lost   uint64               `json:"lost"`
+	ID     string           `json:"id"`
+	At     time.Time        `json:"at"`
+	Fault  string           `json:"fault"`
+	Result Result           `json:"result"`
+	Outage api.Milliseconds `json:"outage_ms"`
+	Lost   uint64           `json:"lost"`
 	// Unfinished is set while the drill runs, and if it was killed.
 	Unfinished bool `json:"unfinished,omitempty"`
 }

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/ledger"
+	"github.com/haldir-lb/haldir/internal/drill/ledger"
 )
 
 // sample is the report of a drill in which the master becomes silent: requests are lost until the backup takes over.

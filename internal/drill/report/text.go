@@ -7,8 +7,8 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/haldir-lb/haldir/internal/control"
-	"github.com/haldir-lb/haldir/internal/lists"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // width is the maximum number of columns, unless a single word is longer.
@@ -237,7 +237,7 @@ func answeredBy(servers []Server) string {
 	if len(servers) == 0 {
 		return ""
 	}
-	return "by " + strings.Join(lists.Map(servers, func(s Server) string { return fmt.Sprintf("%s %d", s.Name, s.Answered) }), ", ")
+	return "by " + strings.Join(slicesx.Map(servers, func(s Server) string { return fmt.Sprintf("%s %d", s.Name, s.Answered) }), ", ")
 }
 
 func clock(t time.Time) string { return t.Local().Format("15:04:05.000") }
@@ -291,7 +291,7 @@ func (r Report) origin() time.Time {
 
 // offset formats an offset in milliseconds with its sign.
 func offset(d time.Duration) string {
-	m := control.Of(d)
+	m := api.Of(d)
 	if m > -10 && m < 10 {
 		return fmt.Sprintf("%+.1f", float64(m))
 	}
@@ -299,7 +299,7 @@ func offset(d time.Duration) string {
 }
 
 // Duration formats a duration, using milliseconds if it is below ten seconds.
-func Duration(m control.Milliseconds) string {
+func Duration(m api.Milliseconds) string {
 	switch {
 	case m == 0:
 		return "0 ms"

@@ -11,9 +11,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/drill/report"
-	"github.com/haldir-lb/haldir/internal/rawip"
+	"github.com/haldir-lb/haldir/internal/util/rawip"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -142,7 +142,7 @@ func (e *ear) add(m report.Moment) {
 }
 
 // Segments returns the networks of the virtual routers in the status of a director.
-func Segments(s control.Status) []Segment {
+func Segments(s api.Status) []Segment {
 	nodes := make(map[netip.Addr]string)
 	for _, d := range s.Directors {
 		if address, err := netip.ParseAddr(d.Address); err == nil {

@@ -5,17 +5,17 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/control"
+	"github.com/haldir-lb/haldir/internal/api"
 )
 
 func TestSegmentsOfAStatus(t *testing.T) {
-	got := Segments(control.Status{
+	got := Segments(api.Status{
 		Node:      "lvs2",
-		Directors: []control.DirectorStatus{{Node: "lvs1", Address: "192.0.2.1"}},
-		Routers: []control.RouterStatus{
-			{Name: "edge", Interface: "eth0", VRID: 51, Addresses: []control.AddressStatus{{Address: "192.0.2.100/24"}, {Address: "2001:db8::100/64", Extra: true}}},
-			{Name: "edge/ipv6", Interface: "eth0", VRID: 51, Addresses: []control.AddressStatus{{Address: "2001:db8::200/64"}}},
-			{Name: "inside", Interface: "eth1", VRID: 52, Addresses: []control.AddressStatus{{Address: "10.0.0.1/24"}}},
+		Directors: []api.DirectorStatus{{Node: "lvs1", Address: "192.0.2.1"}},
+		Routers: []api.RouterStatus{
+			{Name: "edge", Interface: "eth0", VRID: 51, Addresses: []api.AddressStatus{{Address: "192.0.2.100/24"}, {Address: "2001:db8::100/64", Extra: true}}},
+			{Name: "edge/ipv6", Interface: "eth0", VRID: 51, Addresses: []api.AddressStatus{{Address: "2001:db8::200/64"}}},
+			{Name: "inside", Interface: "eth1", VRID: 52, Addresses: []api.AddressStatus{{Address: "10.0.0.1/24"}}},
 		},
 	})
 	nodes := map[netip.Addr]string{lvs1: "lvs1"}

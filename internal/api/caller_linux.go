@@ -1,0 +1,23 @@
+package api
+
+import (
+	"net"
+
+	"golang.org/x/sys/unix"
+)
+
+// peerOf identifies the process at the other end of a Unix socket.
+func peerOf(conn net.Conn) (pid int, uid uint32, known bool) {
+	c, ok := conn.(*net.UnixConn)
+	if !ok {
+		return 0, 0, false
+	}
+	if raw, err := c.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { // after an error, the process stays unknown
+			if peer, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
+				pid, uid, known = int(peer.Pid), peer.Uid, true
+			}
+		})
+	}
+	return pid, uid, known
+}

@@ -1,0 +1,282 @@
+package api
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"net/http"
+	"os"
+	"os/user"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
+)
+
+var (
+	// ErrNotRunning is wrapped by errors that mean that no daemon is running.
+	ErrNotRunning = errors.New("haldir is not running here")
+	// ErrNoDirector is wrapped by errors that mean that only the director process is missing.
+	ErrNoDirector = errors.New("haldir has no director process at the moment: it is starting, stopping or replacing one")
+)
+
+// Missing reports whether an error means that no director process runs here.
+func Missing(err error) bool { return errors.Is(err, ErrNotRunning) || errors.Is(err, ErrNoDirector) }
+
+// maxResponse is the longest response that a client reads, in bytes.
+const maxResponse = 256 << 20
+
+// abandoned reports whether no process listens on a socket file.
+func abandoned(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }
+
+// unanswered reports whether no process listens at a path.
+func unanswered(err error) bool { return abandoned(err) || errors.Is(err, fs.ErrNotExist) }
+
+// cutError means that a connection was made, but ended before the whole response.
+type cutError struct{ error }
+
+func (e cutError) Unwrap() error { return e.error }
+
+// Client sends requests to the daemon on a Unix socket.
+type Client struct {
+	path  string
+	waits bool                 // whether to wait for the next director if the current one has died
+	runs  func() (bool, error) // reports whether haldir is running, even without a director
+	by    string               // the operator who asks; sent only to other directors; the local one asks the kernel
+	limit int64                // the longest response, in bytes
+	dial  func(context.Context) (net.Conn, error)
+}
+
+// NewClient returns a client of the API socket at path, in the run directory. If the director has just died, the client
+// waits for the next one.
+func NewClient(path string) *Client { return NewClientIn(filepath.Dir(path), path) }
+
+// NewClientIn is NewClient for a socket that may be outside the run directory.
+func NewClientIn(runDir, path string) *Client {
+	return newClient(path, true, func() (bool, error) { return supervisor.Running(runDir) })
+}
+
+// NewSoleClient returns a client that does not wait for another director if the current one has died. The caller may
+// have locked the run directory itself.
+func NewSoleClient(path string) *Client {
+	return newClient(path, false, func() (bool, error) { return false, nil })
+}
+
+func newClient(path string, waits bool, runs func() (bool, error)) *Client {
+	dial := func(ctx context.Context) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "unix", path) }
+	return &Client{path: path, waits: waits, runs: runs, limit: maxResponse, dial: dial}
+}
+
+const (
+	redialEvery = 20 * time.Millisecond
+	// restartBound is how long to wait for a director if it is unknown whether a supervisor will start one.
+	restartBound = time.Second
+	// maxCuts is how often to repeat a request whose connection ended. The socket of a killed process can accept
+	// connections for a moment.
+	maxCuts = 50
+)
+
+// awaitDirector waits until a process listens on the socket. After a director dies, that takes milliseconds, or seconds
+// on a busy machine. If ctx or the supervisor ends first, it returns the error of the last attempt to connect.
+func (c *Client) awaitDirector(ctx context.Context) error {
+	for until := time.Now().Add(restartBound); ; {
+		conn, err := net.Dial("unix", c.path)
+		if err == nil {
+			return conn.Close()
+		}
+		runs, _ := c.runs()
+		if !unanswered(err) || !runs && (!abandoned(err) || !time.Now().Before(until)) || syncx.Sleep(ctx, redialEvery) != nil {
+			return err
+		}
+	}
+}
+
+// Status returns the state of the node.
+func (c *Client) Status(ctx context.Context) (Status, error) { return get[Status](ctx, c, "status") }
+
+// Reload makes the daemon read its configuration again.
+func (c *Client) Reload(ctx context.Context) (ReloadResult, error) {
+	return post[ReloadResult](ctx, c, "reload", nil)
+}
+
+// Failback undoes failovers. It can take up to HandoverBound.
+func (c *Client) Failback(ctx context.Context) (FailoverResult, error) {
+	return call[FailoverResult](ctx, c, HandoverBound, http.MethodPost, "failback", nil)
+}
+
+// Failover hands virtual routers over to other nodes. It can take up to HandoverBound.
+func (c *Client) Failover(ctx context.Context, request FailoverRequest) (FailoverResult, error) {
+	return call[FailoverResult](ctx, c, HandoverBound, http.MethodPost, "failover", request)
+}
+
+// Maintenance switches maintenance on or off. It can take up to HandoverBound.
+func (c *Client) Maintenance(ctx context.Context, request MaintenanceRequest) (MaintenanceResult, error) {
+	return call[MaintenanceResult](ctx, c, HandoverBound, http.MethodPost, "maintenance", request)
+}
+
+func get[Answer any](ctx context.Context, c *Client, path string) (Answer, error) {
+	return call[Answer](ctx, c, requestBound, http.MethodGet, path, nil)
+}
+
+func post[Answer any](ctx context.Context, c *Client, path string, body any) (Answer, error) {
+	return call[Answer](ctx, c, requestBound, http.MethodPost, path, body)
+}
+
+// call sends a request and waits for the response, at most as long as the daemon may take.
+func call[Answer any](ctx context.Context, c *Client, bound time.Duration, method, path string, body any) (answer Answer, err error) {
+	ctx, cancel := context.WithTimeout(ctx, bound)
+	defer cancel()
+	err = c.do(ctx, method, path, body, &answer)
+	return answer, err
+}
+
+// do sends body as JSON, if there is one, and decodes the response.
+func (c *Client) do(ctx context.Context, method, path string, body, into any) error {
+	what, _, _ := strings.Cut(path, "?")
+	var content []byte
+	var err error
+	if body != nil {
+		if content, err = json.Marshal(body); err != nil {
+			return fmt.Errorf("requesting %s: %w", what, err)
+		}
+	}
+	response, data, err := c.exchange(ctx, method, path, content)
+	if err != nil {
+		return fmt.Errorf("requesting %s at %s: %w", what, c.path, c.explain(err))
+	}
+	if int64(len(data)) > c.limit {
+		return fmt.Errorf("reading the response to %s: longer than %d bytes", what, c.limit)
+	}
+	if response.StatusCode != http.StatusOK {
+		return refusal(what, response, data)
+	}
+	if err := json.Unmarshal(data, into); err != nil {
+		return fmt.Errorf("decoding the response to %s: %w", what, err)
+	}
+	return nil
+}
+
+// exchange sends a request until a director responds. If a director might already have handled the request, exchange
+// repeats it only if that does no harm. It gives up if the next director dies too, because the request might be the
+// cause.
+func (c *Client) exchange(ctx context.Context, method, path string, content []byte) (*http.Response, []byte, error) {
+	next := false
+	for cuts := 0; ; cuts++ {
+		response, data, err := c.send(ctx, method, path, content)
+		_, cut := errors.AsType[cutError](err)
+		switch {
+		case c.waits && unanswered(err):
+			if err := c.awaitDirector(ctx); err != nil {
+				return nil, nil, err
+			}
+			next = true
+		case cut && method == http.MethodGet && !next && cuts < maxCuts && syncx.Sleep(ctx, redialEvery) == nil:
+		default:
+			return response, data, err
+		}
+	}
+}
+
+// send sends a request once, on a connection of its own, and reads the response.
+func (c *Client) send(ctx context.Context, method, path string, content []byte) (*http.Response, []byte, error) {
+	request, err := http.NewRequestWithContext(ctx, method, "http://haldir/"+Version+"/"+path, bytes.NewReader(content))
+	if err != nil {
+		return nil, nil, err
+	}
+	if c.by != "" {
+		request.Header.Set(callerHeader, c.by)
+	}
+	conn, err := c.dial(ctx)
+	if err != nil {
+		return nil, nil, cmp.Or(context.Cause(ctx), err)
+	}
+	defer conn.Close()
+	transport := http.Transport{DisableKeepAlives: true, DialContext: func(context.Context, string, string) (net.Conn, error) { return conn, nil }}
+	response, err := transport.RoundTrip(request)
+	var data []byte
+	if err == nil {
+		data, err = io.ReadAll(io.LimitReader(response.Body, c.limit+1))
+		_ = response.Body.Close()
+	}
+	if err != nil && ctx.Err() == nil {
+		err = cutError{err}
+	}
+	return response, data, err
+}
+
+// explain replaces a connection error with a clearer one if the cause is known.
+func (c *Client) explain(err error) error {
+	if errors.Is(err, fs.ErrPermission) {
+		return fmt.Errorf("%w (remedy: run this as root%s)", fs.ErrPermission, orAsMember(c.path))
+	}
+	if !unanswered(err) {
+		return err
+	}
+	switch runs, err := c.runs(); {
+	case errors.Is(err, fs.ErrPermission):
+		return fmt.Errorf("%w, or replaces its director process: only root can see which", ErrNotRunning)
+	case runs:
+		return ErrNoDirector
+	}
+	return ErrNotRunning
+}
+
+// orAsMember returns a hint that names the group that may use a socket, or else the configuration key that sets such a
+// group.
+func orAsMember(socket string) string {
+	if info, err := os.Stat(socket); err == nil {
+		if stat, ok := info.Sys().(*syscall.Stat_t); ok && stat.Gid != 0 {
+			if group, err := user.LookupGroupId(strconv.Itoa(int(stat.Gid))); err == nil {
+				return ", or as a member of the group " + group.Name
+			}
+		}
+	}
+	return "; to let others read the status, set group in [api]"
+}
+
+// unknownField is the start of the encoding/json error for a field that the daemon does not know.
+const unknownField = "json: unknown field"
+
+// refusal returns the error that an unsuccessful response stands for.
+func refusal(what string, response *http.Response, body []byte) error {
+	var f failure
+	switch {
+	case json.Unmarshal(body, &f) != nil || f.Error == "":
+		return fmt.Errorf("requesting %s: %s: %s", what, response.Status, excerpt(body))
+	case response.StatusCode == http.StatusNotFound || strings.Contains(f.Error, unknownField):
+		return fmt.Errorf("the running daemon is too old for this command (%s); nothing was changed (remedy: haldir upgrade)", what)
+	case response.StatusCode == http.StatusForbidden:
+		return fmt.Errorf("%w: %s", fs.ErrPermission, f.Error)
+	case response.StatusCode == http.StatusBadRequest:
+		return invalidError(f.Error)
+	}
+	return errors.New(f.Error)
+}
+
+// Invalid returns an error that errors.Is reports as ErrInvalid, but whose text is only the message.
+func Invalid(format string, args ...any) error { return invalidError(fmt.Sprintf(format, args...)) }
+
+type invalidError string
+
+func (e invalidError) Error() string        { return string(e) }
+func (e invalidError) Is(target error) bool { return target == ErrInvalid }
+
+// excerpt returns the start of a response that does not come from haldir, for an error message.
+func excerpt(body []byte) string {
+	const most = 200
+	body = bytes.TrimSpace(body)
+	if len(body) > most {
+		return fmt.Sprintf("%q...", body[:most])
+	}
+	return fmt.Sprintf("%q", body)
+}

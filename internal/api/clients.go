@@ -1,0 +1,117 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// maxClients is how many clients may be connected to a server. If there are more, the server closes the
+	// connection that has been idle for the longest time.
+	maxClients = 64
+	// MaxRequests is how many requests a server handles at once. It refuses others.
+	MaxRequests = 32
+	// readBound is how long a client may take to read its response.
+	readBound = 20 * time.Second
+)
+
+// Bound limits a server's connections, requests and response times, so that no client can block the others.
+func Bound(server *http.Server) {
+	c := &clients{handler: server.Handler, connContext: server.ConnContext}
+	server.Handler, server.ConnContext, server.ConnState = c, c.context, c.stateChanged
+}
+
+// clients are the connected clients of one server.
+type clients struct {
+	handler     http.Handler
+	connContext func(context.Context, net.Conn) context.Context // may be nil
+
+	mu     sync.Mutex
+	idle   []net.Conn // guarded by mu: without a request, the longest idle first
+	active []net.Conn // guarded by mu: with a request
+}
+
+type connKey struct{}
+
+func (c *clients) context(ctx context.Context, conn net.Conn) context.Context {
+	if c.connContext != nil {
+		ctx = c.connContext(ctx, conn)
+	}
+	return context.WithValue(ctx, connKey{}, conn)
+}
+
+// stateChanged records that a connection is new or closed, or that its request has ended. If a new connection exceeds
+// maxClients, it closes an idle connection.
+func (c *clients) stateChanged(conn net.Conn, state http.ConnState) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch state {
+	case http.StateNew:
+		if len(c.idle) > 0 && len(c.idle)+len(c.active) >= maxClients {
+			_ = c.idle[0].Close()
+			c.idle = c.idle[1:]
+		}
+		c.idle = append(c.idle, conn)
+	case http.StateIdle:
+		c.remove(conn)
+		c.idle = append(c.idle, conn)
+	case http.StateClosed:
+		c.remove(conn)
+	}
+}
+
+func (c *clients) remove(conn net.Conn) {
+	is := func(other net.Conn) bool { return other == conn }
+	c.idle, c.active = slices.DeleteFunc(c.idle, is), slices.DeleteFunc(c.active, is)
+}
+
+// begin records that a request has arrived, and reports whether it may be handled.
+func (c *clients) begin(conn net.Conn) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.remove(conn)
+	c.active = append(c.active, conn)
+	return len(c.active) <= MaxRequests
+}
+
+// ServeHTTP implements http.Handler.
+func (c *clients) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	conn, _ := r.Context().Value(connKey{}).(net.Conn)
+	if !c.begin(conn) {
+		w.Header().Set("Connection", "close")
+		refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("busy with %d other requests: try again later", MaxRequests))
+		return
+	}
+	c.handler.ServeHTTP(&boundResponse{ResponseWriter: w}, r)
+}
+
+// boundResponse is a response that the client must read within readBound.
+type boundResponse struct {
+	http.ResponseWriter
+	begun bool
+}
+
+func (b *boundResponse) begin() {
+	if !b.begun {
+		b.begun = true
+		_ = http.NewResponseController(b.ResponseWriter).SetWriteDeadline(time.Now().Add(readBound)) // never fails on our connections
+	}
+}
+
+func (b *boundResponse) WriteHeader(status int) {
+	b.begin()
+	b.ResponseWriter.WriteHeader(status)
+}
+
+func (b *boundResponse) Write(data []byte) (int, error) {
+	b.begin()
+	return b.ResponseWriter.Write(data)
+}
+
+// Unwrap supports http.ResponseController.
+func (b *boundResponse) Unwrap() http.ResponseWriter { return b.ResponseWriter }

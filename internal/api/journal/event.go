@@ -1,0 +1,90 @@
+// Package journal stores the events of this node. It keeps the newest events in memory. It also writes events to two
+// files of bounded size, so that they survive restarts. Adding an event never waits for the disk. One goroutine writes.
+// Events that it cannot write stay in memory while there is room, and are counted as lost after that.
+package journal
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+)
+
+// Kind is the type of an event.
+type Kind string
+
+const (
+	KindStart      Kind = "start"       // the director process started, perhaps after a crash
+	KindStop       Kind = "stop"        // the node was stopped
+	KindTransition Kind = "transition"  // a virtual router changed its state
+	KindHealth     Kind = "health"      // a real server changed its health
+	KindReload     Kind = "reload"      // a configuration was applied, refused or confirmed
+	KindProcess    Kind = "process"     // a process died and was restarted
+	KindSplitBrain Kind = "split-brain" // a second master appeared or disappeared
+	KindAddress    Kind = "address"     // another program removed one of our addresses, or a cloud moved one
+	KindRouting    Kind = "routing"     // another program removed one of our routes or rules
+	KindDrift      Kind = "drift"       // another program changed the IPVS table, and haldir undid it
+	KindIPVS       Kind = "ipvs"        // haldir changed the IPVS table
+	KindPool       Kind = "pool"        // a service has too few real servers, or enough again
+	KindOperator   Kind = "operator"    // an operator ran a command
+	KindPair       Kind = "pair"        // the pair verdict changed
+	KindFirewall   Kind = "firewall"    // the firewall of this host began or ceased to drop adverts
+	KindNotify     Kind = "notify"      // a hook ran
+	KindDrill      Kind = "drill"       // a drill ran on this node
+)
+
+// Kinds lists all kinds.
+var Kinds = []Kind{KindStart, KindStop, KindTransition, KindHealth, KindReload, KindProcess, KindSplitBrain, KindAddress, KindRouting, KindDrift, KindIPVS, KindPool, KindOperator, KindPair, KindFirewall, KindNotify, KindDrill}
+
+// Event is one thing that happened.
+type Event struct {
+	// ID increases from one event to the next, even after a restart.
+	ID   uint64    `json:"id"`
+	At   time.Time `json:"at"`   // when it happened
+	Kind Kind      `json:"kind"` // what kind of event it is, such as transition or health
+	// Subject is the affected object: a virtual router, a health check's target, a process, an
+	// address, or the name of an operator's command.
+	Subject string `json:"subject,omitempty"`
+	From    string `json:"from,omitempty"` // the previous state
+	To      string `json:"to,omitempty"`   // the new state
+	// Reason is why it happened, in the same words as in the status.
+	Reason string `json:"reason,omitempty"`
+	Detail string `json:"detail,omitempty"` // more about it
+	// By is the user who ran the operator's command.
+	By string `json:"by,omitempty"`
+}
+
+// maxText bounds each text of an event, in octets.
+const maxText = 1000
+
+// cleaned returns e with texts that are safe to store and print.
+func (e Event) cleaned() Event {
+	for _, text := range []*string{&e.Subject, &e.From, &e.To, &e.Reason, &e.Detail, &e.By} {
+		*text = safetext.Line(*text, maxText)
+	}
+	return e
+}
+
+// String formats the event as one line, without the time.
+func (e Event) String() string {
+	var b strings.Builder
+	b.WriteString(string(e.Kind))
+	if e.Subject != "" {
+		fmt.Fprintf(&b, " %s", e.Subject)
+	}
+	switch {
+	case e.From != "" && e.To != "":
+		fmt.Fprintf(&b, ": %s to %s", e.From, e.To)
+	case e.To != "":
+		fmt.Fprintf(&b, ": %s", e.To)
+	}
+	if why := slices.DeleteFunc([]string{e.Reason, e.Detail}, func(s string) bool { return s == "" }); len(why) > 0 {
+		fmt.Fprintf(&b, " (%s)", strings.Join(why, ", "))
+	}
+	if e.By != "" {
+		fmt.Fprintf(&b, ", by %s", e.By)
+	}
+	return b.String()
+}

@@ -1,0 +1,164 @@
+package journal
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
+)
+
+// keep is the number of events in memory.
+const keep = 4096
+
+// Journal is safe for concurrent use.
+type Journal struct {
+	path string // of the newest file
+
+	mu      sync.Mutex
+	events  []Event       // guarded by mu; at most keep, by ID
+	last    uint64        // guarded by mu: the newest ID
+	written uint64        // guarded by mu: the newest ID on disk
+	lost    uint64        // guarded by mu: events that were never written
+	problem string        // guarded by mu: the last write error
+	damage  string        // guarded by mu: why earlier events could not be read
+	changed chan struct{} // guarded by mu; closed and replaced with each event
+
+	wake     chan struct{}
+	recalled chan struct{} // closed when reading the earlier events has ended
+	stop     chan struct{}
+	stopped  chan struct{}
+	once     sync.Once
+}
+
+// New returns a journal whose newest file is path. It does not access the disk before Start.
+func New(path string) *Journal {
+	return &Journal{
+		path: path, changed: make(chan struct{}), wake: make(chan struct{}, 1),
+		recalled: make(chan struct{}), stop: make(chan struct{}), stopped: make(chan struct{}),
+	}
+}
+
+// Start starts the goroutine that reads the earlier events and writes new ones.
+func (j *Journal) Start() { go j.run() }
+
+// Add records an event and assigns its ID. It never waits for the disk.
+func (j *Journal) Add(e Event) {
+	e = e.cleaned()
+	j.mu.Lock()
+	e.ID = max(uint64(e.At.UnixMicro()), j.last+1)
+	j.last = e.ID
+	j.events = append(j.events, e)
+	if over := len(j.events) - keep; over > 0 {
+		for _, gone := range j.events[:over] {
+			if gone.ID > j.written {
+				j.lost++
+			}
+		}
+		j.events = slices.Delete(j.events, 0, over)
+	}
+	close(j.changed)
+	j.changed = make(chan struct{})
+	j.mu.Unlock()
+	syncx.Wake(j.wake)
+}
+
+// After returns the events in memory that have an ID above id and are not older than the time since. It also returns a
+// channel that is closed when the next event is added.
+func (j *Journal) After(id uint64, since time.Time) ([]Event, <-chan struct{}) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return slicesx.Filter(j.events, func(e Event) bool { return e.ID > id && !e.At.Before(since) }), j.changed
+}
+
+// Recalled returns a channel that is closed when the events of earlier runs are in memory, or cannot
+// be read.
+func (j *Journal) Recalled() <-chan struct{} { return j.recalled }
+
+// Trouble returns why events cannot be read or written, or "" if they can. It also returns the number of events that
+// were never written.
+func (j *Journal) Trouble() (string, uint64) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return cmp.Or(j.problem, j.damage), j.lost
+}
+
+// Close writes the remaining events. It gives up after the bound, because a disk may be stuck.
+func (j *Journal) Close(bound time.Duration) {
+	j.once.Do(func() { close(j.stop) })
+	select {
+	case <-j.stopped:
+	case <-time.After(bound):
+	}
+}
+
+// recall inserts the events of earlier runs before those of this run. It raises the IDs of this run if the clock was
+// set back in the meantime. If some earlier events are missing, err is the reason.
+func (j *Journal) recall(earlier []Event, err error) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if err != nil {
+		j.damage = "earlier events are missing: " + err.Error()
+	}
+	if n := len(earlier); n > 0 && len(j.events) > 0 && j.events[0].ID <= earlier[n-1].ID {
+		behind := earlier[n-1].ID + 1 - j.events[0].ID
+		for i := range j.events {
+			j.events[i].ID += behind
+		}
+		j.last += behind
+	}
+	earlier = earlier[max(0, len(earlier)+len(j.events)-keep):]
+	if n := len(earlier); n > 0 {
+		j.written = max(j.written, earlier[n-1].ID)
+		j.last = max(j.last, earlier[n-1].ID)
+	}
+	j.events = append(slices.Clip(earlier), j.events...)
+}
+
+// Pauses between two attempts to write.
+const (
+	firstRetry = time.Second
+	lastRetry  = time.Minute
+)
+
+// run owns the files.
+func (j *Journal) run() {
+	defer close(j.stopped)
+	j.recall(read(j.path, setAside))
+	close(j.recalled)
+	for pause := firstRetry; ; {
+		added, retry := j.wake, (<-chan time.Time)(nil)
+		if j.write() {
+			pause = firstRetry
+		} else {
+			added, retry = nil, time.After(pause) // new events do not shorten the pause
+			pause = min(2*pause, lastRetry)
+		}
+		select {
+		case <-j.stop:
+			j.write()
+			return
+		case <-added:
+		case <-retry:
+		}
+	}
+}
+
+// write writes the new events to the disk, and reports whether that succeeded.
+func (j *Journal) write() bool {
+	events, _ := j.After(j.written, time.Time{}) // only this goroutine changes written
+	if len(events) == 0 {
+		return true
+	}
+	err := store(j.path, events)
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if err != nil {
+		j.problem = err.Error()
+		return false
+	}
+	j.written, j.problem = max(j.written, events[len(events)-1].ID), ""
+	return true
+}

@@ -1,0 +1,127 @@
+package metrics
+
+import (
+	"encoding/json"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+func TestAlerts(t *testing.T) {
+	testenv.Long(t)
+	if out, err := exec.Command(testenv.Program(t, "prometheus", "promtool"), "test", "rules", "testdata/alerts_test.yml").CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+// TestDashboardHasData evaluates every query of the dashboard in a Prometheus that scrapes four pairs.
+func TestDashboardHasData(t *testing.T) {
+	testenv.Long(t)
+	program := testenv.Program(t, "prometheus", "prometheus")
+	serve := func(change func(*api.Status)) string {
+		s := full()
+		s.Routers = s.Routers[:1]
+		change(s)
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", ContentType)
+			if err := Write(w, s); err != nil {
+				t.Error(err)
+			}
+		}))
+		t.Cleanup(server.Close)
+		return server.Listener.Addr().String()
+	}
+	master := func(*api.Status) {}
+	backup := func(s *api.Status) { s.Routers[0].State = "backup" }
+	state := func(state string) func(*api.Status) {
+		return func(s *api.Status) { s.Pair = api.PairStatus{State: state, Served: state != "not served"} }
+	}
+	gone := httptest.NewServer(nil)
+	vanished := gone.Listener.Addr().String()
+	gone.Close()
+	pairs := map[string][]string{
+		"well":     {serve(master), serve(backup)},
+		"degraded": {serve(state("not redundant")), vanished},
+		"split":    {serve(state("two masters")), serve(state("two masters"))},
+		"dead":     {serve(func(s *api.Status) { state("not served")(s); backup(s) }), vanished},
+	}
+	var targets strings.Builder
+	for pair, nodes := range pairs {
+		fmt.Fprintf(&targets, "      - {targets: [%q, %q], labels: {pair: %s}}\n", nodes[0], nodes[1], pair)
+	}
+	dir := t.TempDir()
+	file := filepath.Join(dir, "prometheus.yml")
+	testenv.Must(t, os.WriteFile(file, []byte("global: {scrape_interval: 1s}\nscrape_configs:\n  - job_name: haldir\n    static_configs:\n"+targets.String()), 0o644))
+	free, err := net.Listen("tcp", "127.0.0.1:0")
+	testenv.Must(t, err)
+	address := free.Addr().String()
+	testenv.Must(t, free.Close())
+	cmd := exec.Command(program, "--config.file="+file, "--storage.tsdb.path="+dir, "--web.listen-address="+address)
+	testenv.Must(t, cmd.Start())
+	defer func() { _, _ = cmd.Process.Kill(), cmd.Wait() }()
+
+	// query returns the sorted values of an expression by pair.
+	query := func(expression string) map[string][]string {
+		response, err := http.Get("http://" + address + "/api/v1/query?" + url.Values{"query": {expression}}.Encode())
+		if err != nil {
+			return nil // it has not started yet
+		}
+		defer response.Body.Close()
+		if response.StatusCode == http.StatusServiceUnavailable {
+			return nil
+		}
+		var answer struct {
+			Error string
+			Data  struct {
+				Result []struct {
+					Metric map[string]string
+					Value  []any
+				}
+			}
+		}
+		if err := json.NewDecoder(response.Body).Decode(&answer); err != nil || answer.Error != "" {
+			t.Fatalf("%s: %v %s", expression, err, answer.Error)
+		}
+		values := make(map[string][]string)
+		for _, r := range answer.Data.Result {
+			pair := r.Metric["pair"]
+			values[pair] = append(values[pair], fmt.Sprint(r.Value[1]))
+			slices.Sort(values[pair])
+		}
+		return values
+	}
+	data, err := os.ReadFile("../../../etc/monitoring/dashboard.json")
+	testenv.Must(t, err)
+	var dashboard struct {
+		Panels []struct {
+			Title   string
+			Targets []struct{ Expr string }
+		}
+	}
+	testenv.Must(t, json.Unmarshal(data, &dashboard))
+	want := map[string]string{ // by panel: the values for a pair that is well, degraded, split and dead
+		"Clients": "[1] [1] [1] [0]", "Redundancy": "[1] [0] [0] [0]", "Nodes": "[1 1] [0 1] [1 1] [0 1]",
+		"Masters of each virtual router": "[1] [1] [2] [0]", "Which node is master": "[0 1] [-1 1] [1 1] [-1 0]",
+	}
+	var got string
+	defer func() { t.Log("last result: ", got) }()
+	for _, panel := range dashboard.Panels {
+		expression := strings.NewReplacer("$pair", ".*", "$__rate_interval", "10s").Replace(panel.Targets[0].Expr)
+		testenv.Await(t, "data of every pair for "+panel.Title, func() bool {
+			values := query(expression)
+			got = fmt.Sprint(values["well"], values["degraded"], values["split"], values["dead"])
+			return len(values) == len(pairs) && (want[panel.Title] == "" || got == want[panel.Title])
+		})
+	}
+}

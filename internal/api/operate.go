@@ -1,0 +1,173 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+	"time"
+)
+
+// ErrInvalid is wrapped by errors about an invalid request, such as one for an unknown virtual router.
+// Nothing was changed.
+var ErrInvalid = errors.New("invalid request")
+
+// FailoverRequest asks for a handover.
+type FailoverRequest struct {
+	// Routers are the names of the virtual routers. If the list is empty, this node hands over every virtual router for
+	// which it is master.
+	Routers []string `json:"routers,omitempty"`
+}
+
+// FailoverResult is the result of a handover.
+type FailoverResult struct {
+	// Done is set if every router was handed over: the successor's advert was
+	// heard, and this node no longer has the addresses.
+	Done      bool       `json:"done"`
+	By        Caller     `json:"by"`        // who requested it
+	Handovers []Handover `json:"handovers"` // one for each virtual router
+	// Refused is the reason if nothing was attempted.
+	Refused string `json:"refused,omitempty"`
+}
+
+// Handover is the result for one virtual router.
+type Handover struct {
+	Router string `json:"router"` // the name of the virtual router
+	// To is the source address of the successor's adverts, and Priority is the successor's priority.
+	To       string `json:"to,omitempty"`
+	Priority uint8  `json:"priority,omitempty"`
+	// Age is how old the successor's last advert was when the handover ended.
+	Age  Milliseconds `json:"advert_age_ms,omitempty"`
+	Took Milliseconds `json:"took_ms"` // how long it took
+	// Taken is set if this node became master again by a failback.
+	Taken bool `json:"taken,omitempty"`
+	// Problem is the reason if the virtual router was not handed over or taken back.
+	Problem string `json:"problem,omitempty"`
+}
+
+// Maintenance keeps a node from becoming master.
+type Maintenance struct {
+	Since  time.Time `json:"since"`            // when it was switched on
+	By     Caller    `json:"by"`               // who switched it on
+	Reason string    `json:"reason,omitempty"` // the reason that this user gave
+	// Until is when the maintenance ends automatically. Zero means never.
+	Until time.Time `json:"until,omitzero"`
+}
+
+// MaintenanceRequest switches maintenance on or off.
+type MaintenanceRequest struct {
+	On     bool   `json:"on"`               // true to switch maintenance on, false to switch it off
+	Reason string `json:"reason,omitempty"` // at most MaxReason octets
+	// Force switches maintenance on even if no other node takes over.
+	Force bool `json:"force,omitempty"`
+	// For is how long the maintenance lasts. Zero means until it is switched off.
+	For Milliseconds `json:"for_ms,omitempty"`
+	// Node is another node with the same pair key, or empty for this one.
+	Node string `json:"node,omitempty"`
+}
+
+// MaxReason is the maximum length of the reason for a maintenance, in octets.
+const MaxReason = 1000
+
+// MaintenanceResult is the result of switching maintenance.
+type MaintenanceResult struct {
+	// Done is set once the node was seen in the requested state: in maintenance, none of its virtual routers takes part
+	// in elections; after maintenance, all of them may take part again.
+	Done bool `json:"done"`
+	// Maintenance is the current maintenance, if any.
+	Maintenance *Maintenance `json:"maintenance,omitempty"`
+	Handovers   []Handover   `json:"handovers,omitempty"` // one for each virtual router for which this node was master
+	// Refused is the reason if nothing was changed.
+	Refused string `json:"refused,omitempty"`
+	// Later is the reason why the other node could not carry out the request yet, if any. That node carries it out as
+	// soon as it can be reached.
+	Later string `json:"later,omitempty"`
+	// WasOff is set if there was no maintenance to end.
+	WasOff bool `json:"was_off,omitempty"`
+}
+
+// MaintenanceCommand returns the command that switches the maintenance of a node on or off.
+func MaintenanceCommand(on bool, node string) string {
+	if on {
+		return strings.TrimSpace("haldir maintenance on " + node)
+	}
+	return strings.TrimSpace("haldir maintenance off " + node)
+}
+
+// ReconfigureRequest is a reload with options.
+type ReconfigureRequest struct {
+	// Previous selects the previous configuration instead of the one in the files.
+	Previous bool `json:"previous,omitempty"`
+	// DryRun returns what would change without changing anything.
+	DryRun bool `json:"dry_run,omitempty"`
+	// Confirm is the time after which the change is undone unless it is confirmed. Zero means never.
+	Confirm Milliseconds `json:"confirm_ms,omitempty"`
+	// Pair applies this node's configuration files on all directors with the same pair key.
+	Pair bool `json:"pair,omitempty"`
+	// Change contains files that replace this node's configuration files. Only another director with the same pair key
+	// can apply a change. Other clients can send one only for a dry run.
+	Change *Change `json:"change,omitempty"`
+}
+
+// The limits of ReconfigureRequest.Confirm.
+const (
+	MinConfirm = time.Second
+	MaxConfirm = 24 * time.Hour
+)
+
+// ConfirmResult is the result of a confirmation.
+type ConfirmResult struct {
+	// Until is when the change would have been undone.
+	Until time.Time `json:"until"`
+	// Others are the other directors that were asked to keep the same change.
+	Others []Partnership `json:"others,omitempty"`
+	// Follows names the node whose configuration this node now applies. It is set only if this node was not running the
+	// confirmed change.
+	Follows string `json:"follows,omitempty"`
+	// Unstored lists the nodes that run the change but could not store it. They try again.
+	Unstored []Unstored `json:"unstored,omitempty"`
+}
+
+// Unstored is a node that could not store a confirmed change.
+type Unstored struct {
+	Node string `json:"node"` // the name of the node
+	// Problem explains which configuration the node would return to after a restart, and why.
+	Problem string `json:"problem"`
+}
+
+// Reconfigure is Reload with options. If request.Pair is set, it can take up to HandoverBound.
+func (c *Client) Reconfigure(ctx context.Context, request ReconfigureRequest) (ReloadResult, error) {
+	return call[ReloadResult](ctx, c, HandoverBound, http.MethodPost, "reconfigure", request)
+}
+
+// Confirm keeps the last change of the configuration.
+func (c *Client) Confirm(ctx context.Context) (ConfirmResult, error) {
+	return post[ConfirmResult](ctx, c, "confirm", nil)
+}
+
+// ZeroRequest asks for a reset of the kernel's counters.
+type ZeroRequest struct {
+	// Service is the name of a service. If it is empty, all configured services are reset.
+	Service string `json:"service,omitempty"`
+}
+
+// ZeroResult is the result of a reset, for each listener.
+type ZeroResult struct {
+	By       Caller          `json:"by"`       // who requested it
+	Services []ZeroedService `json:"services"` // one for each listener
+}
+
+// ZeroedService is one listener of a service.
+type ZeroedService struct {
+	Service string `json:"service"` // the name of the service
+	Listen  string `json:"listen"`  // the listener
+	// Before holds the counters from before the reset. It is absent if the kernel does not have the service.
+	Before *Stats `json:"before,omitempty"`
+	// Problem is the reason why the reset failed, if it did.
+	Problem string `json:"problem,omitempty"`
+}
+
+// Zero resets the kernel's counters.
+func (c *Client) Zero(ctx context.Context, request ZeroRequest) (ZeroResult, error) {
+	return post[ZeroResult](ctx, c, "zero", request)
+}

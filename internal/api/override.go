@@ -1,0 +1,146 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"time"
+)
+
+// Override is an operator's order for one real server. It lasts across restarts and reloads, until it is
+// revoked.
+type Override struct {
+	// The kind of override: "drain", "disable" or "weight".
+	What string `json:"what"`
+	// Weight replaces the configured weight. It is set only if What is "weight".
+	Weight uint32    `json:"weight,omitempty"`
+	By     string    `json:"by"`               // who ordered it
+	At     time.Time `json:"at"`               // when it was ordered
+	Reason string    `json:"reason,omitempty"` // the reason that this user gave
+	// Until is when a drain ends even if connections are left. Zero means never.
+	Until time.Time `json:"until,omitzero"`
+	// Ended is when a drain ended and the server was removed from the pool. Left is how many connections the server
+	// still had then.
+	Ended time.Time `json:"ended,omitzero"`
+	Left  uint32    `json:"left,omitempty"`
+}
+
+// String describes the effect of the override.
+func (o Override) String() string {
+	switch {
+	case o.What == OverrideWeight:
+		return fmt.Sprintf("weight %d", o.Weight)
+	case o.What == OverrideDrain && !o.Ended.IsZero():
+		return "drained"
+	case o.What == OverrideDrain:
+		return "draining"
+	}
+	return "disabled"
+}
+
+// The kinds of overrides.
+const (
+	OverrideDrain   = "drain"   // no new connections; removed when the open ones have ended
+	OverrideDisable = "disable" // removed at once
+	OverrideWeight  = "weight"  // different weight
+
+	// OverrideMaintenance puts a node into maintenance. It occurs only in a StandingOrder. That order's Service is
+	// empty, and its Ended is the time when the node carried it out.
+	OverrideMaintenance = "maintenance"
+)
+
+// StandingOrder is an override with its subject, as directors save it and send it to each other.
+type StandingOrder struct {
+	Service string `json:"service"`
+	Real    string `json:"real"` // the real server's name in the configuration; for a maintenance, the node name
+	Override
+	// Stamp is higher than the stamp of every order that was known when this order was given. Earlier versions did
+	// not set it.
+	Stamp int64 `json:"stamp,omitempty"`
+	// Here limits the order to one node of a pair.
+	Here bool `json:"here,omitempty"`
+	// Revoked marks an order that was revoked. Such orders are kept, so that a node that was away does not bring them
+	// back.
+	Revoked bool `json:"revoked,omitempty"`
+	// Key identifies the pair key under which a maintenance was ordered. If that key is removed before the node has
+	// followed the order, the order ends.
+	Key string `json:"key,omitempty"`
+}
+
+// Action returns the Order.Action that produced this standing order.
+func (o StandingOrder) Action() string {
+	if o.Revoked {
+		return map[string]string{OverrideDrain: "undrain", OverrideDisable: "enable", OverrideWeight: "configured"}[o.What]
+	}
+	return o.What
+}
+
+// Followed reports whether this order has put a node into maintenance.
+func (o StandingOrder) Followed() bool {
+	return o.What == OverrideMaintenance && !o.Revoked && !o.Ended.IsZero()
+}
+
+// Waits reports whether this order concerns the maintenance of a node that has not followed it yet.
+func (o StandingOrder) Waits() bool { return o.What == OverrideMaintenance && o.Ended.IsZero() }
+
+// Order sets or revokes an override.
+type Order struct {
+	Service string `json:"service"` // the name of the service
+	// Real is the address of the real server, with a port if the configuration has one.
+	Real string `json:"real"`
+	// Action is "drain", "undrain", "disable", "enable", "weight" or "configured". The action "configured" revokes a
+	// weight override.
+	Action string `json:"action"`
+	Weight uint32 `json:"weight,omitempty"` // the new weight, for the action "weight"
+	// Timeout limits how long a drain may take. Zero means the drain time of the service, and a negative value
+	// means no limit.
+	Timeout Milliseconds `json:"timeout_ms,omitempty"`
+	Reason  string       `json:"reason,omitempty"` // shown in the status
+	// Here limits the order to this node, even if a pair key would otherwise share it.
+	Here bool `json:"here,omitempty"`
+	// Stamp becomes the stamp of the StandingOrder. The director sets it.
+	Stamp int64 `json:"-"`
+}
+
+// Server is the state of one real server in the kernel, over all listeners of its service.
+type Server struct {
+	Service   string     `json:"service"`   // the name of the service
+	Real      string     `json:"real"`      // the real server, as in the configuration
+	Overrides []Override `json:"overrides"` // the orders in effect
+	// Changed is whether the order changed anything. It is set only in the response to an order.
+	Changed bool `json:"changed"`
+	// Loaded counts the listeners at which the kernel has an entry for the server. Listeners counts all listeners at
+	// which the server serves.
+	Loaded    int `json:"loaded"`
+	Listeners int `json:"listeners"`
+	// Weight is the highest weight among the server's entries in the kernel.
+	Weight   uint32 `json:"weight"`
+	Active   uint32 `json:"active_connections"`   // active connections
+	Inactive uint32 `json:"inactive_connections"` // inactive connections
+	// Master is true if this node holds the address of the service. Otherwise the connections do not pass through this
+	// node.
+	Master bool      `json:"master"`
+	At     time.Time `json:"at"` // when the kernel was read
+	// Others are the other directors that share orders. It is set only in the response to an order.
+	Others []Partnership `json:"others,omitempty"`
+}
+
+// Draining returns the current or completed drain, or nil.
+func (s Server) Draining() *Override {
+	for i := range s.Overrides {
+		if s.Overrides[i].What == OverrideDrain {
+			return &s.Overrides[i]
+		}
+	}
+	return nil
+}
+
+// Order sets or revokes an override, and returns the state of the server.
+func (c *Client) Order(ctx context.Context, order Order) (Server, error) {
+	return post[Server](ctx, c, "order", order)
+}
+
+// Server returns the state of one real server.
+func (c *Client) Server(ctx context.Context, service, real string) (Server, error) {
+	return get[Server](ctx, c, "server?"+url.Values{"service": {service}, "real": {real}}.Encode())
+}

@@ -1,0 +1,120 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+)
+
+// Partner handles the requests of directors that have the same pair key.
+type Partner interface {
+	// Exchange adopts the newer orders of the other director, and returns the orders of this one.
+	Exchange(ctx context.Context, theirs Exchange) (Exchange, error)
+	// Apply is Reconfigure with the files of the other director.
+	Apply(ctx context.Context, request ReconfigureRequest) (ReloadResult, error)
+	// Keep confirms a change that came with Apply.
+	Keep(ctx context.Context) (ConfirmResult, error)
+}
+
+// Change holds configuration files that are not installed yet.
+type Change struct {
+	From  string        `json:"from"`  // the node that the files come from
+	Files []config.Text `json:"files"` // the new files, haldir.toml first
+	// Digest identifies the configuration on the node From. It is set if that configuration reads values from other
+	// files, because those values might differ between nodes.
+	Digest string `json:"digest,omitempty"`
+	// Before holds the files that the change replaces. In a rollback, a node that already had the change returns to
+	// these files, as the other nodes do.
+	Before []config.Text `json:"before,omitempty"`
+}
+
+// Exchange is what directors with the same key share.
+type Exchange struct {
+	Node string `json:"node"`
+	// At is the current time on the sender's clock. All other times refer to that clock.
+	At     time.Time       `json:"at"`
+	Orders []StandingOrder `json:"orders,omitempty"`
+	// Digest identifies the sender's running configuration.
+	Digest string `json:"digest"`
+	// Known is the digest of the receiver's configuration, if the sender has the files of that configuration.
+	Known string `json:"known,omitempty"`
+	// Files holds the sender's configuration files. They are sent only if the receiver runs a different configuration
+	// and does not have them yet.
+	Files []config.Text `json:"files,omitempty"`
+	// Confirmed is the last change that an operator has confirmed for the pair. Waits is set while another change waits
+	// for confirmation.
+	Confirmed Confirmed `json:"confirmed"`
+	Waits     bool      `json:"waits,omitempty"`
+	// Numbers holds the highest sequence numbers that the sender knows for signed VRRP adverts; see supervisor.Numbers.
+	Numbers map[uint64]uint64 `json:"numbers,omitempty"`
+}
+
+// Confirmed is a configuration that an operator has confirmed for all directors with the same key. A director that
+// was away applies it on its return, if it still runs one of the replaced configurations.
+type Confirmed struct {
+	Stamp    int64    `json:"stamp,omitempty"` // as in StandingOrder
+	Digest   string   `json:"digest,omitempty"`
+	Replaced []string `json:"replaced,omitempty"` // the digests of earlier configurations
+}
+
+// Partnership is the result of the last exchange with another director.
+type Partnership struct {
+	Node string `json:"node"` // the name of the other director
+	// Problem is the reason if that exchange failed.
+	Problem string `json:"problem,omitempty"`
+}
+
+const (
+	// callerHeader names the operator on the other node.
+	callerHeader = "Haldir-Caller"
+	// maxExchange is the longest body of a request with the files of a node, in bytes.
+	maxExchange = 64 << 20
+)
+
+// ServePartner answers requests of directors with the same key until ctx ends. The listener authenticates them.
+func ServePartner(ctx context.Context, listener net.Listener, partner Partner, log *slog.Logger) error {
+	a := newAPI(log)
+	a.bounded("POST /"+Version+"/exchange", requestBound, func(ctx context.Context, r *http.Request) (any, error) {
+		var theirs Exchange // may have fields of later versions
+		if err := json.NewDecoder(http.MaxBytesReader(nil, r.Body, maxExchange)).Decode(&theirs); err != nil {
+			return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
+		}
+		return partner.Exchange(ctx, theirs)
+	})
+	a.bounded("POST /"+Version+"/apply", requestBound, withBody(maxExchange, partner.Apply))
+	a.bounded("POST /"+Version+"/keep", requestBound, withoutBody(partner.Keep))
+	return serveOn(ctx, listener, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		caller := Caller{User: safetext.Line(r.Header.Get(callerHeader), MaxReason)}
+		a.ServeHTTP(w, r.WithContext(WithCaller(r.Context(), func() Caller { return caller })))
+	}), log)
+}
+
+// NewPartner returns a client of another director. The address is for error messages, and dial authenticates the
+// other side. The argument by names the operator who makes the requests.
+func NewPartner(address, by string, dial func(context.Context) (net.Conn, error)) *Client {
+	c := NewSoleClient(address)
+	c.by, c.dial = by, dial
+	return c
+}
+
+// Exchange sends the state that this director shares, and returns the state that the other director shares.
+func (c *Client) Exchange(ctx context.Context, ours Exchange) (Exchange, error) {
+	return post[Exchange](ctx, c, "exchange", ours)
+}
+
+// Apply is Reconfigure on another director.
+func (c *Client) Apply(ctx context.Context, request ReconfigureRequest) (ReloadResult, error) {
+	return post[ReloadResult](ctx, c, "apply", request)
+}
+
+// Keep confirms the change that Apply has made on another director.
+func (c *Client) Keep(ctx context.Context) (ConfirmResult, error) {
+	return post[ConfirmResult](ctx, c, "keep", nil)
+}

@@ -1,0 +1,94 @@
+package api
+
+// DirectorStatus is the last report of another director. Such reports are not authenticated, so they only
+// inform operators and decide nothing.
+type DirectorStatus struct {
+	Node      string `json:"node"`      // the name of the node
+	Address   string `json:"address"`   // the source address of its message
+	Interface string `json:"interface"` // the local interface that received the message
+	// Age is how old its last message is. Silent is set if the next one is overdue.
+	Age    Milliseconds `json:"age_ms"`
+	Silent bool         `json:"silent"`
+	// Known is how long ago the first message arrived that the other director sent after it started.
+	Known   Milliseconds `json:"known_ms"`
+	Release string       `json:"release"` // the version of haldir that it runs
+	// Digest identifies its configuration. SameConfig is set if ours is the same.
+	Digest     string `json:"config_digest"`
+	SameConfig bool   `json:"same_config"`
+	// Differences lists how its configuration differs from ours. It is empty without a pair key.
+	Differences []string     `json:"differences,omitempty"`
+	Routers     []PeerRouter `json:"routers"` // its virtual routers
+	// Sharing shows whether the two directors share the orders of operators. It is nil without a pair key.
+	Sharing *Partnership `json:"sharing,omitempty"`
+	// Maintenance is set while an operator keeps the other director from becoming master. Reason is the reason that the
+	// operator gave.
+	Maintenance bool   `json:"maintenance,omitempty"`
+	Reason      string `json:"maintenance_reason,omitempty"`
+	// Unserved lists the services for which the other director reaches too few real servers.
+	Unserved   []string         `json:"unserved,omitempty"`
+	Judgements []OtherJudgement `json:"other_judgements,omitempty"` // targets whose health the two directors see differently
+	// Orders are the overrides that only one of the two directors has.
+	Orders []OtherOrder      `json:"other_orders,omitempty"`
+	Heard  []AnnouncementEar `json:"announcements_heard,omitempty"` // the newest announcements that it heard
+	// Partial is set if its report was too long for its messages.
+	Partial bool `json:"partial,omitempty"`
+}
+
+// PairStatus is the verdict on all directors: whether clients are served, by which node, and whether another
+// node could take over now.
+type PairStatus struct {
+	// State is "ok", "differs", "unknown", "not redundant", "two masters", "cut off" or "not served". "differs" means
+	// that the other node has a different configuration. "unknown" means that it is not known whether another node can
+	// take over.
+	State string `json:"state"`
+	// Text is the first element of Lines.
+	Text  string   `json:"text"`
+	Lines []string `json:"lines"` // one for each kind of state, the worst first
+	// Remedy is a command for this node that may improve the state, or a hint. It is empty if none is known.
+	Remedy string `json:"remedy,omitempty"`
+	// Served is set if every virtual address is held and has enough real servers. By names the masters.
+	Served bool     `json:"served"`
+	By     []string `json:"by"`
+	// Nodes are the directors in the configuration, including this one. If the configuration names none, Nodes lists
+	// the directors that were heard.
+	Nodes []string `json:"nodes"`
+}
+
+// Well reports whether a node serves and another one can take over.
+func (p PairStatus) Well() bool { return p.State == "ok" }
+
+// PeerRouter is the state of a virtual router on another director, at the time of its last message.
+type PeerRouter struct {
+	Name     string `json:"name"`     // the name of the virtual router
+	State    string `json:"state"`    // init, backup, master or leaving
+	Priority uint8  `json:"priority"` // the effective priority
+	// For is how long the virtual router has been in this state. It is absent if unknown.
+	For Milliseconds `json:"for_ms,omitempty"`
+	// Hindrance is the reason why the director cannot serve, if any.
+	Hindrance string `json:"hindrance,omitempty"`
+}
+
+// OtherJudgement is a target whose health the two directors see differently.
+type OtherJudgement struct {
+	Target string `json:"target"`                 // identifies the check
+	Ours   string `json:"ours"`                   // the health according to this director
+	Theirs string `json:"theirs"`                 // the health according to the other director
+	Reason string `json:"their_reason,omitempty"` // the last result of the other director's check
+}
+
+// OtherOrder is an override that only one of the two directors has. A takeover therefore starts or ends its effect.
+type OtherOrder struct {
+	Service string `json:"service"` // the name of the service
+	Real    string `json:"real"`    // the real server, as in the configuration
+	// What is "drain", "disable", or "weight 5".
+	What string `json:"what"`
+	// Here is true if this director has the override, and false if the other director has it.
+	Here bool `json:"here"`
+}
+
+// AnnouncementEar is the newest announcement of an address that the other director received.
+type AnnouncementEar struct {
+	Address string       `json:"address"` // the announced address
+	MAC     string       `json:"mac"`     // the MAC address of the sender
+	Age     Milliseconds `json:"age_ms"`  // time since the announcement was heard
+}

@@ -1,0 +1,115 @@
+package api
+
+import (
+	"context"
+	_ "embed"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"os"
+	"time"
+)
+
+// api routes the requests that a server handles.
+type api struct {
+	*http.ServeMux
+	log *slog.Logger
+}
+
+func newAPI(log *slog.Logger) api {
+	a := api{http.NewServeMux(), log}
+	a.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+		refuse(w, http.StatusNotFound, fmt.Sprintf("no such request: %s %s", r.Method, r.URL.Path))
+	})
+	return a
+}
+
+// bounded registers the handler of a request, with the time limit bound.
+func (a api) bounded(pattern string, bound time.Duration, do func(context.Context, *http.Request) (any, error)) {
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, err := do(r.Context(), r)
+		respond(w, a.log, body, err)
+	})
+	timed := http.TimeoutHandler(handler, bound, `{"error":"the request took too long"}`)
+	a.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+		// The response may start as late as the bound.
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(bound + requestBound))
+		timed.ServeHTTP(w, r)
+	})
+}
+
+// OpenAPI describes the API, and what the status page reads. A test of package web compares it with the handlers.
+//
+//go:embed openapi.json
+var OpenAPI []byte
+
+// routes returns the handler of all requests.
+func routes(backend Backend, log *slog.Logger) http.Handler {
+	a := newAPI(log)
+	a.bounded("GET /"+Version+"/status", requestBound, withoutBody(backend.Status))
+	a.bounded("POST /"+Version+"/reload", requestBound, withoutBody(backend.Reload))
+	a.bounded("POST /"+Version+"/reconfigure", HandoverBound, withBody(maxExchange, backend.Reconfigure))
+	a.bounded("POST /"+Version+"/confirm", requestBound, withoutBody(backend.Confirm))
+	a.bounded("POST /"+Version+"/failover", HandoverBound, withBody(maxRequest, backend.Failover))
+	a.bounded("POST /"+Version+"/failback", HandoverBound, withoutBody(backend.Failback))
+	a.bounded("POST /"+Version+"/maintenance", HandoverBound, withBody(maxRequest, backend.Maintenance))
+	a.bounded("POST /"+Version+"/order", requestBound, withBody(maxRequest, backend.Order))
+	a.bounded("POST /"+Version+"/zero", requestBound, withBody(maxRequest, backend.Zero))
+	a.bounded("POST /"+Version+"/drill", requestBound, withBody(maxRequest, backend.NoteDrill))
+	a.bounded("POST /"+Version+"/upgrade", requestBound, withoutBody(backend.Upgrade))
+	a.bounded("GET /"+Version+"/server", requestBound, func(ctx context.Context, r *http.Request) (any, error) {
+		return backend.Server(ctx, r.FormValue("service"), r.FormValue("real"))
+	})
+	a.bounded("GET /"+Version+"/events", requestBound, func(ctx context.Context, r *http.Request) (any, error) {
+		request, err := ParseEventsRequest(r.URL.Query())
+		if err != nil {
+			return nil, err
+		}
+		return backend.Events(ctx, request)
+	})
+	a.bounded("GET /"+Version+"/checks", requestBound, func(ctx context.Context, r *http.Request) (any, error) {
+		return backend.Checks(ctx, r.FormValue("real"))
+	})
+	a.HandleFunc("GET /"+Version+"/openapi.json", func(w http.ResponseWriter, _ *http.Request) { write(w, http.StatusOK, OpenAPI) })
+	return a
+}
+
+// authorize refuses changes by users who may only read. Root and the user of this process may do everything.
+func authorize(backend Backend, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if user := CallerOf(r.Context()).User; r.Method != http.MethodGet && user != userName(0) && user != userName(uint32(os.Geteuid())) {
+			if group, err := backend.Readers(r.Context()); err != nil || group != "" {
+				refuse(w, http.StatusForbidden, fmt.Sprintf("members of the group %s can only read (remedy: run this as root)", group))
+				return
+			}
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// withoutBody handles a request without parameters.
+func withoutBody[Result any](do func(context.Context) (Result, error)) func(context.Context, *http.Request) (any, error) {
+	return func(ctx context.Context, _ *http.Request) (any, error) { return do(ctx) }
+}
+
+// withBody decodes a request body of at most limit bytes, and passes it to a method of the backend.
+func withBody[Request, Result any](limit int64, do func(context.Context, Request) (Result, error)) func(context.Context, *http.Request) (any, error) {
+	return func(ctx context.Context, r *http.Request) (any, error) {
+		var request *Request
+		decoder := json.NewDecoder(http.MaxBytesReader(nil, r.Body, limit))
+		decoder.DisallowUnknownFields()
+		if err := decoder.Decode(&request); err != nil {
+			return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
+		}
+		if request == nil {
+			return nil, fmt.Errorf("%w: null is not a request", ErrInvalid)
+		}
+		if _, err := decoder.Token(); !errors.Is(err, io.EOF) {
+			return nil, fmt.Errorf("%w: unexpected data after the JSON value", ErrInvalid)
+		}
+		return do(ctx, *request)
+	}
+}

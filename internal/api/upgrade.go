@@ -1,0 +1,78 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
+)
+
+// UpgradeResult holds the reason why an upgrade was refused, if it was.
+type UpgradeResult struct {
+	Refused string `json:"refused"` // the reason if nothing was changed
+}
+
+// Upgrade switches the daemon to the program on disk. An empty result means that the upgrade has started. The
+// director is replaced first, which closes the connection. Status then shows the progress.
+func (c *Client) Upgrade(ctx context.Context) (UpgradeResult, error) {
+	r, err := post[UpgradeResult](ctx, c, "upgrade", nil)
+	if _, cut := errors.AsType[cutError](err); cut {
+		err = nil
+	}
+	return r, err
+}
+
+// upgradePoll is how often to check whether an upgrade has ended.
+const upgradePoll = 50 * time.Millisecond
+
+// RefusedError is the reason why an upgrade was refused.
+type RefusedError string
+
+func (e RefusedError) Error() string { return "refused, nothing was changed: " + string(e) }
+
+// GoOn switches the daemon to the program on disk and waits until that is done. It returns the status before
+// and after. If the upgrade is refused, the error is a RefusedError.
+func (c *Client) GoOn(ctx context.Context) (before, after Status, err error) {
+	if before, err = c.Status(ctx); err != nil {
+		return before, before, err
+	}
+	after, err = c.upgraded(ctx, before)
+	return before, after, err
+}
+
+// upgraded requests an upgrade and waits until the supervisor has been replaced, which is the last step.
+func (c *Client) upgraded(ctx context.Context, before Status) (Status, error) {
+	begun, err := c.Upgrade(ctx)
+	if err != nil {
+		return before, err
+	}
+	if begun.Refused != "" {
+		return before, RefusedError(begun.Refused)
+	}
+	for {
+		now, err := c.Status(ctx)
+		switch {
+		case err != nil: // the director is being replaced
+		case now.UpgradeProblem != "":
+			return now, errors.New("haldir " + now.Release + " is still running: " + now.UpgradeProblem)
+		default:
+			since := now.Process(supervisor.Supervisor).Since
+			if !since.IsZero() && !since.Equal(before.Process(supervisor.Supervisor).Since) && !slices.ContainsFunc(now.Routers, stateUnknown) {
+				return now, nil
+			}
+			if now.Process(supervisor.Director).Restarts > before.Process(supervisor.Director).Restarts {
+				// The director died, perhaps before it had passed the request on. Repeating the request does no harm.
+				return c.upgraded(ctx, now)
+			}
+		}
+		if syncx.Sleep(ctx, upgradePoll) != nil {
+			return now, errors.Join(errors.New("the upgrade did not finish in time: see haldir status"), err)
+		}
+	}
+}
+
+// stateUnknown reports whether the director does not know the state of a virtual router yet.
+func stateUnknown(r RouterStatus) bool { return r.State == "unknown" }

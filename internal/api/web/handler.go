@@ -1,0 +1,144 @@
+// Package web serves the status page, the metrics and the status over HTTP, for reading only.
+package web
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/metrics"
+	"github.com/haldir-lb/haldir/internal/config"
+)
+
+// Node answers the requests that change nothing. api.Backend describes the methods.
+type Node interface {
+	Status(ctx context.Context) (api.Status, error)
+	Events(ctx context.Context, request api.EventsRequest) (api.EventsResult, error)
+	Checks(ctx context.Context, real string) (api.ChecksReport, error)
+}
+
+// maxReads is how many requests may read the kernel and the other processes at the same time.
+const maxReads = 4
+
+// Handler serves the status page at /, the data that it shows, /metrics and /master/NAME. While maxReads
+// requests are being served, others wait or are refused.
+func Handler(node Node) http.Handler {
+	slots := semaphore.NewWeighted(maxReads)
+	status := func(r *http.Request) (api.Status, error) {
+		s, err := node.Status(r.Context())
+		for i := range s.Routers {
+			for j := range s.Routers[i].Trackers {
+				s.Routers[i].Trackers[j].Target = "" // the target is derived from options that might be secret
+			}
+		}
+		return s, err
+	}
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /{$}", servePage)
+	mux.HandleFunc("GET /metrics", read(slots, false, status, func(w http.ResponseWriter, _ *http.Request, s api.Status) {
+		send(w, metrics.ContentType, func(b *bytes.Buffer) error { return metrics.Write(b, &s) })
+	}))
+	mux.HandleFunc("GET /status", read(slots, false, status, sendJSON))
+	mux.HandleFunc("GET /events", read(slots, false, func(r *http.Request) (api.EventsResult, error) {
+		request, err := api.ParseEventsRequest(r.URL.Query())
+		request.Wait, request.Others = 0, false // do not hold a slot while waiting, and do not query other directors
+		if err != nil {
+			return api.EventsResult{}, err
+		}
+		return node.Events(r.Context(), request)
+	}, sendJSON))
+	mux.HandleFunc("GET /checks", read(slots, false, func(r *http.Request) (api.ChecksReport, error) {
+		report, err := node.Checks(r.Context(), r.FormValue("real"))
+		for _, check := range report.Checks {
+			for i := range check.History {
+				check.History[i].Output = "" // a script may print a secret
+			}
+		}
+		return report, err
+	}, sendJSON))
+	mux.HandleFunc("GET /master/{name...}", read(slots, true, status, master))
+	mux.HandleFunc("GET /openapi.json", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = w.Write(api.OpenAPI) // the client may have disconnected
+	})
+	return mux
+}
+
+// read answers a request with the result of the function get. If patient is set, a request waits for a free slot,
+// because a load balancer would mistake a refusal for a dead node.
+func read[T any](slots *semaphore.Weighted, patient bool, get func(*http.Request) (T, error), answer func(http.ResponseWriter, *http.Request, T)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if !slots.TryAcquire(1) {
+			if !patient {
+				http.Error(w, "too many requests at the same time", http.StatusServiceUnavailable)
+				return
+			}
+			if slots.Acquire(r.Context(), 1) != nil {
+				return
+			}
+		}
+		result, err := get(r)
+		slots.Release(1) // release the slot before answering: a client that does not read must not block others
+		switch {
+		case errors.Is(err, api.ErrInvalid):
+			http.Error(w, err.Error(), http.StatusBadRequest)
+		case err != nil:
+			http.Error(w, err.Error(), http.StatusInternalServerError)
+		default:
+			answer(w, r, result)
+		}
+	}
+}
+
+func sendJSON[T any](w http.ResponseWriter, _ *http.Request, result T) {
+	send(w, "application/json", func(b *bytes.Buffer) error { return json.NewEncoder(b).Encode(result) })
+}
+
+// send encodes a body before it sends the status 200, because encoding may fail.
+func send(w http.ResponseWriter, kind string, encode func(*bytes.Buffer) error) {
+	var body bytes.Buffer
+	if err := encode(&body); err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	w.Header().Set("Content-Type", kind)
+	_, _ = w.Write(body.Bytes()) // the client may have disconnected
+}
+
+// master answers 200 if this node is master of a virtual router, in each of its families, and has the
+// addresses. Otherwise it answers 503 with the reason, for a load balancer in front of the pair.
+func master(w http.ResponseWriter, r *http.Request, s api.Status) {
+	name, known := r.PathValue("name"), false
+	for _, router := range s.Routers {
+		if router.Name != name && config.Block(router.Name) != name {
+			continue
+		}
+		known = true
+		missing := slices.IndexFunc(router.Addresses, func(a api.AddressStatus) bool { return a.Present != nil && !*a.Present })
+		// While the speaker is replaced, the state is unknown, and the addresses stay.
+		serves := router.State == "master" || router.State == "unknown" && len(router.Addresses) > 0
+		untaken := router.Moved != nil && !router.Moved.Here
+		if !serves || missing >= 0 || untaken {
+			why := router.State
+			if missing >= 0 {
+				why += ", without " + router.Addresses[missing].Address
+			} else if serves && untaken {
+				why += ", without " + strings.Join(router.Moved.Addresses, ", ")
+			}
+			http.Error(w, why, http.StatusServiceUnavailable)
+			return
+		}
+	}
+	if !known {
+		http.Error(w, "no virtual router has this name", http.StatusNotFound)
+		return
+	}
+	_, _ = w.Write([]byte("master\n"))
+}

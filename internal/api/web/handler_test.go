@@ -1,0 +1,180 @@
+package web
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/api/metrics"
+)
+
+func get(h http.Handler, method, path string) *httptest.ResponseRecorder {
+	w := httptest.NewRecorder()
+	h.ServeHTTP(w, httptest.NewRequest(method, path, nil))
+	return w
+}
+
+// node answers with the results of its functions. Without one, it has no events and no checks.
+type node struct {
+	status func(context.Context) (api.Status, error)
+	events func(api.EventsRequest) api.EventsResult
+	checks func(real string) (api.ChecksReport, error)
+}
+
+func (n node) Status(ctx context.Context) (api.Status, error) { return n.status(ctx) }
+func (n node) Events(_ context.Context, r api.EventsRequest) (api.EventsResult, error) {
+	return n.events(r), nil
+}
+func (n node) Checks(_ context.Context, real string) (api.ChecksReport, error) {
+	return n.checks(real)
+}
+
+func TestHandler(t *testing.T) {
+	h := Handler(node{status: func(context.Context) (api.Status, error) {
+		return api.Status{Node: "lvs1", Problems: []string{"a", "b"}}, nil
+	}})
+	if w := get(h, "GET", "/metrics"); w.Code != http.StatusOK || w.Header().Get("Content-Type") != metrics.ContentType || !strings.Contains(w.Body.String(), "\nhaldir_problems 2\n") {
+		t.Errorf("/metrics: %d %v", w.Code, w.Header())
+	}
+	var s api.Status
+	if w := get(h, "GET", "/status"); w.Code != http.StatusOK || json.Unmarshal(w.Body.Bytes(), &s) != nil || s.Node != "lvs1" {
+		t.Errorf("/status: %d %.100s", w.Code, w.Body)
+	}
+	// The server accepts only reads.
+	for _, path := range []string{"/metrics", "/status", "/v1/reload", "/v1/failover"} {
+		if w := get(h, "POST", path); w.Code == http.StatusOK {
+			t.Errorf("POST %s: %d", path, w.Code)
+		}
+	}
+	broken := Handler(node{status: func(context.Context) (api.Status, error) { return api.Status{}, errors.New("no such truth") }})
+	if w := get(broken, "GET", "/metrics"); w.Code != http.StatusInternalServerError || !strings.Contains(w.Body.String(), "no such truth") {
+		t.Errorf("without a status: %d %s", w.Code, w.Body)
+	}
+}
+
+func TestMaster(t *testing.T) {
+	yes, no := true, false
+	has := func(present ...*bool) (all []api.AddressStatus) {
+		for _, p := range present {
+			all = append(all, api.AddressStatus{Address: "192.0.2.100/24", Present: p})
+		}
+		return all
+	}
+	h := Handler(node{status: func(context.Context) (api.Status, error) {
+		return api.Status{Routers: []api.RouterStatus{
+			{Name: "web", State: "master", Addresses: has(&yes)}, {Name: "web/ipv6", State: "master", Addresses: has(&yes)},
+			{Name: "half", State: "master", Addresses: has(&yes)}, {Name: "half/ipv6", State: "backup"},
+			{Name: "standby", State: "backup"},
+			{Name: "leaving", State: "leaving", Addresses: has(&yes)},
+			{Name: "takes over", State: "master", Addresses: has(&yes, &no)},
+			{Name: "unreadable", State: "master", Addresses: has(nil)},
+			{Name: "new speaker", State: "unknown", Addresses: has(&yes)}, {Name: "new speaker of a backup", State: "unknown", Addresses: has(&no)},
+			{Name: "cloud", State: "master"}, {Name: "taken", State: "master", Moved: &api.MovedStatus{Here: true}},
+			{Name: "untaken", State: "master", Moved: &api.MovedStatus{Addresses: []string{"203.0.113.10"}}},
+		}}, nil
+	}})
+	for name, want := range map[string]int{
+		"web": 200, "web/ipv6": 200, "half": 503, "half/ipv6": 503, "standby": 503, "leaving": 503, "takes%20over": 503, "unreadable": 200, "new%20speaker": 200, "new%20speaker%20of%20a%20backup": 503, "cloud": 200, "taken": 200, "untaken": 503, "none": 404, "": 404,
+	} {
+		if w := get(h, "GET", "/master/"+name); w.Code != want {
+			t.Errorf("%s: %d %s, want %d", name, w.Code, w.Body, want)
+		}
+	}
+}
+
+func TestRequestsAtOnceAreBounded(t *testing.T) {
+	entered, release := make(chan struct{}), make(chan struct{})
+	h := Handler(node{status: func(context.Context) (api.Status, error) {
+		entered <- struct{}{}
+		<-release
+		return api.Status{}, nil
+	}})
+	codes := make(chan int)
+	for range maxReads {
+		go func() { codes <- get(h, "GET", "/metrics").Code }()
+		<-entered
+	}
+	if w := get(h, "GET", "/status"); w.Code != http.StatusServiceUnavailable {
+		t.Errorf("one more: %d, want %d", w.Code, http.StatusServiceUnavailable)
+	}
+	close(release)
+	for range maxReads {
+		if code := <-codes; code != http.StatusOK {
+			t.Errorf("one that was let in: %d", code)
+		}
+	}
+}
+
+// stalled is a connection to a client that does not read.
+type stalled struct {
+	*httptest.ResponseRecorder
+	writes, release chan struct{}
+}
+
+func (w stalled) Write(b []byte) (int, error) {
+	w.writes <- struct{}{}
+	<-w.release
+	return len(b), nil
+}
+
+func TestNonReadingClientsDoNotBlockOthers(t *testing.T) {
+	h := Handler(node{status: func(context.Context) (api.Status, error) { return api.Status{}, nil }})
+	writes, release := make(chan struct{}), make(chan struct{})
+	var clients sync.WaitGroup
+	for range 2 * maxReads {
+		clients.Go(func() {
+			h.ServeHTTP(stalled{httptest.NewRecorder(), writes, release}, httptest.NewRequest("GET", "/status", nil))
+		})
+		<-writes
+	}
+	if got := get(h, "GET", "/metrics"); got.Code != http.StatusOK {
+		t.Errorf("a client next to stalled ones gets %d", got.Code)
+	}
+	close(release)
+	clients.Wait()
+}
+
+func TestEventsAreReadWithoutWaiting(t *testing.T) {
+	var got api.EventsRequest
+	h := Handler(node{events: func(r api.EventsRequest) api.EventsResult {
+		got = r
+		return api.EventsResult{Events: []journal.Event{{ID: 8, Subject: "<b>edge"}}}
+	}})
+	w := get(h, "GET", "/events?after=7&wait=20s&others=true")
+	if want := (api.EventsRequest{After: 7}); w.Code != http.StatusOK || got != want || !strings.Contains(w.Body.String(), `"id":8`) {
+		t.Errorf("%d %s for %+v, want %+v", w.Code, w.Body, got, want)
+	}
+	if w := get(h, "GET", "/events?after=x"); w.Code != http.StatusBadRequest {
+		t.Errorf("a wrong number: %d %s", w.Code, w.Body)
+	}
+}
+
+// Scripts may print secrets, and the page has no password.
+func TestChecksAreShownWithoutTheOutputOfScripts(t *testing.T) {
+	h := Handler(node{checks: func(real string) (api.ChecksReport, error) {
+		record := api.CheckRecord{Reason: "exit status 1", Output: "password S3CR3T"}
+		return api.ChecksReport{Checks: []api.CheckReport{{CheckStatus: api.CheckStatus{Target: real}, History: []api.CheckRecord{record}}}}, nil
+	}})
+	w := get(h, "GET", "/checks?real=192.0.2.11:80")
+	if body := w.Body.String(); w.Code != http.StatusOK || strings.Contains(body, "S3CR3T") || !strings.Contains(body, "exit status 1") || !strings.Contains(body, "192.0.2.11:80") {
+		t.Errorf("%d %s", w.Code, body)
+	}
+}
+
+// The identifier of a tracker's check depends on its options, so guesses of a short secret could be tested with it.
+func TestStatusHasNoTargetsOfTrackers(t *testing.T) {
+	h := Handler(node{status: func(context.Context) (api.Status, error) {
+		tracker := api.TrackerStatus{Name: "proxy", State: "up", Target: "http 127.0.0.1:80 5f3a"}
+		return api.Status{Routers: []api.RouterStatus{{Name: "edge", Trackers: []api.TrackerStatus{tracker}}}}, nil
+	}})
+	if body := get(h, "GET", "/status").Body.String(); strings.Contains(body, "5f3a") || !strings.Contains(body, "proxy") {
+		t.Errorf("the status has the target of a tracker: %s", body)
+	}
+}

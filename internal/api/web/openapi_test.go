@@ -1,0 +1,250 @@
+package web
+
+import (
+	"bytes"
+	"encoding"
+	"encoding/json"
+	"flag"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"net/http"
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+)
+
+var update = flag.Bool("update", false, "write ../openapi.json")
+
+type object = map[string]any
+
+// texts describes the requests whose answers are not JSON.
+var texts = map[string]string{
+	"/":              "The status page.",
+	"/metrics":       "The metrics in the text format of Prometheus.",
+	"/master/{name}": "Answers 200 if this node is master of the virtual router and has its addresses, otherwise 503 with the state.",
+	"/openapi.json":  "This description.",
+}
+
+// TestOpenAPIDescribesEveryRequestAndField derives the description from the handlers, the methods of api.Backend, and
+// the comments of the types.
+func TestOpenAPIDescribesEveryRequestAndField(t *testing.T) {
+	d := describer{t, readComments(t, "../../config", "..", "../journal"), object{}}
+	paths := object{}
+	add := func(server, pattern string) {
+		verb, path, _ := strings.Cut(pattern, " ")
+		path = strings.NewReplacer("{$}", "", "...", "").Replace(path)
+		name := filepath.Base(path)
+		operation := object{"description": texts["/"+name], "responses": object{"200": object{"description": "The answer."}}}
+		if text, plain := texts[path]; plain {
+			operation["description"] = text
+		} else if name != "openapi.json" {
+			operation = d.operation(verb, strings.ToUpper(name[:1])+name[1:])
+		}
+		if _, name, found := strings.Cut(path, "{"); found {
+			operation["parameters"] = []object{{"name": strings.TrimSuffix(name, "}"), "in": "path", "required": true, "schema": object{"type": "string"}}}
+		}
+		if operation["description"] == "" {
+			t.Errorf("%s has no description", pattern)
+		}
+		paths[path] = object{strings.ToLower(verb): operation, "servers": []object{{"url": server}}}
+	}
+	for file, server := range map[string]string{"../routes.go": "http+unix://%2Frun%2Fhaldir%2Fhaldir.sock", "handler.go": "http://127.0.0.1:9512"} {
+		source, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		source = bytes.ReplaceAll(source, []byte(`"+Version+"`), []byte(api.Version))
+		for _, pattern := range regexp.MustCompile(`"((?:GET|POST|PUT|DELETE) /[^"]*)"`).FindAllSubmatch(source, -1) {
+			add(server, string(pattern[1]))
+		}
+	}
+	if len(paths) < 20 {
+		t.Errorf("found only %d requests", len(paths))
+	}
+	var want bytes.Buffer
+	encoder := json.NewEncoder(&want)
+	encoder.SetIndent("", " ")
+	encoder.SetEscapeHTML(false)
+	if err := encoder.Encode(object{
+		"openapi": "3.1.0", "info": object{"title": "haldir", "version": api.Version},
+		"paths": paths, "components": object{"schemas": d.schemas},
+	}); err != nil {
+		t.Fatal(err)
+	}
+	if *update && !t.Failed() {
+		if err := os.WriteFile("../openapi.json", want.Bytes(), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	} else if !bytes.Equal(want.Bytes(), api.OpenAPI) {
+		t.Error("internal/api/openapi.json is outdated: go test ./internal/api/web -run OpenAPI -update")
+	}
+	if w := get(Handler(node{}), "GET", "/openapi.json"); w.Code != http.StatusOK || !bytes.Equal(w.Body.Bytes(), api.OpenAPI) {
+		t.Errorf("GET /openapi.json: %d %.100s", w.Code, w.Body)
+	}
+}
+
+// describer builds the schemas of Go types.
+type describer struct {
+	*testing.T
+	comments map[string]string // by package, type and field or method
+	schemas  object
+}
+
+// operation describes the request that calls a method of api.Backend.
+func (d describer) operation(verb, name string) object {
+	if name == "Drill" {
+		name = "NoteDrill"
+	}
+	method, found := reflect.TypeFor[api.Backend]().MethodByName(name)
+	if !found {
+		d.Errorf("api.Backend has no method %s", name)
+		return object{}
+	}
+	about := d.comments["api.Backend."+name]
+	operation := object{"description": about, "responses": object{
+		"200":     object{"description": "The result.", "content": object{"application/json": object{"schema": d.schema(method.Type.Out(0))}}},
+		"default": object{"description": "The request was refused or has failed. The error says why. Without /v1 in the path it is plain text.", "content": object{"application/json": object{"schema": object{"type": "object", "properties": object{"error": object{"type": "string"}}}}}},
+	}}
+	var parameters []object
+	query := func(name, about string, t reflect.Type) {
+		parameters = append(parameters, object{"name": strings.ToLower(name), "in": "query", "description": about, "schema": d.schema(t)})
+	}
+	for i := 1; i < method.Type.NumIn(); i++ {
+		switch in := method.Type.In(i); {
+		case in.Kind() == reflect.String:
+			query(strings.Fields(d.comments["parameters of "+name])[i], "", in)
+		case verb == "GET":
+			for _, f := range reflect.VisibleFields(in) {
+				query(f.Name, d.comment(in, f), f.Type)
+			}
+		default:
+			operation["requestBody"] = object{"required": true, "content": object{"application/json": object{"schema": d.schema(in)}}}
+		}
+	}
+	if parameters != nil {
+		operation["parameters"] = parameters
+	}
+	return operation
+}
+
+func (d describer) schema(t reflect.Type) object {
+	switch {
+	case t == reflect.TypeFor[time.Time]():
+		return object{"type": "string", "format": "date-time"}
+	case t == reflect.TypeFor[time.Duration](), t.Implements(reflect.TypeFor[encoding.TextMarshaler]()):
+		return object{"type": "string"}
+	}
+	switch t.Kind() {
+	case reflect.Pointer:
+		return d.schema(t.Elem())
+	case reflect.Slice: // nil becomes null
+		return object{"type": []string{"array", "null"}, "items": d.schema(t.Elem())}
+	case reflect.Map:
+		return object{"type": "object", "additionalProperties": d.schema(t.Elem())}
+	case reflect.Struct:
+		if _, known := d.schemas[t.Name()]; !known {
+			properties, required := object{}, []string{}
+			d.schemas[t.Name()] = object{"type": "object", "description": d.comments[t.String()], "properties": properties}
+			for _, f := range reflect.VisibleFields(t) {
+				name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
+				if f.Anonymous || name == "-" {
+					continue // VisibleFields has the fields of an embedded type too
+				}
+				property := d.schema(f.Type)
+				property["description"] = d.comment(t, f)
+				properties[name] = property
+				if !strings.HasPrefix(options, "omit") {
+					required = append(required, name)
+				}
+			}
+			d.schemas[t.Name()].(object)["required"] = required
+		}
+		return object{"$ref": "#/components/schemas/" + t.Name()}
+	case reflect.Bool:
+		return object{"type": "boolean"}
+	case reflect.Float64:
+		return object{"type": "number"}
+	case reflect.String:
+		return object{"type": "string"}
+	case reflect.Int, reflect.Int64, reflect.Uint8, reflect.Uint32, reflect.Uint64:
+		return object{"type": "integer"}
+	}
+	d.Errorf("%s has no schema", t)
+	return object{}
+}
+
+// comment returns the comment of a field, which is required.
+func (d describer) comment(t reflect.Type, f reflect.StructField) string {
+	for _, i := range f.Index[:len(f.Index)-1] {
+		t = t.Field(i).Type // the embedded type that has the field
+	}
+	about := d.comments[t.String()+"."+f.Name]
+	if about == "" {
+		d.Errorf("%s.%s has no comment, which describes the field in openapi.json", t, f.Name)
+	}
+	return about
+}
+
+// readComments returns the comments of types, fields and methods, and the parameters of methods. A comment that names
+// the next field too describes both.
+func readComments(t *testing.T, folders ...string) map[string]string {
+	all := make(map[string]string)
+	line := func(text string) string { return strings.Join(strings.Fields(text), " ") }
+	for _, folder := range folders {
+		files, err := filepath.Glob(filepath.Join(folder, "*.go"))
+		if err != nil || len(files) == 0 {
+			t.Fatal(folder, err)
+		}
+		for _, file := range files {
+			syntax, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ParseComments)
+			if err != nil {
+				t.Fatal(err)
+			}
+			name := syntax.Name.Name
+			for _, declaration := range syntax.Decls {
+				general, _ := declaration.(*ast.GenDecl)
+				if general == nil || general.Tok != token.TYPE {
+					continue
+				}
+				spec := general.Specs[0].(*ast.TypeSpec)
+				all[name+"."+spec.Name.Name] = line(general.Doc.Text())
+				var fields *ast.FieldList
+				switch kind := spec.Type.(type) {
+				case *ast.StructType:
+					fields = kind.Fields
+				case *ast.InterfaceType:
+					fields = kind.Methods
+				default:
+					continue
+				}
+				last := ""
+				for _, field := range fields.List {
+					about := line(field.Doc.Text() + field.Comment.Text())
+					for _, n := range field.Names {
+						if about == "" && slices.Contains(strings.Fields(last), n.Name) {
+							about = last
+						}
+						all[name+"."+spec.Name.Name+"."+n.Name] = about
+						if method, is := field.Type.(*ast.FuncType); is {
+							for _, p := range method.Params.List {
+								for _, n2 := range p.Names {
+									all["parameters of "+n.Name] += n2.Name + " "
+								}
+							}
+						}
+					}
+					last = about
+				}
+			}
+		}
+	}
+	return all
+}

@@ -1,0 +1,328 @@
+package keepalived
+
+import (
+	"cmp"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// real is a real_server as a [[service.real]] table.
+type real struct {
+	*block
+	weight int
+	checks []*block
+}
+
+func (t *translator) real(vs, s *statement, v *service) *real {
+	port := s.arg(1)
+	a, err := netip.ParseAddr(host(s.arg(0)))
+	if err != nil {
+		t.notes.do(s.Place, s.text(), "not an address, so keepalived ignores the real server")
+		s.done()
+		return nil
+	}
+	r := &real{block: newBlock(s.Place, "[[service.real]]"), weight: 1}
+	if port == "0" {
+		port = "" // the default is the port of the service
+	}
+	server := serverAddress(a, port, v.forward)
+	if t.isItsOnlyRealServer(vs) {
+		server = "local"
+		t.notes.do(s.Place, s.text(), "differs between the nodes, and became \"local\", the node itself: if it is not, list the real servers of all nodes instead")
+	}
+	r.text(s.Place, "address", server)
+	w := cmp.Or(s.get("weight"), vs.get("weight"))
+	r.weight = t.number(w, 0, 0, 65535, 1)
+	dynamic := firstOf(s.all("MISC_CHECK"), func(c *statement) bool { return c.get("misc_dynamic").truth() })
+	switch at := dynamic.get("misc_dynamic"); {
+	case at != nil && r.weight != 100:
+		r.number(at.Place, "weight", 100)
+		t.notes.differs(at.Place, at.name, "the exit status sets a share of the weight. The weight is now 100, so that a status has the same meaning: 52 is weight 50. After status 0 the weight is 100, not %d", r.weight)
+	case r.weight != 1:
+		r.number(w.Place, "weight", r.weight)
+	}
+	for _, limit := range [][2]string{{"upper", "uthreshold"}, {"lower", "lthreshold"}} {
+		l := s.get(limit[1])
+		if n := t.number(l, 0, 0, 1<<31-1, 0); n > 0 {
+			r.number(l.Place, limit[0], n)
+		}
+	}
+	for _, c := range s.all("TCP_CHECK", "HTTP_GET", "SSL_GET", "SMTP_CHECK", "DNS_CHECK", "MISC_CHECK", "PING_CHECK", "UDP_CHECK") {
+		for _, one := range hosts(c) {
+			r.checks = append(r.checks, t.check(one, s, vs, port, v)...)
+		}
+	}
+	return r
+}
+
+// hosts returns a checker for each host block of an SMTP_CHECK. No other checker can contain host blocks.
+func hosts(c *statement) []*statement {
+	if c.get("host") == nil {
+		return []*statement{c}
+	}
+	return slicesx.Map(c.all("host"), func(h *statement) *statement {
+		return &statement{Place: h.Place, name: c.name, args: c.args, block: slices.Concat(c.block, h.block)}
+	})
+}
+
+// check translates one checker. Its settings can come from the checker, the real server or the virtual server. Each url
+// block becomes a separate check.
+func (t *translator) check(c, rs, vs *statement, port string, v *service) []*block {
+	lookup := func(name string) *statement { return cmp.Or(c.get(name), rs.get(name), vs.get(name)) }
+	b := newBlock(c.Place, "[service.check]")
+	retries, pause := 1, second // the default values of keepalived
+	switch c.name {
+	case "TCP_CHECK":
+		b.text(c.Place, "type", "tcp")
+	case "PING_CHECK":
+		b.text(c.Place, "type", "ping")
+	case "SMTP_CHECK":
+		b.text(c.Place, "type", "smtp")
+		b.copy("helo", c.get("helo_name"))
+	case "HTTP_GET", "SSL_GET":
+		pause = 3 * second
+	case "DNS_CHECK":
+		retries, pause = 3, 0 // no different interval after a failure
+		b.text(c.Place, "type", "dns")
+		t.notes.differs(c.Place, c.name, "also fails if the answer has no record of the requested type")
+		if n := c.get("name"); n != nil && n.arg(0) != "." {
+			b.text(n.Place, "name", n.arg(0))
+		}
+		if k := c.get("type"); k != nil {
+			b.text(k.Place, "record", strings.ToUpper(k.arg(0)))
+		}
+	case "UDP_CHECK":
+		t.udp(c, b)
+	case "MISC_CHECK":
+		retries = 0
+		if !t.misc(c, b) {
+			return nil
+		}
+	}
+	switch {
+	case c.name == "PING_CHECK":
+	case c.name != "MISC_CHECK":
+		asked := v.port // the port of a real server matters only with NAT
+		if v.forward == "nat" && port != "" {
+			asked = port
+		}
+		at, want := c, port
+		if p := c.get("connect_port"); p != nil {
+			at, want = p, p.arg(0)
+		}
+		if want != "" && want != asked {
+			b.set(at.Place, "port", want)
+		}
+	case v.mark || v.port == allPorts:
+		b.set(c.Place, "port", cmp.Or(port, "1")).comment = "only for HALDIR_PORT"
+	}
+	if a := c.get("connect_ip"); a != nil && host(a.arg(0)) != host(rs.arg(0)) {
+		b.text(a.Place, "address", host(a.arg(0)))
+	}
+
+	delay, every := t.positive("delay_loop", time.Minute, c, rs, vs)
+	every = t.within(delay, every, 100*time.Millisecond, time.Hour, time.Millisecond)
+	pause = cmp.Or(pause, every)
+	name, wait := "connect_timeout", 5*second
+	if c.name == "MISC_CHECK" {
+		name, wait = "misc_timeout", every
+	}
+	limit, timeout := t.positive(name, wait, c, rs, vs)
+	timeout = t.within(limit, timeout, 10*time.Millisecond, time.Hour, time.Millisecond)
+	if timeout > every {
+		at := cmp.Or(limit, delay)
+		t.notes.differs(at.Place, at.text(), "is longer than the interval, so the check runs only every %s", readable(timeout))
+		every = timeout
+	}
+	fall := 1 + t.number(cmp.Or(c.get("nb_get_retry"), lookup("retry")), 0, 0, 99, retries)
+	b.duration(c.Place, "every", every)
+	if fall > 1 {
+		doubt := lookup("delay_before_retry")
+		b.duration(c.Place, "every_doubt", t.within(doubt, t.seconds(doubt, 0, pause), 100*time.Millisecond, time.Hour, time.Millisecond))
+	}
+	b.duration(c.Place, "timeout", timeout)
+	b.number(c.Place, "fall", fall)
+	b.number(c.Place, "rise", 1)
+	if !strings.HasSuffix(c.name, "_GET") {
+		return []*block{b}
+	}
+	urls := c.all("url")
+	if len(urls) == 0 {
+		urls = []*statement{{Place: c.Place, name: "url"}}
+	}
+	return slicesx.Map(urls, func(u *statement) *block {
+		one := newBlock(u.Place, b.head)
+		t.page(c, u, lookup("virtualhost"), one)
+		for _, it := range b.items {
+			one.items = append(one.items, new(*it)) // a copy, because haldir might refuse the key in only one of the checks
+		}
+		return one
+	})
+}
+
+// page translates one url of HTTP_GET or SSL_GET.
+func (t *translator) page(c, u, host *statement, b *block) {
+	b.text(c.Place, "type", map[string]string{"HTTP_GET": "http", "SSL_GET": "https"}[c.name])
+	b.copy("path", u.get("path"))
+	b.copy("host", cmp.Or(u.get("virtualhost"), host))
+	var expect []string
+	if s := u.get("status_code"); s != nil {
+		var codes []string
+		for _, code := range s.args {
+			if strings.Contains(code, "-") {
+				code = quote(code)
+			} else if _, err := strconv.Atoi(code); err != nil {
+				t.notes.do(s.Place, s.text(), "contains something else than HTTP statuses")
+				continue
+			}
+			codes = append(codes, code)
+		}
+		if len(codes) > 0 {
+			expect = append(expect, "status = ["+strings.Join(codes, ", ")+"]")
+		}
+	}
+	if r := u.get("regex"); r != nil {
+		pattern := t.flags(u.get("regex_options")) + r.arg(0)
+		if _, err := regexp.Compile(pattern); err != nil || u.get("regex_no_match") != nil {
+			t.notes.do(r.Place, r.name, noRegexp)
+		} else {
+			expect = append(expect, "body_regexp = "+quote(pattern))
+		}
+	}
+	if len(expect) > 0 {
+		b.set(u.Place, "expect", "{ "+strings.Join(expect, ", ")+" }")
+	}
+	if c.name == "SSL_GET" {
+		b.set(c.Place, "skip_verify", "true").comment = "keepalived accepts any certificate"
+		b.copy("sni", c.get("sni_name"))
+	}
+}
+
+// flags converts the options of a regular expression to a prefix such as (?i).
+func (t *translator) flags(s *statement) string {
+	if s == nil {
+		return ""
+	}
+	flags := ""
+	for _, word := range s.args {
+		flag := map[string]string{"caseless": "i", "dotall": "s", "multiline": "m", "ungreedy": "U"}[word]
+		if flag == "" {
+			t.notes.do(s.Place, word, "regular expressions of Go do not have this option")
+		}
+		flags += flag
+	}
+	if flags == "" {
+		return ""
+	}
+	return "(?" + flags + ")"
+}
+
+// udp translates a datagram and its reply.
+func (t *translator) udp(c *statement, b *block) {
+	b.text(c.Place, "type", "udp")
+	if p := c.get("payload"); p != nil {
+		b.text(p.Place, "send_hex", strings.Join(p.args, " "))
+	}
+	reply := c.get("require_reply")
+	if reply == nil {
+		b.set(c.Place, "silence_passes", "true")
+		return
+	}
+	switch text := strings.Join(reply.args, " "); {
+	case strings.ContainsAny(text, "xX"):
+		t.notes.do(reply.Place, text, "expect_hex has no wildcards, so any reply passes")
+	case text != "":
+		b.text(reply.Place, "expect_hex", text)
+	}
+}
+
+// misc translates a MISC_CHECK, which runs a program. It returns false if keepalived ignores the check.
+func (t *translator) misc(c *statement, b *block) bool {
+	line := c.get("misc_path")
+	words := line.command()
+	if len(words) == 0 {
+		t.notes.do(c.Place, c.name, "has no misc_path, so keepalived ignores it")
+		return false
+	}
+	user := t.user(c.get("user").arg(0))
+	if words = t.runnable(line, words, user); words == nil {
+		return false
+	}
+	b.text(line.Place, "type", "exec")
+	b.set(line.Place, "command", quoted(words))
+	b.text(line.Place, "user", user)
+	if d := c.get("misc_dynamic"); d.truth() {
+		b.set(d.Place, "exit_weight", "true")
+	}
+	return true
+}
+
+// shareChecks moves the checks that most real servers share into the service. The other real servers keep
+// their own.
+func (v *service) shareChecks() {
+	count, most := map[string]int{}, -1
+	for i, r := range v.real {
+		k := rendered(r.checks)
+		host, _, _ := strings.Cut(r.value("address"), ":")
+		if count[k]++; len(r.checks) > 0 && !strings.Contains(k, "\naddress = ") && !strings.Contains(k, strings.Trim(host, `"`)) && (most < 0 || count[k] > count[rendered(v.real[most].checks)]) {
+			most = i
+		}
+	}
+	var shared []*block
+	if most >= 0 && !slices.ContainsFunc(v.real, func(r *real) bool { return !inherits(r.checks, v.real[most].checks) }) {
+		shared = v.real[most].checks
+	}
+	v.ownChecks(shared)
+	for _, c := range shared {
+		if len(shared) > 1 {
+			c.head = "[[service.check]]"
+		}
+		v.tables = append(v.tables, c)
+	}
+}
+
+// rendered returns the text of checks, which is the same for equal checks.
+func rendered(checks []*block) string {
+	w := &written{owner: map[int]owner{}}
+	for _, c := range checks {
+		w.block(c, c, false)
+	}
+	return w.String()
+}
+
+// inherits reports whether a real server can keep exactly its own checks if its service gets the shared ones. If both
+// have a single check of the same type, the real server's check inherits every key that it does not set itself.
+func inherits(own, shared []*block) bool {
+	if !alike(own, shared) {
+		return len(own) > 0
+	}
+	return !slices.ContainsFunc(shared[0].items, func(it *item) bool { return own[0].item(it.key) == nil })
+}
+
+// alike reports whether each list contains a single check, and both checks have the same type.
+func alike(own, shared []*block) bool {
+	return len(own) == 1 && len(shared) == 1 && own[0].value("type") == shared[0].value("type")
+}
+
+// ownChecks adds the checks of each real server that differ from the shared ones.
+func (v *service) ownChecks(shared []*block) {
+	for _, r := range v.real {
+		if rendered(r.checks) == rendered(shared) {
+			continue
+		}
+		inherited := func(it *item) bool { return alike(r.checks, shared) && shared[0].value(it.key) == it.value() }
+		for _, c := range r.checks {
+			own := &block{Place: c.Place, head: "[service.real.check]", items: slices.DeleteFunc(slices.Clone(c.items), inherited)}
+			if len(r.checks) > 1 {
+				own.head = "[[service.real.check]]"
+			}
+			r.tables = append(r.tables, own)
+		}
+	}
+}

@@ -1,0 +1,203 @@
+package keepalived
+
+import (
+	"encoding/json"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// block is a table of the result.
+type block struct {
+	Place
+	head    string // such as [[vrrp]]
+	comment string // above it
+	items   []*item
+	tables  []*block
+	out     string // why the table is commented out; empty if it is not
+}
+
+// item is a key of a table. It has one value, or a list.
+type item struct {
+	Place
+	key     string
+	values  []string // in TOML
+	list    bool
+	comment string
+	out     string   // why the key is commented out; empty if it is not
+	command []string // the program of a notification
+}
+
+func newBlock(at Place, head string) *block { return &block{Place: at, head: head} }
+
+// set adds a key with a value in TOML.
+func (b *block) set(at Place, key, value string) *item {
+	it := &item{Place: at, key: key, values: []string{value}}
+	b.items = append(b.items, it)
+	return it
+}
+
+// text adds a key with a string.
+func (b *block) text(at Place, key, value string) *item { return b.set(at, key, quote(value)) }
+
+// copy adds a key with the argument of a statement, if there is one.
+func (b *block) copy(key string, from *statement) {
+	if from != nil {
+		b.text(from.Place, key, from.arg(0))
+	}
+}
+
+func (b *block) number(at Place, key string, value int) { b.set(at, key, strconv.Itoa(value)) }
+
+func (b *block) duration(at Place, key string, d time.Duration) { b.text(at, key, readable(d)) }
+
+// add appends to the list called key.
+func (b *block) add(at Place, key string, values ...string) {
+	if len(values) == 0 {
+		return
+	}
+	it := b.item(key)
+	if it == nil {
+		it = &item{Place: at, key: key, list: true}
+		b.items = append(b.items, it)
+	}
+	for _, v := range values {
+		if !slices.Contains(it.values, v) {
+			it.values = append(it.values, v)
+		}
+	}
+}
+
+// list returns the values of a key, or nil.
+func (b *block) list(key string) []string {
+	if it := b.item(key); it != nil {
+		return it.values
+	}
+	return nil
+}
+
+// item returns the item with a key, or nil.
+func (b *block) item(key string) *item {
+	return firstOf(b.items, func(it *item) bool { return it.key == key })
+}
+
+// value returns the value of a key in TOML, or "" if it is missing.
+func (b *block) value(key string) string {
+	if it := b.item(key); it != nil {
+		return it.value()
+	}
+	return ""
+}
+
+func (b *block) remove(keys ...string) {
+	b.items = slices.DeleteFunc(slices.Clone(b.items), func(it *item) bool { return slices.Contains(keys, it.key) })
+}
+
+// sort arranges the items in the order of keys.
+func (b *block) sort(keys []string) {
+	slices.SortStableFunc(b.items, func(x, y *item) int { return slices.Index(keys, x.key) - slices.Index(keys, y.key) })
+}
+
+// table returns the subtable of b that has the given head. It adds the table if it is missing.
+func (b *block) table(at Place, head string) *block {
+	t := firstOf(b.tables, func(t *block) bool { return t.head == head })
+	if t == nil {
+		t = newBlock(at, head)
+		b.tables = append(b.tables, t)
+	}
+	return t
+}
+
+// value returns the text after the equals sign.
+func (it *item) value() string {
+	if !it.list {
+		return it.values[0]
+	}
+	line := "[" + strings.Join(it.values, ", ") + "]"
+	if len(line) < 100 || len(it.values) == 1 {
+		return line
+	}
+	return "[\n  " + strings.Join(it.values, ",\n  ") + ",\n]"
+}
+
+// written is the text of the result. The field owner maps each line number to the origin of that line.
+type written struct {
+	strings.Builder
+	owner map[int]owner
+}
+
+type owner struct {
+	top, table *block
+	item       *item // nil for the head
+}
+
+func (w *written) line(text string, out bool, of owner) {
+	for part := range strings.SplitSeq(text, "\n") {
+		w.owner[len(w.owner)+1] = of
+		if out {
+			part = strings.TrimRight("# "+part, " ")
+		}
+		w.WriteString(part + "\n")
+	}
+}
+
+// write renders the document.
+func write(head string, blocks []*block) *written {
+	w := &written{owner: map[int]owner{}}
+	w.line(head, false, owner{})
+	for _, b := range blocks {
+		w.line("", false, owner{})
+		w.block(b, b, false)
+	}
+	return w
+}
+
+func (w *written) block(top, b *block, out bool) {
+	of := owner{top: top, table: b}
+	if b.comment != "" {
+		w.line(b.comment, true, owner{})
+	}
+	if b.out != "" {
+		w.line("Left out: "+b.out, true, owner{})
+		out = true
+	}
+	w.line(b.head, out, of)
+	for _, it := range b.items {
+		of.item = it
+		text := it.key + " = " + it.value()
+		if it.comment != "" {
+			text += "  # " + it.comment
+		}
+		if it.out != "" {
+			text += "  # left out: " + it.out
+		}
+		w.line(text, out || it.out != "", of)
+	}
+	for _, t := range b.tables {
+		w.block(top, t, out)
+	}
+}
+
+// quote returns s as a TOML string. TOML uses the escape sequences of JSON, but also requires DEL to be escaped.
+func quote(s string) string {
+	var b strings.Builder
+	e := json.NewEncoder(&b)
+	e.SetEscapeHTML(false)
+	_ = e.Encode(s) // cannot fail
+	return strings.ReplaceAll(strings.TrimSuffix(b.String(), "\n"), "\x7f", `\u007F`)
+}
+
+// quoted returns a list of strings in TOML.
+func quoted(words []string) string { return "[" + strings.Join(slicesx.Map(words, quote), ", ") + "]" }
+
+// readable returns a duration as people write it: "60s" and "5m".
+func readable(d time.Duration) string {
+	if d < 2*time.Minute {
+		return strconv.FormatFloat(d.Seconds(), 'f', -1, 64) + "s"
+	}
+	return safetext.Duration(d)
+}

@@ -1,0 +1,159 @@
+package keepalived
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
+)
+
+// Source is the configuration of one node. Node is empty if there is only one file and its
+// node is unknown.
+type Source struct {
+	Node string
+	Path string // absolute, in the file system that Import is given
+	Name string // as the user wrote it
+	// Priority, 1 to 255, stands in for the node's file if the file is not available.
+	Priority int
+	// Here returns the addresses of an interface of this machine, which might be the node.
+	Here func(ifname string) []netip.Prefix
+	// Refused returns the reason why haldir would refuse to run a command on this machine as the given user, or nil.
+	Refused func(command []string, user string) error
+}
+
+// Result is the configuration of haldir, with notes on the translation.
+type Result struct {
+	Text  string
+	Notes []Note
+}
+
+// ErrSample is returned for the unchanged sample file of the keepalived package.
+var ErrSample = errors.New("this is the sample file of the keepalived package, unchanged: there is nothing to import")
+
+// Import translates the files of all nodes of a pair to one configuration.
+func Import(files fs.FS, sources []Source) (*Result, error) {
+	ns := &notes{}
+	var nodes []*translator
+	var others []Source // without a file
+	for _, s := range sources {
+		if s.Priority > 0 {
+			others = append(others, s)
+			continue
+		}
+		t, conditions, err := load(files, s, s.Node, ns)
+		if s.Node == "" && len(conditions) > 0 {
+			// This is one file for all nodes: a line with @NAME is only for that node. Read the
+			// file once for each of them.
+			*ns = notes{}
+			for _, name := range conditions {
+				if t, _, err = load(files, s, name, ns); err != nil {
+					return nil, err
+				}
+				t.Node = nameOf(name)
+				nodes = append(nodes, t)
+			}
+			ns.do(Place{File: s.Name}, strings.Join(conditions, ", "), "are used as the names of the nodes, because they follow @: if they are not the host names, set [node] name")
+			continue
+		}
+		if len(conditions) > 0 && !slices.Contains(conditions, s.Node) {
+			const hint = "no line with @ is for %s: to use the names after @, import the file without a node name"
+			if err != nil {
+				return nil, fmt.Errorf("%w; "+hint, err, s.Node)
+			}
+			ns.do(Place{File: s.Name}, "@"+strings.Join(conditions, ", @"), hint, s.Node)
+		}
+		if err != nil {
+			return nil, err
+		}
+		nodes = append(nodes, t)
+	}
+	if len(nodes) == 0 {
+		return nil, errors.New("no file given")
+	}
+	onNode := slices.ContainsFunc(sources, func(s Source) bool { return original(s.Path) })
+	for _, t := range nodes {
+		t.onNode = onNode
+		for _, other := range nodes {
+			if other != t {
+				t.others = append(t.others, other.root)
+			}
+		}
+		t.translate()
+		reportUntranslated(t.root, ns)
+	}
+	return finish("keepalived", sources[0].Name, merge(nodes, others, ns), ns)
+}
+
+// finish completes an import. The parameter program names the origin of the file: keepalived or ipvsadm.
+func finish(program, file string, blocks []*block, ns *notes) (*Result, error) {
+	text, err := legal("# From "+file+", by `haldir import "+program+"`. `haldir check` shows the effect on each node.", blocks, ns)
+	return &Result{Text: text, Notes: ns.sorted()}, err
+}
+
+// load reads a node's file and builds its tree. If a variable is undefined, load also returns the names after @,
+// because a line for one of these nodes might define the variable.
+func load(files fs.FS, s Source, id string, ns *notes) (*translator, []string, error) {
+	r := &reader{files: files, id: id, notes: ns, variables: map[string]string{}, names: map[string]bool{}}
+	if err := r.read(s.Path, s.Name); err != nil {
+		return nil, nil, err
+	}
+	for _, l := range r.lines {
+		if isTemplate(l.text) {
+			return nil, nil, fmt.Errorf("%v: this is a template, for example of Ansible or Helm: import the file that is generated from it", l.Place)
+		}
+		text := inQuotes().ReplaceAllString(l.text, "")
+		if _, rest, ok := strings.Cut(text, "${"); ok {
+			name, _, _ := strings.Cut(rest, "}")
+			return nil, slices.Sorted(maps.Keys(r.names)), fmt.Errorf("%v: ${%s} is not defined, and keepalived ignores everything after it: import the file in which it is replaced", l.Place, shorten(name))
+		}
+		if name := variable().FindString(text); name != "" {
+			ns.do(l.Place, strings.TrimSpace(name), "is not defined, so keepalived reads it as text: if a program replaces it first, import the resulting file")
+		}
+	}
+	root := parse(r.lines, ns)
+	if !slices.ContainsFunc(root.block, func(b *statement) bool { return b.open }) {
+		hint := "it has no vrrp_instance, virtual_server or other block"
+		if slices.ContainsFunc(r.lines, func(l line) bool { return strings.HasPrefix(l.text, "-A -") }) {
+			hint = "for a table saved by ipvsadm-save, use haldir import ipvsadm"
+		}
+		return nil, nil, fmt.Errorf("%s: not a keepalived configuration: %s", s.Name, hint)
+	}
+	if isSample(root) {
+		return nil, nil, fmt.Errorf("%s: %w", s.Name, ErrSample)
+	}
+	return &translator{files: files, Source: s, notes: ns, root: root}, slices.Sorted(maps.Keys(r.names)), nil
+}
+
+// inQuotes matches quoted text, which may contain variables of a shell.
+var inQuotes = lazyregexp.New(`"[^"]*"|'[^']*'`)
+
+// isTemplate reports whether a line has {{ or {% outside of quotes.
+func isTemplate(text string) bool {
+	opened := false
+	for _, w := range split(text) {
+		if opened && (w.brace && w.text == "{" || strings.HasPrefix(w.text, "%")) {
+			return true
+		}
+		opened = w.brace && w.text == "{"
+	}
+	return false
+}
+
+// isSample recognises the sample file of the keepalived package by the addresses that all versions of the file contain.
+func isSample(root *statement) bool {
+	instances, servers := root.named("vrrp_instance"), root.named("virtual_server")
+	for _, i := range instances {
+		if slices.ContainsFunc(i.joined("virtual_ipaddress").block, func(a *statement) bool { return !strings.HasPrefix(a.name, "192.168.200.1") }) {
+			return false
+		}
+	}
+	known := []string{"192.168.200.100 443", "10.10.10.2 1358", "10.10.10.3 1358"}
+	return len(instances) > 0 && len(servers) > 0 && !slices.ContainsFunc(servers, func(s *statement) bool {
+		return !slices.Contains(known, strings.Join(s.args, " "))
+	})
+}

@@ -1,0 +1,88 @@
+package keepalived
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
+)
+
+// ErrNothing is returned if the result contains only comments.
+var ErrNothing = errors.New("haldir supports no part of this configuration: the result contains only comments")
+
+// essential lists the keys that a table cannot do without.
+var essential = []string{"name", "interface", "router_id", "addresses", "priority", "listen", "address", "members", "fwmark", "type", "id"}
+
+// legal renders the blocks as a configuration that haldir accepts. It comments out each part that haldir refuses, and
+// adds the reason.
+func legal(head string, blocks []*block, ns *notes) (string, error) {
+	for range 20 {
+		w := write(head, blocks)
+		_, err := config.LoadTexts([]config.Text{{Name: "haldir.toml", Text: w.String()}}, config.Options{
+			Node: "lvs1", Addresses: func() ([]config.HostAddress, error) { return nil, nil },
+		})
+		wrong, refused := errors.AsType[config.Diagnostics](err)
+		switch {
+		case err == nil:
+			return w.String(), nil
+		case !refused:
+			return "", fmt.Errorf("checking the result: %w", err)
+		case !slices.ContainsFunc(blocks, func(b *block) bool { return b.out == "" }):
+			return w.String(), ErrNothing
+		}
+		changed := false
+		for _, e := range wrong {
+			changed = w.refuse(e, ns) || changed
+		}
+		if !changed {
+			return "", fmt.Errorf("the result is invalid, which is a bug in haldir: %w", err)
+		}
+	}
+	return "", errors.New("the result is still invalid after 20 corrections, which is a bug in haldir")
+}
+
+// ofResult matches a line number of the result, which the user cannot see yet.
+var ofResult = lazyregexp.New(`\bline [0-9]+\b`)
+
+const leftOut = "is only a comment in the result: %s"
+
+// refuse turns the subject of e into a comment.
+func (w *written) refuse(e config.Diagnostic, ns *notes) bool {
+	o := w.owner[e.Line]
+	if o.top == nil || o.top.out != "" || o.table.out != "" || o.item != nil && o.item.out != "" {
+		return false
+	}
+	why := e.Message
+	if e.Legal != "" {
+		why += " (legal: " + e.Legal + ")"
+	}
+	why = ofResult().ReplaceAllStringFunc(strings.ReplaceAll(why, "\n", " "), func(line string) string {
+		n, _ := strconv.Atoi(strings.TrimPrefix(line, "line "))
+		if of := w.owner[n]; of.table != nil {
+			return of.table.Place.String()
+		}
+		return line
+	})
+	if o.item != nil && o.item.list && len(o.item.values) > 1 {
+		if m := regexp.MustCompile(`\b` + o.item.key + `\[(\d+)\]`).FindStringSubmatch(e.Path); m != nil {
+			if i, _ := strconv.Atoi(m[1]); i < len(o.item.values) {
+				ns.do(o.item.Place, o.item.key+" "+o.item.values[i], leftOut, why)
+				o.item.values = slices.Delete(slices.Clone(o.item.values), i, i+1)
+				return true
+			}
+		}
+	}
+	if o.item != nil && !slices.Contains(essential, o.item.key) {
+		ns.do(o.item.Place, o.item.key+" = "+o.item.value(), leftOut, why)
+		o.item.out = why
+		return true
+	}
+	ns.do(o.table.Place, o.table.head, leftOut, why)
+	o.table.out = why
+	return true
+}

@@ -1,0 +1,336 @@
+package keepalived
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// merge combines the configurations of all nodes. haldir uses the same file on all nodes, so a setting that only one
+// node has applies to all nodes. If the nodes differ in a setting, the first node's value applies.
+func merge(nodes []*translator, others []Source, ns *notes) []*block {
+	first := nodes[0]
+	for _, t := range nodes {
+		for _, r := range t.routers {
+			r.node = t.Node
+			same := firstOf(first.routers, r.isSame)
+			if same == nil {
+				first.routers = append(first.routers, r)
+				same = r
+			}
+			same.all = append(same.all, r)
+		}
+	}
+	for _, r := range first.routers {
+		if r.instance == "" && first.Node == "" {
+			continue // its comment asks the user to set the priorities
+		}
+		r.track = r.mergeTrackers(ns)
+		first.preemption(r)
+		r.mergeHooks(slicesx.Map(r.all, func(r *router) *block { return r.block }), r.nodes(), ns)
+		for _, other := range r.all[1:] {
+			r.mergeRouter(other, ns)
+		}
+		r.sortPeers()
+		first.checkPeers(r, len(r.all)+len(others))
+		first.priorities(r, others)
+	}
+	for _, t := range nodes[1:] {
+		first.mergeRest(t)
+	}
+	return first.blocks()
+}
+
+// nodes returns the names of the nodes that have the virtual router.
+func (r *router) nodes() []string {
+	return slicesx.Map(r.all, func(r *router) string { return r.node })
+}
+
+// priorities writes the priority of each node.
+func (t *translator) priorities(r *router, others []Source) {
+	list := slicesx.Map(r.all, func(r *router) string { return fmt.Sprintf("%s = %d", r.node, r.priority) })
+	for _, o := range others {
+		list = append(list, fmt.Sprintf("%s = %d", o.Node, o.Priority))
+		if len(t.routers) > 1 {
+			t.notes.do(Place{File: o.Node}, fmt.Sprint("priority ", o.Priority), "was used for all virtual routers: correct those that this node should serve")
+		}
+	}
+	p := r.item("priority")
+	if len(list) == 1 && !t.separated(r) {
+		t.notes.do(Place{File: p.File}, "priority", "is known for only one node: import all nodes together, each with its file or its priority (lvs1=FILE lvs2=100)")
+	}
+	if r.node == "" {
+		p.comment = "only of this node; for all nodes: { lvs1 = 150, lvs2 = 100 }"
+		return
+	}
+	p.values[0] = "{ " + strings.Join(list, ", ") + " }"
+}
+
+// separated adds a note if another node has a virtual router that seems to be the same as r, but has a different ID. It
+// returns false if there is no such router.
+func (t *translator) separated(r *router) bool {
+	for _, other := range t.routers {
+		if other.id == r.id || slices.Contains(other.nodes(), r.node) {
+			continue
+		}
+		a, b := r, other
+		if slices.Index(t.routers, b) < slices.Index(t.routers, a) {
+			a, b = b, a
+		}
+		what := "addresses for " + a.instance
+		if a.instance != b.instance {
+			i := slices.IndexFunc(a.addresses, func(p netip.Prefix) bool { return slices.Contains(b.addresses, p) })
+			if i < 0 {
+				continue
+			}
+			what = "names for " + a.addresses[i].Addr().String()
+		}
+		for _, one := range []*router{a, b} {
+			t.notes.do(one.item("router_id").Place, fmt.Sprint("virtual_router_id ", one.id), "%s and %s have different IDs and %s, so neither takes over from the other: "+
+				"correct this in keepalived, and import the files again", a.node, b.node, what)
+		}
+		return true
+	}
+	return false
+}
+
+// isSame reports whether r and other are the same virtual router, and so can be merged. Two instances of one node are
+// never merged.
+func (r *router) isSame(other *router) bool {
+	named := other.instance == r.instance
+	holding := len(r.addresses) > 0 && slices.Contains(other.addresses, r.addresses[0])
+	same := other.six == r.six && (named && holding || other.id == r.id && (named || slices.Equal(other.addresses, r.addresses)))
+	return same && !slices.Contains(other.nodes(), r.node)
+}
+
+// preemption sets preempt and preempt_delay, which in haldir apply to all nodes. keepalived sets them for each node.
+// Without weights, these settings matter only on the node with the highest priority, because only that node preempts.
+func (t *translator) preemption(r *router) {
+	top := slices.MaxFunc(r.all, func(a, b *router) int { return cmp.Compare(a.priority, b.priority) })
+	stays := top.item("preempt") != nil
+	var without []string
+	for _, own := range r.all {
+		if own.item("preempt") != nil {
+			without = append(without, own.node)
+		}
+	}
+	for _, key := range []string{"preempt", "preempt_delay"} {
+		it := top.item(key)
+		if r.remove(key); it != nil {
+			r.items = append(r.items, it)
+		}
+	}
+	if len(without) == 0 || len(without) == len(r.all) || !t.weighted(r) {
+		return
+	}
+	r.remove("preempt")
+	const only = "only %s has nopreempt, but haldir has one setting for all nodes. It was left out, because weights move the addresses only with preemption. "
+	if !stays {
+		t.notes.differs(r.Place, r.instance, only+"The node with the highest priority always takes over", strings.Join(without, ", "))
+		return
+	}
+	t.notes.do(r.Place, r.instance, only+"So the addresses return to %s after its recovery. If they must not, set preempt = false, and remove the weights", strings.Join(without, ", "), top.node)
+}
+
+// weighted reports whether a tracker can change the priority of a router.
+func (t *translator) weighted(r *router) bool {
+	changes := func(k *tracker) bool { return k.weight != 0 || slices.Contains(k.options, "number = true") }
+	return slices.ContainsFunc(r.track, changes) || slices.ContainsFunc(t.groups, func(g *block) bool {
+		return slices.Contains(g.list("members"), r.value("name")) && strings.Contains(g.value("track"), "weight = ")
+	})
+}
+
+// mergeRouter adds the settings of the same router on another node.
+func (r *router) mergeRouter(other *router, ns *notes) {
+	if own := r.item("interface"); own == nil {
+		r.ifname = other.ifname // adopt adds the key
+	} else if other.item("interface") != nil && other.ifname != r.ifname {
+		if n := r.network(); n.IsValid() {
+			own.values[0] = inNetwork(n)
+		} else {
+			r.names = append(r.names, nameOf(r.ifname), nameOf(other.ifname))
+			slices.Sort(r.names)
+			r.names = slices.Compact(r.names)
+			own.values[0] = fmt.Sprintf(`'{{ GetAllInterfaces | include "name" "^(%s)$" | attr "name" }}'`, strings.Join(r.names, "|"))
+		}
+		other.remove("interface")
+	}
+	if peers := other.item("peers"); peers != nil {
+		r.add(peers.Place, "peers", peers.values...)
+	}
+	if other.id != r.id {
+		ns.differs(other.item("router_id").Place, fmt.Sprint("router_id = ", other.id), "is different on %s: %d now applies to all nodes. "+
+			"In keepalived the nodes ignore each other, so each of them is master", other.node, r.id)
+	}
+	merged := []string{"name", "router_id", "priority", "preempt", "preempt_delay", "peers"}
+	other.remove(merged...)
+	r.adopt(other.block, other.node, ns, append(merged, "interface")...)
+}
+
+// adopt adds the settings that only another node has, and reports the differences. It does not report that the other
+// node lacks a key from the list except. Nor does it report missing notifications, which mergeHooks has combined.
+func (b *block) adopt(other *block, node string, ns *notes, except ...string) {
+	for _, it := range b.items {
+		if other.item(it.key) == nil && !slices.Contains(except, it.key) {
+			ns.differs(it.Place, it.key+" = "+it.value(), "is missing on %s, and now applies to all nodes", node)
+		}
+	}
+	for _, it := range other.items {
+		own := b.item(it.key)
+		switch {
+		case own == nil:
+			b.items = append(b.items, it)
+			ns.differs(it.Place, it.key+" = "+it.value(), "exists only on %s, and now applies to all nodes", node)
+		case own.value() == it.value():
+		case it.list:
+			b.add(it.Place, it.key, it.values...)
+			ns.differs(it.Place, it.key, "is different on %s, and now contains the values of all nodes", node)
+		default:
+			ns.differs(it.Place, it.key+" = "+it.value(), "is different on %s: %s now applies to all nodes", node, own.value())
+		}
+	}
+	for _, table := range b.tables {
+		if !table.notifies() && other.like(table) == nil {
+			ns.differs(table.Place, table.subject(), "is missing on %s, and now applies to all nodes", node)
+		}
+	}
+	for _, table := range other.tables {
+		if own := b.like(table); own != nil {
+			own.adopt(table, node, ns)
+			continue
+		}
+		b.tables = append(b.tables, table)
+		ns.differs(table.Place, table.subject(), "exists only on %s, and now applies to all nodes", node)
+	}
+}
+
+// like returns the table under b with the same subject, or nil.
+func (b *block) like(table *block) *block {
+	return firstOf(b.tables, func(own *block) bool { return own.subject() == table.subject() })
+}
+
+// subject returns the head of a table, followed by the value that distinguishes it from other tables of its kind.
+func (b *block) subject() string {
+	for _, key := range []string{"address", "path", "type"} {
+		if it := b.item(key); it != nil {
+			return b.head + " " + it.value()
+		}
+	}
+	return b.head
+}
+
+// inNetwork returns a template that selects an interface by its network, because the interface can have a different
+// name on each node.
+func inNetwork(n netip.Prefix) string {
+	return fmt.Sprintf(`'{{ GetAllInterfaces | include "network" "%s" | attr "name" }}'`, n)
+}
+
+// network returns the network of the first address that has one.
+func (r *router) network() netip.Prefix {
+	p, _ := slicesx.Find(r.addresses, func(p netip.Prefix) bool { return !p.IsSingleIP() })
+	return p.Masked()
+}
+
+// mergeRest adds the services, groups and global settings of another node.
+func (t *translator) mergeRest(other *translator) {
+	const only = "exists only on %s, and now applies to all nodes"
+	combine := func(own, theirs *block) {
+		own.mergeHooks([]*block{own, theirs}, []string{t.Node, other.Node}, t.notes)
+		theirs.remove("name")
+		own.adopt(theirs, other.Node, t.notes, "name")
+	}
+	for _, v := range other.services {
+		same := func(own *service) bool { return own.value("listen") == v.value("listen") && own.protocol == v.protocol }
+		if own := firstOf(t.services, same); own != nil {
+			combine(own.block, v.block)
+		} else {
+			t.notes.differs(v.Place, "virtual_server", only, other.Node)
+			t.services = append(t.services, v)
+		}
+	}
+	for _, g := range other.groups {
+		if own := firstOf(t.groups, func(own *block) bool { return own.value("name") == g.value("name") }); own != nil {
+			combine(own, g)
+		} else {
+			t.notes.differs(g.Place, "vrrp_sync_group", only, other.Node)
+			t.groups = append(t.groups, g)
+		}
+	}
+	t.sync, t.timeouts = cmp.Or(t.sync, other.sync), cmp.Or(t.timeouts, other.timeouts)
+}
+
+// checkPeers ensures that the list of peers contains the addresses of all nodes, or reports that some might be missing.
+func (t *translator) checkPeers(r *router, nodes int) {
+	it := r.item("peers")
+	if it == nil || it.comment == "" {
+		return
+	}
+	own := t.addressHere(r, it)
+	switch {
+	case nodes > 1 && len(it.values) >= nodes:
+		it.comment = "" // the nodes name one another
+	case own.IsValid():
+		r.add(it.Place, "peers", quote(own.String()))
+		r.sortPeers()
+		t.notes.do(it.Place, "unicast_peer", "peers must contain the address of each node: %s was added, which this machine has on %s. Correct it if the file is from a different machine", own, r.ifname)
+	default:
+		t.notes.do(it.Place, "unicast_peer", "peers must contain the address of each node: add this node's if it is missing, because the file has no unicast_src_ip")
+	}
+}
+
+// addressHere returns the address from which keepalived would send to the peers if it ran on this machine. That is the
+// first address that shares a network with a peer.
+func (t *translator) addressHere(r *router, peers *item) netip.Addr {
+	if t.Here == nil {
+		return netip.Addr{}
+	}
+	own, _ := slicesx.Find(t.Here(r.ifname), func(p netip.Prefix) bool {
+		return !slices.Contains(peers.values, quote(p.Addr().String())) && slices.ContainsFunc(slicesx.Map(peers.values, peerAddress), p.Contains)
+	})
+	return own.Addr()
+}
+
+// sortPeers sorts the peers by address, so that the order of the files does not matter.
+func (r *router) sortPeers() {
+	slices.SortFunc(r.list("peers"), func(a, b string) int { return peerAddress(a).Compare(peerAddress(b)) })
+}
+
+// peerAddress reads a value of the key peers.
+func peerAddress(value string) netip.Addr {
+	a, _ := netip.ParseAddr(strings.Trim(value, `"`))
+	return a
+}
+
+// blocks arranges the tables and their keys in the usual order.
+func (t *translator) blocks() (all []*block) {
+	for _, r := range t.routers {
+		r.addTrack(r.track)
+		all = append(all, r.block)
+	}
+	all = slices.Concat(all, t.groups, slicesx.Map(t.services, func(v *service) *block { return v.block }), []*block{t.sync, t.timeouts})
+	all = slices.DeleteFunc(all, func(b *block) bool { return b == nil })
+	for _, b := range all {
+		b.sort(keyOrder[b.head])
+		for _, table := range b.tables {
+			if table.notifies() {
+				table.sort(hookOrder)
+			}
+		}
+	}
+	return all
+}
+
+// The usual order of keys.
+var (
+	keyOrder = map[string][]string{
+		"[[vrrp]]": strings.Fields(`name interface router_id version checksum authentication hmac priority interval preempt preempt_delay peers min_ttl vmac
+			without_carrier obey_firewall addresses also routes rules track`),
+		"[[service]]": strings.Fields(`name listen fwmark protocol scheduler forward scheduler_flags persistence persistence_mask persistence_prefix
+			persistence_engine one_packet quorum hysteresis sorry on_failure load`),
+	}
+	hookOrder = strings.Fields("master backup fault stop any quorum_lost quorum_regained real_down real_up user timeout")
+)

@@ -1,0 +1,103 @@
+package keepalived
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+)
+
+// Place is a line of a file. Line 0 is the file as a whole.
+type Place struct {
+	File string
+	Line int
+}
+
+func (p Place) String() string {
+	if p.Line == 0 {
+		return p.File
+	}
+	return fmt.Sprintf("%s:%d", p.File, p.Line)
+}
+
+// Kind is the purpose of a note.
+type Kind int
+
+// Kinds, in the order of the report.
+const (
+	Do      Kind = iota // the user has to decide or do something
+	Differs             // haldir behaves differently
+)
+
+func (k Kind) String() string {
+	return [...]string{"To decide or do", "Different from keepalived"}[k]
+}
+
+// Note is one line of the report.
+type Note struct {
+	Kind   Kind
+	Places []Place
+	About  []string // words or values of the files
+	Text   string
+}
+
+// maxListed is how many places or words a note lists.
+const maxListed = 4
+
+func (n Note) String() string {
+	text := fmt.Sprintf("%v: %s: %s", n.Places[0], listed(n.About), n.Text)
+	var others []string
+	for i, p := range n.Places[1:] {
+		others = append(others, strings.TrimPrefix(p.String(), n.Places[i].File)) // :7 in the same file
+	}
+	if len(others) > 0 {
+		text += " (also " + listed(others) + ")"
+	}
+	return text
+}
+
+func listed(all []string) string {
+	words := slices.Clone(all[:min(len(all), maxListed)])
+	if more := len(all) - maxListed; more > 0 {
+		words = append(words, fmt.Sprintf("%d more", more))
+	}
+	return strings.Join(words, ", ")
+}
+
+// notes collects the report. It merges notes with the same text.
+type notes []Note
+
+func (ns *notes) add(kind Kind, at Place, about, format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	i := slices.IndexFunc(*ns, func(n Note) bool { return n.Kind == kind && n.Text == text })
+	if i < 0 {
+		i, *ns = len(*ns), append(*ns, Note{Kind: kind, Text: text})
+	}
+	n := &(*ns)[i]
+	if !slices.Contains(n.Places, at) {
+		n.Places = append(n.Places, at)
+	}
+	if about = shorten(about); !slices.Contains(n.About, about) {
+		n.About = append(n.About, about)
+	}
+}
+
+func (ns *notes) do(at Place, about, format string, args ...any) {
+	ns.add(Do, at, about, format, args...)
+}
+
+func (ns *notes) differs(at Place, about, format string, args ...any) {
+	ns.add(Differs, at, about, format, args...)
+}
+
+// sorted returns the report in the order of kinds, files and lines.
+func (ns *notes) sorted() []Note {
+	return slices.SortedStableFunc(slices.Values(*ns), func(a, b Note) int {
+		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Places[0].File, b.Places[0].File), cmp.Compare(a.Places[0].Line, b.Places[0].Line))
+	})
+}
+
+// shorten truncates long text and replaces control characters, so that the report stays readable.
+func shorten(s string) string { return safetext.Line(s, 60) }

@@ -1,0 +1,95 @@
+package keepalived
+
+import (
+	"cmp"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// hook pairs a keepalived statement that names a program with the matching key of a notify table. The field line is nil
+// if there is no such statement.
+type hook struct {
+	key  string
+	line *statement
+}
+
+// notify translates the programs that keepalived runs when an instance or a group changes its state.
+func (t *translator) notify(s *statement, b *block, head string) {
+	of := func(key, keyword string) hook { return hook{key, cmp.Or(s.all(keyword)...)} } // keepalived uses only the first line
+	t.hooks(s.Place, b, head, of("master", "notify_master"), of("backup", "notify_backup"), of("fault", "notify_fault"), of("stop", "notify_stop"), of("any", "notify"))
+}
+
+// hooks adds a notify table, whose programs all run as one user.
+func (t *translator) hooks(at Place, b *block, head string, all ...hook) {
+	n := newBlock(at, head)
+	user := ""
+	for _, h := range all {
+		words := command([]string{h.line.arg(0)})
+		if len(words) == 0 {
+			continue
+		}
+		who := t.user(h.line.arg(1))
+		if len(h.line.args) > 1 && t.onNode && !t.hasUser(who) {
+			t.notes.do(h.line.Place, h.line.text(), "keepalived reads %s as a user, which this machine does not have, and does not run the program: quote a command with its arguments", shorten(who))
+			continue
+		}
+		if words = t.runnable(h.line, words, who); words == nil {
+			continue
+		}
+		if h.key != "quorum_lost" && h.key != "real_down" && (stopping().MatchString(strings.Join(words, " ")) || stopping().Match(t.read(words[0]))) {
+			t.notes.do(h.line.Place, path.Base(words[0]), "stops keepalived, which no longer moves the addresses: to move them, use a tracker")
+		}
+		if user = cmp.Or(user, who); who != user {
+			t.notes.differs(h.line.Place, h.line.text(), "runs as %s, because all programs of a notify table run as the same user", user)
+		}
+		n.Place = h.line.Place
+		n.set(h.line.Place, h.key, quoted(words)).command = words
+	}
+	if len(n.items) == 0 {
+		return
+	}
+	n.text(n.Place, "user", user)
+	n.text(n.Place, "timeout", "0s").comment = "no limit, as in keepalived"
+	b.tables = append(b.tables, n)
+}
+
+// mergeHooks combines the notifications of the same router or group on all nodes. A program that only some
+// nodes have runs on all.
+func (b *block) mergeHooks(own []*block, on []string, ns *notes) {
+	tables := slicesx.Map(own, func(o *block) *block { return firstOf(o.tables, (*block).notifies) })
+	some := cmp.Or(tables...)
+	if some == nil {
+		return
+	}
+	for i, o := range own {
+		o.tables = slices.DeleteFunc(o.tables, (*block).notifies)
+		tables[i] = cmp.Or(tables[i], &block{})
+	}
+	merged := b.table(some.Place, some.head)
+	for _, it := range slices.Concat(slicesx.Map(tables, func(t *block) []*item { return t.items })...) {
+		if merged.item(it.key) != nil {
+			continue
+		}
+		merged.items = append(merged.items, it)
+		if it.command == nil {
+			continue // user or timeout
+		}
+		commands, differ := make([][]string, len(own)), false
+		for i, table := range tables {
+			if table.item(it.key) == nil {
+				ns.differs(it.Place, it.key, "%s has no such program, and now runs that of the other nodes", on[i])
+			}
+			commands[i] = cmp.Or(table.item(it.key), it).command
+			differ = differ || !slices.Equal(commands[i], it.command)
+		}
+		if differ {
+			it.values = []string{quoted(byNode(on, commands))}
+		}
+	}
+}
+
+// notifies reports whether the table has notifications.
+func (b *block) notifies() bool { return strings.HasSuffix(b.head, ".notify]") }

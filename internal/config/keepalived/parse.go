@@ -1,0 +1,176 @@
+package keepalived
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// statement is a keyword with its arguments and block.
+type statement struct {
+	Place
+	name  string // the keyword, or the first word of a line in a list
+	args  []string
+	block []*statement
+	open  bool              // it has braces
+	known map[string]string // the keywords of its block; nil for a list
+	used  bool              // it was translated or reported
+	order int               // the number of statements before it
+}
+
+// parse builds the tree of statements as keepalived does. If a word that has no block is followed by an opening brace,
+// keepalived ignores the brace, and the next closing brace ends the enclosing block.
+func parse(lines []line, ns *notes) *statement {
+	root := &statement{open: true, known: keywords[""]}
+	stack := []*statement{root}
+	count := 0
+	var last *statement // the statement to which an opening brace belongs
+	for _, l := range lines {
+		if strings.Count(l.text, `"`)%2 != 0 {
+			ns.do(l.Place, l.text, "has an unpaired quotation mark, so keepalived ignores the line")
+			continue
+		}
+		var words []string
+		end := func() {
+			if len(words) == 0 {
+				return
+			}
+			top := stack[len(stack)-1]
+			last = &statement{Place: l.Place, name: words[0], args: words[1:], order: count}
+			count++
+			words = nil
+			if _, ok := top.known[last.name]; ok || top.known == nil {
+				top.block = append(top.block, last)
+			} else {
+				top.unknown(last, ns)
+			}
+		}
+		for _, t := range split(l.text) {
+			if !t.brace {
+				words = append(words, t.text)
+				continue
+			}
+			end()
+			switch top := stack[len(stack)-1]; {
+			case t.text == "{" && last != nil && !last.open && top.hasBlock(last.name):
+				last.open = true
+				if last.name != "track_file" || top == root {
+					last.known = keywords[last.name]
+				}
+				stack = append(stack, last)
+			case t.text == "}" && len(stack) > 1:
+				stack = stack[:len(stack)-1]
+			}
+			last = nil
+		}
+		end()
+	}
+	if len(stack) > 1 {
+		open := stack[len(stack)-1]
+		ns.do(open.Place, open.text(), "the file ends inside this block: is it complete?")
+	}
+	return root
+}
+
+// unknown reports a word that is not a keyword of the block.
+func (s *statement) unknown(c *statement, ns *notes) {
+	for _, known := range keywords {
+		if _, ok := known[c.name]; ok {
+			ns.do(c.Place, c.name, "keepalived ignores this here: it is in the wrong block, or an earlier brace ended its block")
+			return
+		}
+	}
+	meant := config.Nearest(c.name, slices.Sorted(maps.Keys(s.known)))
+	if meant != "" {
+		meant = " (did you mean " + meant + "?)"
+	}
+	ns.do(c.Place, c.name, "unknown to keepalived, which ignores it%s", meant)
+}
+
+// hasBlock reports whether a keyword can be followed by a block.
+func (s *statement) hasBlock(name string) bool {
+	_, known := s.known[name]
+	return known && (keywords[name] != nil || slices.Contains(listKeywords, name))
+}
+
+// named returns the statements with one of these names without marking them as used.
+func (s *statement) named(names ...string) []*statement {
+	if s == nil {
+		return nil
+	}
+	return slicesx.Filter(s.block, func(c *statement) bool { return slices.Contains(names, c.name) })
+}
+
+// get returns the last statement with one of these names, or nil. In keepalived the last one counts.
+func (s *statement) get(names ...string) *statement {
+	if found := s.all(names...); len(found) > 0 {
+		return found[len(found)-1]
+	}
+	return nil
+}
+
+// all returns the statements with one of these names, and marks them as used.
+func (s *statement) all(names ...string) []*statement { return markUsed(s.named(names...)) }
+
+// markUsed marks statements as used, and returns them.
+func markUsed(all []*statement) []*statement {
+	for _, c := range all {
+		c.used = true
+	}
+	return all
+}
+
+// joined returns one statement with the contents of all blocks with the given name.
+func (s *statement) joined(name string) *statement {
+	return &statement{block: slices.Concat(slicesx.Map(s.all(name), func(c *statement) []*statement { return c.block })...)}
+}
+
+// entries returns the lines of all lists with the given name.
+func (s *statement) entries(name string) []*statement {
+	return slices.Concat(slicesx.Map(s.all(name), (*statement).items)...)
+}
+
+// items returns the lines of a list, such as the addresses of virtual_ipaddress.
+func (s *statement) items() []*statement {
+	if s == nil {
+		return nil
+	}
+	return markUsed(s.block)
+}
+
+// done marks everything in the block as used, so that it is not reported again.
+func (s *statement) done() {
+	for _, c := range s.items() {
+		c.done()
+	}
+}
+
+// command returns the program and arguments that the statement names.
+func (s *statement) command() []string {
+	if s == nil {
+		return nil
+	}
+	return command(s.args)
+}
+
+// arg returns an argument, or "".
+func (s *statement) arg(i int) string {
+	if s == nil || i >= len(s.args) {
+		return ""
+	}
+	return s.args[i]
+}
+
+// words returns the keyword and the arguments.
+func (s *statement) words() queue { return append(queue{s.name}, s.args...) }
+
+// text is the statement as written in the file, without its block.
+func (s *statement) text() string { return strings.Join(s.words(), " ") }
+
+// truth reads a switch, which is on if it has no argument.
+func (s *statement) truth() bool {
+	return s != nil && !slices.Contains([]string{"off", "false", "no"}, strings.ToLower(s.arg(0)))
+}

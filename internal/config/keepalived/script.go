@@ -1,0 +1,142 @@
+package keepalived
+
+import (
+	"bytes"
+	"cmp"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
+)
+
+// stopping matches commands that stop keepalived.
+var stopping = lazyregexp.New(`\b(?:systemctl\s+(?:-\S+\s+)*stop\s+keepalived|service\s+keepalived\s+stop|init\.d/keepalived\s+stop|(?:killall|pkill)\s+(?:-\S+\s+)*keepalived|kill\s.*keepalived)`)
+
+// comments matches the comments of a script.
+var comments = lazyregexp.New(`(?m)^\s*#.*$`)
+
+// stopsKeepalived reports whether the command in a statement, or the script that it runs, stops
+// keepalived, so that the other node takes over.
+func (t *translator) stopsKeepalived(line *statement) bool {
+	words := line.command()
+	if len(words) == 0 {
+		return false
+	}
+	script := words[0]
+	if isShell(script) && len(words) > 1 && !strings.HasPrefix(words[1], "-") {
+		script = words[1]
+	}
+	text := t.read(script)
+	if text == nil && path.IsAbs(script) && !slices.Contains(directories, path.Dir(script)) {
+		t.notes.do(line.Place, path.Base(script), "could not be read here: if it stops keepalived, import the file on its node, or copy the script next to it")
+	}
+	return stopping().MatchString(strings.Join(words, " ")) || stopping().Match(comments().ReplaceAll(text, nil))
+}
+
+// read returns the content of a file of the node, or nil if it is not on this machine.
+func (t *translator) read(name string) []byte {
+	for _, c := range []string{locate(t.Path, name), name} {
+		if info, err := fs.Stat(t.files, inside(c)); err == nil && info.Mode().IsRegular() && info.Size() <= 1<<20 {
+			data, _ := fs.ReadFile(t.files, inside(c))
+			return data
+		}
+	}
+	return nil
+}
+
+// directories is where keepalived looks for programs without a path.
+var directories = []string{"/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"}
+
+// runnable returns a command as keepalived runs it: without a shell, except for "</path". It returns nil
+// if keepalived ignores the command because there is no such program.
+func (t *translator) runnable(line *statement, words []string, user string) []string {
+	if text := strings.Join(line.args, " "); openable().MatchString(text) {
+		return []string{"/bin/sh", "-c", text}
+	}
+	program := words[0]
+	if !path.IsAbs(program) {
+		i := slices.IndexFunc(directories, func(dir string) bool { return t.exists(path.Join(dir, program)) })
+		switch {
+		case i >= 0:
+			program = path.Join(directories[i], program)
+		case !original(t.Path) && programName().MatchString(program):
+			return append([]string{"/usr/bin/env"}, words...)
+		default:
+			program = ""
+		}
+	}
+	if program == "" || original(t.Path) && !t.exists(program) {
+		t.notes.do(line.Place, words[0], "there is no such program, so keepalived ignores the line, and it was left out")
+		return nil
+	}
+	words = append([]string{program}, words[1:]...)
+	if t.Refused != nil && original(t.Path) {
+		if err := t.Refused(words, user); err != nil {
+			t.notes.do(line.Place, line.name, "haldir does not run it: %v", err)
+		}
+	}
+	return words
+}
+
+var (
+	openable    = lazyregexp.New(`^<\s*/`) // tests whether a file can be opened
+	programName = lazyregexp.New(`^\w[\w.+-]*$`)
+)
+
+// exists reports whether a file on this machine is an executable program.
+func (t *translator) exists(name string) bool {
+	info, err := fs.Stat(t.files, inside(name))
+	return err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0
+}
+
+func isShell(name string) bool {
+	return slices.Contains([]string{"sh", "bash", "dash", "ash", "ksh", "zsh"}, path.Base(name))
+}
+
+// searchedProcess matches the commands that succeed exactly when haldir's process tracker would be up. It limits the
+// process name, because names over 15 characters would be truncated, and other characters are special to pgrep.
+var searchedProcess = lazyregexp.New(`^(?:\S*/)?(killall -0|pidof|pgrep -x) ([A-Za-z0-9_-]{1,15})$`)
+
+// processOf returns the name of the process that a command looks for, or "". Only root finds the
+// processes of all users with killall.
+func processOf(words []string, user string) string {
+	m := searchedProcess().FindStringSubmatch(strings.Join(words, " "))
+	if m == nil || m[1] == "killall -0" && user != "root" {
+		return ""
+	}
+	return m[2]
+}
+
+// reportPidof adds a note if pidof is a link to killall5, as on Debian. keepalived then runs killall5, which always fails.
+func (t *translator) reportPidof(line *statement, words []string) {
+	for _, dir := range directories {
+		name := path.Join(dir, "pidof")
+		if to, err := fs.ReadLink(t.files, inside(name)); err == nil && path.Base(to) == "killall5" && path.Base(words[0]) == "pidof" {
+			t.notes.differs(line.Place, "pidof", "always fails in keepalived, which runs killall5 instead on this machine: haldir finds the process")
+			return
+		}
+	}
+}
+
+// user returns the user that runs a script: the given one, or else the one for all scripts,
+// or else keepalived_script if it exists, or else root.
+func (t *translator) user(given string) string {
+	if name := cmp.Or(given, t.global.get("script_user").arg(0)); name != "" {
+		return name
+	}
+	const own = "keepalived_script"
+	if t.hasUser(own) {
+		return own
+	}
+	if !t.onNode {
+		t.notes.do(Place{File: t.Name}, "script_user", "is not set, so scripts run as root: if the nodes have a user %s, set user, because keepalived runs them as that user", own)
+	}
+	return "root"
+}
+
+func (t *translator) hasUser(name string) bool {
+	users, _ := fs.ReadFile(t.files, "etc/passwd")
+	return bytes.HasPrefix(users, []byte(name+":")) || bytes.Contains(users, []byte("\n"+name+":"))
+}

@@ -1,0 +1,304 @@
+package keepalived
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// line is a line after the expansion of includes, variables and conditions.
+type line struct {
+	Place
+	text string
+}
+
+// The limits of a configuration after the expansion. maxBytes is lower in a fuzz test.
+var maxBytes = 32 << 20
+
+const (
+	maxLine  = 1 << 16
+	maxDepth = 32
+)
+
+// reader reads the files of one node.
+type reader struct {
+	files fs.FS
+	id    string // the node name that is compared with the names after @
+	notes *notes
+
+	lines     []line
+	variables map[string]string
+	open      []string        // the files that are being read, the outermost first
+	names     map[string]bool // all names after @
+	bytes     int
+	full      bool // a limit was exceeded
+}
+
+// folder is where keepalived's configuration is on a node.
+const folder = "/etc/keepalived"
+
+// original reports whether a keepalived.conf is the one that keepalived reads on this machine, and not
+// a copy from another node.
+func original(conf string) bool { return path.Dir(conf) == folder }
+
+// locate returns where a file of a node is on this machine. If conf is a copy, either the whole folder was copied with
+// it, or the other files are directly next to it.
+func locate(conf, name string) string {
+	dir := path.Dir(conf)
+	if original(conf) || strings.HasPrefix(name, dir+"/") {
+		return name
+	}
+	if rest, ok := strings.CutPrefix(name, folder+"/"); ok {
+		return path.Join(dir, rest)
+	}
+	return path.Join(dir, path.Base(name))
+}
+
+// read reads the file whose path is name. The parameter shown is the file name to use in messages.
+func (r *reader) read(name, shown string) error {
+	data, err := fs.ReadFile(r.files, inside(name))
+	if p, ok := errors.AsType[*fs.PathError](err); ok {
+		err = p.Err // the message already contains the path
+	}
+	if err != nil {
+		return fmt.Errorf("reading %s: %w", shown, err)
+	}
+	r.open = append(r.open, name)
+	defer func() { r.open = r.open[:len(r.open)-1] }()
+	lines := decode(data)
+	for i := 0; i < len(lines); i++ {
+		at, text := Place{shown, i + 1}, strings.TrimSpace(uncomment(lines[i]))
+		for definition().MatchString(text) && strings.HasSuffix(text, `\`) && i+1 < len(lines) {
+			i++
+			text = strings.TrimSuffix(text, `\`) + "\n" + strings.TrimSpace(uncomment(lines[i]))
+		}
+		if err := r.line(at, text, 0); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// inside converts a path to the form of fs.FS.
+func inside(name string) string { return strings.TrimPrefix(path.Clean("/"+name), "/") }
+
+var (
+	definition = lazyregexp.New(`^(?:@\S+\s+)?\$([A-Za-z_][A-Za-z0-9_]*)=`)
+	variable   = lazyregexp.New(`\$\{([A-Za-z_][A-Za-z0-9_]*)\}|\$([A-Za-z_][A-Za-z0-9_]*)(?:\s|$)`)
+	included   = lazyregexp.New(`^include[rmwba]?\s+(\S.*)$`)
+)
+
+// line expands one line to any number of lines.
+func (r *reader) line(at Place, text string, depth int) error {
+	if r.full || text == "" {
+		return nil
+	}
+	if r.bytes += 8 + len(text); r.bytes > maxBytes || depth > maxDepth || len(text) > maxLine {
+		r.full = true
+		r.notes.do(at, text, "its variables and includes make the configuration too large: the rest was not read")
+		return nil
+	}
+	if m := included().FindStringSubmatch(text); m != nil {
+		return r.include(at, strings.Trim(m[1], `"'`))
+	}
+	if rest, ok := strings.CutPrefix(text, "@"); ok {
+		name, rest, _ := strings.Cut(strings.ReplaceAll(rest, "\t", " "), " ")
+		name, not := strings.CutPrefix(name, "^")
+		r.names[name] = true
+		if (name == r.id) == not {
+			return nil
+		}
+		return r.line(at, strings.TrimSpace(rest), depth)
+	}
+	if m := definition().FindStringSubmatch(text); m != nil {
+		r.variables[m[1]] = strings.TrimSpace(text[len(m[0]):])
+		return nil
+	}
+	if strings.HasPrefix(text, "~SEQ") || strings.HasPrefix(text, "~LST") {
+		return r.repeat(at, text, depth)
+	}
+	if changed := r.substitute(text); changed != text {
+		for part := range strings.SplitSeq(changed, "\n") {
+			if err := r.line(at, strings.TrimSpace(part), depth+1); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	r.lines = append(r.lines, line{at, text})
+	return nil
+}
+
+// substitute replaces each defined variable once.
+func (r *reader) substitute(text string) string {
+	return variable().ReplaceAllStringFunc(text, func(use string) string {
+		name := strings.Trim(use, "${} \t\n")
+		value, ok := r.variables[name]
+		if !ok {
+			builtIn := map[string]string{"_PWD": "/" + inside(path.Dir(r.open[len(r.open)-1])), "_INSTANCE": r.id, "_HASH": "#", "_BANG": "!"}
+			if value, ok = builtIn[name]; !ok {
+				return use
+			}
+		}
+		if strings.HasPrefix(use, "${") {
+			return value
+		}
+		return value + use[len(strings.TrimRight(use, " \t\n")):]
+	})
+}
+
+// include reads the files that match a pattern.
+func (r *reader) include(at Place, pattern string) error {
+	from := r.open[len(r.open)-1]
+	located := path.Join(path.Dir(from), pattern)
+	if path.IsAbs(pattern) {
+		located = locate(r.open[0], pattern)
+	}
+	var names []string
+	for _, p := range alternatives(located) {
+		found, err := fs.Glob(r.files, inside(p))
+		if err != nil {
+			r.notes.do(at, pattern, "not a valid pattern of file names, so keepalived ignores the include")
+			return nil
+		}
+		names = append(names, found...)
+	}
+	if len(names) == 0 {
+		if info, err := fs.Stat(r.files, inside(path.Dir(located))); original(r.open[0]) || err == nil && info.IsDir() && path.Dir(located) != path.Dir(r.open[0]) {
+			r.notes.do(at, pattern, "keepalived ignores this include, because there is no such file")
+			return nil
+		}
+		return fmt.Errorf("%v: the included files are missing here (%s): copy the whole folder %s of the node, and import the keepalived.conf in the copy", at, shorten(pattern), folder)
+	}
+	slices.Sort(names)
+	for _, name := range names {
+		name = "/" + name
+		shown := name
+		if rest, ok := strings.CutPrefix(name, path.Dir("/"+inside(from))+"/"); ok && !path.IsAbs(at.File) {
+			shown = path.Join(path.Dir(at.File), rest)
+		}
+		if len(r.open) >= maxDepth || slices.ContainsFunc(r.open, func(o string) bool { return inside(o) == inside(name) }) {
+			r.notes.do(at, pattern, "%s includes itself: it was read once", shown)
+			continue
+		}
+		if err := r.read(name, shown); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// alternatives expands a{b,c} in a pattern, as the shell does.
+func alternatives(pattern string) []string {
+	begin := strings.LastIndexByte(pattern, '{')
+	choices, rest, closed := strings.Cut(pattern[begin+1:], "}")
+	if begin < 0 || !closed {
+		return []string{pattern}
+	}
+	var all []string
+	for choice := range strings.SplitSeq(choices, ",") {
+		if len(all) > 1000 {
+			break
+		}
+		all = append(all, alternatives(pattern[:begin]+choice+rest)...)
+	}
+	return all
+}
+
+var (
+	sequence = lazyregexp.New(`^~SEQ(x?)\(\s*([A-Za-z_][A-Za-z0-9_]*)\s*,([^)]*)\)\s*`)
+	choices  = lazyregexp.New(`^~LST\(\s*(\{[^}]*\}|[A-Za-z_][A-Za-z0-9_]*)\s*,([^)]*)\)\s*`)
+)
+
+// repeat expands the rest of the line once for each value.
+func (r *reader) repeat(at Place, text string, depth int) error {
+	var names []string
+	var values [][]string
+	rest := ""
+	if m := sequence().FindStringSubmatch(text); m != nil {
+		format := "%d"
+		if m[1] != "" {
+			format = "%x"
+		}
+		names, rest = []string{m[2]}, text[len(m[0]):]
+		for _, n := range progression(m[3]) {
+			values = append(values, []string{fmt.Sprintf(format, n)})
+		}
+	} else if m := choices().FindStringSubmatch(text); m != nil {
+		names, values, rest = fieldsOf(m[1]), listOf(m[2]), text[len(m[0]):]
+	}
+	if len(values) == 0 {
+		r.notes.do(at, text, "has no values, so keepalived ignores the line")
+	}
+	for _, v := range values {
+		for i, name := range names[:min(len(names), len(v))] {
+			r.variables[name] = v[i]
+		}
+		if err := r.line(at, rest, depth+1); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// fieldsOf reads "A" or "{A, B}".
+func fieldsOf(s string) []string {
+	return slicesx.Map(strings.Split(strings.Trim(s, "{} "), ","), strings.TrimSpace)
+}
+
+// listOf reads "a, b" or "{a, 1}, {b, 2}".
+func listOf(s string) [][]string {
+	if !strings.Contains(s, "{") {
+		return slicesx.Map(fieldsOf(s), func(f string) []string { return []string{f} })
+	}
+	var all [][]string
+	for part := range strings.SplitSeq(s, "}") {
+		if _, inner, ok := strings.Cut(part, "{"); ok {
+			all = append(all, fieldsOf(inner))
+		}
+	}
+	return all
+}
+
+// progression returns the numbers of "last", "first, last" or "first, step, last", or nil if s is
+// invalid.
+func progression(s string) (all []int64) {
+	var n []int64
+	for _, f := range fieldsOf(s) {
+		v, err := strconv.ParseInt(f, 0, 32)
+		if err != nil {
+			return nil
+		}
+		n = append(n, v)
+	}
+	first, step, last := int64(1), int64(1), int64(0)
+	switch len(n) {
+	case 1:
+		if last = n[0]; last <= 0 {
+			first = -1
+		}
+	case 2:
+		first, last = n[0], n[1]
+	case 3:
+		first, step, last = n[0], n[1], n[2]
+	default:
+		return nil
+	}
+	if len(n) < 3 && last < first {
+		step = -1
+	}
+	if step == 0 || (last-first)/step > 1<<17 {
+		return nil
+	}
+	for v := first; step > 0 && v <= last || step < 0 && v >= last; v += step {
+		all = append(all, v)
+	}
+	return all
+}

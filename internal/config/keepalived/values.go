@@ -1,0 +1,94 @@
+package keepalived
+
+import (
+	"net/netip"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// host returns an address without its prefix length, which keepalived ignores.
+func host(s string) string {
+	if p, err := netip.ParsePrefix(s); err == nil {
+		return p.Addr().String()
+	}
+	return s
+}
+
+// number reads an argument. If it is invalid, keepalived uses a default value.
+func (t *translator) number(s *statement, i, low, high, fallback int) int {
+	if s == nil {
+		return fallback
+	}
+	n, err := strconv.Atoi(s.arg(i))
+	if err == nil && n >= low && n <= high {
+		return n
+	}
+	t.notes.do(s.Place, s.text(), "not a number from %d to %d, so keepalived uses %d", low, high, fallback)
+	return fallback
+}
+
+// seconds reads a time in seconds, which may have a fraction.
+func (t *translator) seconds(s *statement, i int, fallback time.Duration) time.Duration {
+	if s == nil {
+		return fallback
+	}
+	f, err := strconv.ParseFloat(s.arg(i), 64)
+	if err != nil || !(f >= 0 && f < 1e7) {
+		t.notes.do(s.Place, s.text(), "not a number of seconds, so keepalived uses %s", readable(fallback))
+		return fallback
+	}
+	return time.Duration(f*1e6+0.5) * time.Microsecond
+}
+
+// positive reads a time from the first block that sets it. keepalived ignores a time of 0, and uses the time from the
+// next block, or the default value.
+func (t *translator) positive(name string, fallback time.Duration, from ...*statement) (at *statement, d time.Duration) {
+	for _, s := range from {
+		if line := s.get(name); line != nil {
+			if d := t.seconds(line, 0, fallback); d > 0 {
+				return line, d
+			}
+		}
+	}
+	return nil, fallback
+}
+
+// within limits a duration to the range that haldir accepts, and adds a note if that changes the value.
+func (t *translator) within(s *statement, d, low, high, step time.Duration) time.Duration {
+	legal := max(min(max(d, low), high).Round(step), low)
+	if legal != d {
+		t.notes.differs(s.Place, s.text(), "became %s", readable(legal))
+	}
+	return legal
+}
+
+// prefix reads an address with or without a prefix length.
+func prefix(s string) (p netip.Prefix, ok bool) {
+	if p, err := netip.ParsePrefix(s); err == nil {
+		return p, true
+	}
+	a, err := netip.ParseAddr(s)
+	if err != nil || a.Zone() != "" {
+		return netip.Prefix{}, false
+	}
+	return netip.PrefixFrom(a, a.BitLen()), true
+}
+
+var notInName = lazyregexp.New(`[^\w.-]`)
+
+// nameOf replaces the characters that a name in haldir cannot have.
+func nameOf(s string) string {
+	s = strings.TrimRight(notInName().ReplaceAllString(s, "-"), "-")
+	s = strings.TrimLeft(s, "-._")
+	return s[:min(len(s), 63)]
+}
+
+// firstOf returns the first value that matches, or nil.
+func firstOf[T any](values []*T, matches func(*T) bool) *T {
+	first, _ := slicesx.Find(values, matches)
+	return first
+}

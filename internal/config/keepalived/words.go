@@ -1,0 +1,130 @@
+package keepalived
+
+import (
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// token is a word or a brace.
+type token struct {
+	text  string
+	brace bool
+}
+
+// decode returns the lines of a file. It removes byte order marks and carriage returns, and reads text
+// that is not valid UTF-8 as Latin-1.
+func decode(data []byte) []string {
+	text := safetext.Decode(string(data))
+	if !utf8.ValidString(text) {
+		text = string(slicesx.Map([]byte(text), func(b byte) rune { return rune(b) }))
+	}
+	return strings.Split(strings.ReplaceAll(text, "\r\n", "\n"), "\n")
+}
+
+// uncomment removes a comment, which can begin anywhere outside of double quotes.
+func uncomment(line string) string {
+	quoted := false
+	for i := 0; i < len(line); i++ {
+		switch c := line[i]; {
+		case c == '\\':
+			i++
+		case c == '"':
+			quoted = !quoted
+		case !quoted && (c == '#' || c == '!'):
+			return line[:i]
+		}
+	}
+	return line
+}
+
+// split divides a line into words and braces.
+func split(line string) []token { return tokens(line, "{}") }
+
+// tokens divides a line into words. Each character that the parameter braces lists becomes a separate token. Quotes
+// keep a word together, and are not part of it. Inside quotes, a backslash begins an escape sequence.
+func tokens(line, braces string) []token {
+	var tokens []token
+	var word strings.Builder
+	var quote byte
+	inWord := false
+	end := func() {
+		if inWord {
+			tokens = append(tokens, token{text: word.String()})
+		}
+		word.Reset()
+		inWord = false
+	}
+	for i := 0; i < len(line); i++ {
+		c := line[i]
+		switch {
+		case quote != 0 && c == '\\' && i+1 < len(line):
+			r, used := escaped(line[i+1:])
+			word.WriteString(r)
+			i += used
+		case quote != 0 && c == quote:
+			quote = 0
+		case quote != 0:
+			word.WriteByte(c)
+		case c == '"' || c == '\'':
+			quote, inWord = c, true
+		case c == ' ' || c == '\t' || c == '\v' || c == '\f':
+			end()
+		case strings.IndexByte(braces, c) >= 0:
+			end()
+			tokens = append(tokens, token{text: string(c), brace: true})
+		default:
+			word.WriteByte(c)
+			inWord = true
+		}
+	}
+	end()
+	return tokens
+}
+
+// escaped decodes the escape sequence after a backslash. It returns the character and the number of bytes that it read.
+func escaped(s string) (string, int) {
+	if i := strings.IndexByte("abEfnrtv", s[0]); i >= 0 {
+		return "\a\b\x1b\f\n\r\t\v"[i : i+1], 1
+	}
+	if m := numbered().FindStringSubmatch(s); m != nil {
+		digits, base := m[1], 8
+		if digits == "" {
+			digits, base = m[2], 16
+		}
+		if n, err := strconv.ParseUint(digits, base, 8); err == nil {
+			return string(rune(n)), len(m[0])
+		}
+	}
+	return s[:1], 1
+}
+
+// numbered matches the octal or the hexadecimal number of a character.
+var numbered = lazyregexp.New(`^(?:([0-7]{1,3})|x([0-9a-fA-F]{1,2}))`)
+
+// command divides the text of a command into the program and its arguments.
+func command(args []string) []string {
+	return slicesx.Map(tokens(strings.Join(args, " "), ""), func(t token) string { return t.text })
+}
+
+// queue holds the words of a line that were not read yet.
+type queue []string
+
+// peek returns the next word, or "" at the end.
+func (q queue) peek() string {
+	if len(q) == 0 {
+		return ""
+	}
+	return q[0]
+}
+
+// next is like peek, but removes the word.
+func (q *queue) next() string {
+	word := q.peek()
+	*q = (*q)[min(1, len(*q)):]
+	return word
+}

@@ -1,0 +1,348 @@
+package simulate
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// Outcome is the result of the elections of one [[vrrp]] block.
+type Outcome struct {
+	VRRP     string        `json:"vrrp"`
+	Interval time.Duration `json:"interval_ns"`
+	Preempt  bool          `json:"preempt"`
+	// Nodes are sorted by descending priority. If all nodes have the same priority and the
+	// configuration does not name them, there is a single Node without a name.
+	Nodes []Node `json:"nodes"`
+	// Winner is the master after all nodes have started at the same time. It is empty if the
+	// higher source address decides.
+	Winner string `json:"winner,omitempty"`
+	// FirstStays is true if a node that is already master stays master when others start.
+	FirstStays bool `json:"first_stays"`
+}
+
+// Node is the result for one node.
+type Node struct {
+	Node     string `json:"node,omitempty"`
+	Priority uint8  `json:"priority"`
+	// Skew and MasterDown are the protocol's timers Skew_Time and Master_Down_Interval of this
+	// node as backup.
+	Skew       time.Duration `json:"skew_ns"`
+	MasterDown time.Duration `json:"master_down_ns"`
+	// Takes is true if another node takes over when this one is master and fails. Taker names the node that takes over.
+	// It is empty if several candidates have the same priority, so that the higher address decides.
+	Taker string `json:"taker,omitempty"`
+	Takes bool   `json:"takes"`
+	// Crash is the time from the last advert of this node to the first advert of its successor. Planned is the
+	// corresponding time for a handover, during which this node still answers.
+	Crash   time.Duration `json:"crash_ns"`
+	Planned time.Duration `json:"planned_ns"`
+	// PriorityRange holds the priorities that trackers can cause.
+	PriorityRange config.PriorityRange `json:"stakes"`
+}
+
+// Problem is an election that ends without a master, or with more than one.
+type Problem struct {
+	VRRP    string
+	Message string
+	Legal   string
+	// Unsure is true if the file might be correct, provided that only this node uses it.
+	Unsure bool
+}
+
+// Elections simulates every virtual router of a configuration: the start, crash, return and handover of each node, and
+// the failure of its trackers. The argument own lists the addresses of this host if it is one of the nodes. The
+// function routers returns a node's virtual routers, given the configuration as that node reads it.
+func Elections(cfg *config.Config, own []netip.Addr, routers func(*config.Config) []vrrp.RouterConfig) ([]Outcome, []Problem) {
+	var outcomes []Outcome
+	var problems []Problem
+	for _, p := range plans(cfg, own, routers) {
+		problems = append(problems, p.findProblems()...)
+		if len(p.blocks) > 1 {
+			problems = append(problems, p.members(own, problems)...)
+		}
+		nodes := p.failovers()
+		for _, v := range p.blocks {
+			o := Outcome{VRRP: v.Name, Interval: v.Interval, Preempt: v.Preempt, Nodes: nodes[v.Name]}
+			o.Winner, o.FirstStays = p.winner(v)
+			slices.SortStableFunc(o.Nodes, func(a, b Node) int { return cmp.Compare(b.Priority, a.Priority) })
+			outcomes = append(outcomes, o)
+		}
+	}
+	order := map[string]int{}
+	for i, v := range cfg.VRRP {
+		order[v.Name] = i
+	}
+	slices.SortStableFunc(outcomes, func(a, b Outcome) int { return cmp.Compare(order[a.VRRP], order[b.VRRP]) })
+	return outcomes, problems
+}
+
+// settled returns how long an election takes at most.
+func (p *plan) settled() time.Duration {
+	longest := time.Duration(0)
+	for _, v := range p.blocks {
+		longest = max(longest, v.Interval)
+	}
+	return 10*longest + 3*time.Second
+}
+
+// elect starts the given nodes unless they are running, and waits for the end of the election.
+func (p *plan) elect(s *segment, nodes ...*node) {
+	for _, n := range nodes {
+		if !n.running {
+			s.start(n)
+		}
+	}
+	s.run(p.settled())
+}
+
+// masters returns the indices of the nodes that are master of any router in a block.
+func (s *segment) masters(block string) []int {
+	var all []int
+	for i, n := range s.nodes {
+		if n.masterOf(block) != nil {
+			all = append(all, i)
+		}
+	}
+	return all
+}
+
+// findProblems simulates the failures of nodes and trackers. It returns at most one problem of
+// each kind for each block.
+func (p *plan) findProblems() []Problem {
+	var found []Problem
+	if p.single {
+		found = append(found, Problem{
+			VRRP: p.blocks[0].Name, Unsure: true, Message: "peers lists only the other nodes: if they use the same file, all become master",
+			Legal: p.allPeers(),
+		})
+	}
+	check := func(s *segment, when string) {
+		for _, v := range p.blocks {
+			if slices.ContainsFunc(found, func(f Problem) bool { return f.VRRP == v.Name && !f.Unsure }) {
+				continue
+			}
+			alive := slices.ContainsFunc(s.nodes, func(n *node) bool { return n.running && n.has(v.Name) })
+			switch masters := s.masters(v.Name); {
+			case len(masters) > 1:
+				found = append(found, p.split(v, masters, when))
+			case len(masters) == 0 && alive:
+				found = append(found, Problem{VRRP: v.Name, Message: when + ", no node is master"})
+			}
+		}
+	}
+	s := p.build()
+	p.elect(s, s.nodes...)
+	check(s, "with all nodes running")
+	for i, n := range s.nodes {
+		s.kill(n)
+		s.run(p.settled())
+		check(s, "after a crash of "+p.nameOf(i))
+		p.elect(s, n)
+		check(s, "after the return of "+p.nameOf(i))
+	}
+	for i := range s.nodes {
+		alone := p.build()
+		p.elect(alone, alone.nodes[i])
+		check(alone, "with only "+p.nameOf(i)+" running")
+	}
+	return append(found, p.trackers()...)
+}
+
+// members checks each member of a group as if it had no group. As long as the other members work, they can hide the
+// fact that one member does not hear the other nodes. Problems that are already known are omitted.
+func (p *plan) members(own []netip.Addr, known []Problem) []Problem {
+	alone := *p.cfg
+	alone.VRRP, alone.SyncGroups = p.blocks, nil
+	var found []Problem
+	for _, member := range plans(&alone, own, p.routers) {
+		found = append(found, member.findProblems()...)
+	}
+	return slices.DeleteFunc(found, func(f Problem) bool {
+		return slices.ContainsFunc(known, func(k Problem) bool { return k.VRRP == f.VRRP && k.Unsure == f.Unsure })
+	})
+}
+
+func (n *node) has(block string) bool {
+	return slices.ContainsFunc(n.routers, func(r *router) bool { return config.Block(r.cfg.Name) == block })
+}
+
+// masterOf returns the first router of a block that is master, or nil.
+func (n *node) masterOf(block string) *router {
+	for _, r := range n.routers {
+		if config.Block(r.cfg.Name) == block && r.master() {
+			return r
+		}
+	}
+	return nil
+}
+
+// nameOf returns the name of a node for a message.
+func (p *plan) nameOf(i int) string { return cmp.Or(p.names[i], "one node") }
+
+// allPeers describes a correct list of peers.
+func (p *plan) allPeers() string {
+	return fmt.Sprintf("the addresses of all %d directors, including this one; use the same list on each", len(p.names))
+}
+
+// split describes an election that ends with several masters.
+func (p *plan) split(v config.VRRP, masters []int, when string) Problem {
+	names := slicesx.Map(masters, func(m int) string { return cmp.Or(p.names[m], "a node") })
+	out := Problem{VRRP: v.Name, Message: fmt.Sprintf("%s, %s are master at the same time", when, strings.Join(names, " and "))}
+	if len(v.Peers) > 0 {
+		out.Message += ": peers does not list all of their addresses, and nodes ignore adverts from other addresses"
+		out.Legal = p.allPeers()
+	}
+	return out
+}
+
+// winner returns the master after all nodes have started at the same time, and whether another
+// node would have stayed master if it had started first.
+func (p *plan) winner(v config.VRRP) (name string, firstStays bool) {
+	s := p.build()
+	p.elect(s, s.nodes...)
+	masters := s.masters(v.Name)
+	if len(masters) != 1 {
+		return "", false
+	}
+	winner := masters[0]
+	if !p.equals(v, -1, winner) {
+		name = p.names[winner]
+	}
+	for i := range p.names {
+		if i == winner || !s.nodes[i].has(v.Name) {
+			continue
+		}
+		late := p.build()
+		p.elect(late, late.nodes[i])
+		p.elect(late, late.nodes...)
+		firstStays = firstStays || slices.Equal(late.masters(v.Name), []int{i})
+	}
+	return name, firstStays
+}
+
+// failovers measures, for each node as master, how long the others take to take over.
+func (p *plan) failovers() map[string][]Node {
+	out := map[string][]Node{}
+	for i := range p.names {
+		crash := p.master(i)
+		dead := crash.nodes[i]
+		last := map[string]time.Time{}
+		for _, r := range dead.routers {
+			last[config.Block(r.cfg.Name)] = r.sent
+		}
+		crash.kill(dead)
+		crash.run(p.settled())
+		planned := p.master(i)
+		resigned := planned.now
+		planned.handOver(planned.nodes[i])
+		planned.run(p.settled())
+		for _, v := range p.blocks {
+			if !dead.has(v.Name) || i > 0 && p.names[i] == "" {
+				continue
+			}
+			n := p.timers(v, i)
+			if taker, took := crash.taker(v.Name, i); taker >= 0 {
+				n.Takes, n.Taker, n.Crash = true, p.names[taker], took.Sub(last[v.Name])
+				if p.equals(v, i, taker) {
+					n.Taker = ""
+				}
+			}
+			if taker, took := planned.taker(v.Name, i); taker >= 0 {
+				n.Planned = took.Sub(resigned)
+			}
+			out[v.Name] = append(out[v.Name], n)
+		}
+	}
+	return out
+}
+
+// timers returns the part of a Node that needs no simulation.
+func (p *plan) timers(v config.VRRP, i int) Node {
+	base := v.Priorities.For(p.names[i])
+	r := vrrp.RouterConfig{Version: v.Version, Priority: p.priority(v, i), Interval: v.Interval}
+	return Node{
+		Node: p.names[i], Priority: base, Skew: r.SkewTime(v.Interval), MasterDown: r.MasterDownInterval(v.Interval),
+		PriorityRange: p.cfg.PriorityRange(v, base),
+	}
+}
+
+// master returns a segment on which node i is master and the other nodes do not preempt.
+func (p *plan) master(i int) *segment {
+	s := p.build()
+	for j, n := range s.nodes {
+		for _, r := range n.routers {
+			if j != i {
+				r.cfg.Preempt, r.cfg.Priority = false, min(r.cfg.Priority, vrrp.OwnerPriority-1)
+			}
+		}
+	}
+	p.elect(s, s.nodes[i])
+	p.elect(s, s.nodes...)
+	return s
+}
+
+// taker returns the index of a master and the time at which it became master, or -1 if there is none. The argument
+// "but" is the index of a node to ignore.
+func (s *segment) taker(block string, but int) (int, time.Time) {
+	for i, n := range s.nodes {
+		if r := n.masterOf(block); r != nil && i != but {
+			return i, r.took
+		}
+	}
+	return -1, time.Time{}
+}
+
+// priority returns the priority of a node while all trackers are up.
+func (p *plan) priority(v config.VRRP, i int) uint8 { return p.effective(v, p.names[i], "").Priority }
+
+// equals reports whether another node has the same priority as the node with the index taker. The argument "but" is the
+// index of a node to ignore.
+func (p *plan) equals(v config.VRRP, but, taker int) bool {
+	for i := range p.names {
+		if i != but && i != taker && p.priority(v, i) == p.priority(v, taker) {
+			return true
+		}
+	}
+	return false
+}
+
+// trackers simulates the failure of each tracker on the master, and returns a problem if no other
+// node takes over.
+func (p *plan) trackers() []Problem {
+	v := p.blocks[0]
+	for _, t := range p.cfg.Trackers(v) {
+		s := p.build()
+		p.elect(s, s.nodes...)
+		masters := s.masters(v.Name)
+		if len(s.nodes) < 2 || len(masters) != 1 {
+			break
+		}
+		p.fail(s, s.nodes[masters[0]], t.Name())
+		if len(s.masters(v.Name)) != 1 {
+			return []Problem{{VRRP: v.Name, Message: fmt.Sprintf("if %s is down only on the master, no node takes over", t.Name())}}
+		}
+	}
+	return nil
+}
+
+// fail takes a tracker of a node down, and waits for the end of the election.
+func (p *plan) fail(s *segment, n *node, tracker string) {
+	for _, r := range n.routers {
+		v := p.blocks[slices.IndexFunc(p.blocks, func(v config.VRRP) bool { return v.Name == config.Block(r.cfg.Name) })]
+		effective := p.effective(v, n.name, tracker)
+		r.cfg.Priority = effective.Priority
+		if !effective.Eligible {
+			r.cfg.Ineligible = vrrp.ReasonTracker
+		}
+		s.step(n, r, vrrp.Event{Kind: vrrp.EventConfigure, Config: new(r.cfg)})
+	}
+	s.run(p.settled())
+}

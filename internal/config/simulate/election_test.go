@@ -1,0 +1,195 @@
+package simulate_test
+
+import (
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/simulate"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+)
+
+// play runs the elections of a configuration, on lvs1 if own is given, and otherwise on a
+// host that is not a director.
+func play(t testing.TB, text string, own ...netip.Addr) ([]simulate.Outcome, []simulate.Problem) {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "haldir.toml")
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	cfg, err := config.Load(path, config.Options{Node: "lvs1"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return simulate.Elections(cfg, own, desired.Routers)
+}
+
+// block returns a [[vrrp]] block with additional keys.
+func block(name string, id int, keys ...string) string {
+	return fmt.Sprintf("[[vrrp]]\nname = %q\ninterface = \"eth0\"\nrouter_id = %d\naddresses = [\"192.0.2.%d/24\"]\n%s\n", name, id, id, strings.Join(keys, "\n"))
+}
+
+// line returns an outcome as one line of text.
+func line(o simulate.Outcome) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "%s: winner %q, first stays %v", o.VRRP, o.Winner, o.FirstStays)
+	for _, n := range o.Nodes {
+		fmt.Fprintf(&b, "; %s %d", n.Node, n.Priority)
+		if n.Takes {
+			fmt.Fprintf(&b, " to %q after %v, planned %v", n.Taker, n.Crash, n.Planned)
+		}
+	}
+	return b.String()
+}
+
+func TestElections(t *testing.T) {
+	for _, test := range []struct {
+		name string
+		keys []string
+		want string
+	}{
+		{
+			"the higher priority wins", []string{`priority = { lvs1 = 150, lvs2 = 100 }`},
+			`edge: winner "lvs1", first stays false; lvs1 150 to "lvs2" after 3.609375s, planned 609.375ms; lvs2 100 to "lvs1" after 3.4140625s, planned 414.0625ms`,
+		},
+		{
+			"of equals the first one stays", []string{`priority = { lvs1 = 100, lvs2 = 100 }`},
+			`edge: winner "", first stays true; lvs1 100 to "lvs2" after 3.609375s, planned 609.375ms; lvs2 100 to "lvs1" after 3.609375s, planned 609.375ms`,
+		},
+		{
+			"without preemption the first one stays", []string{`priority = { lvs1 = 150, lvs2 = 100 }`, `preempt = false`},
+			`edge: winner "lvs1", first stays true; lvs1 150 to "lvs2" after 3.609375s, planned 609.375ms; lvs2 100 to "lvs1" after 3.4140625s, planned 414.0625ms`,
+		},
+		{
+			"the next best of three follows", []string{`priority = { lvs1 = 192, lvs2 = 192, lvs3 = 64 }`, `interval = "100ms"`},
+			`edge: winner "", first stays true; lvs1 192 to "lvs2" after 325ms, planned 25ms; lvs2 192 to "lvs1" after 325ms, planned 25ms; lvs3 64 to "" after 325ms, planned 25ms`,
+		},
+		{
+			"the owner", []string{`priority = { lvs1 = 255, lvs2 = 100 }`},
+			`edge: winner "lvs1", first stays false; lvs1 255 to "lvs2" after 3.609375s, planned 609.375ms; lvs2 100 to "lvs1" after 3.0078125s, planned 7.8125ms`,
+		},
+		{"alone", []string{`priority = { lvs1 = 100 }`}, `edge: winner "lvs1", first stays false; lvs1 100`},
+		{
+			"one number for all", []string{`priority = 100`, `interval = "2560ms"`},
+			`edge: winner "", first stays true;  100 to "" after 9.24s, planned 1.56s`,
+		},
+		{
+			"version 2", []string{`priority = { lvs1 = 150, lvs2 = 100 }`, `version = 2`, `interval = "3s"`},
+			`edge: winner "lvs1", first stays false; lvs1 150 to "lvs2" after 9.609375s, planned 609.375ms; lvs2 100 to "lvs1" after 9.4140625s, planned 414.0625ms`,
+		},
+		{
+			"a delay before preemption", []string{`priority = { lvs1 = 150, lvs2 = 100 }`, `preempt_delay = "1h"`},
+			`edge: winner "lvs1", first stays false; lvs1 150 to "lvs2" after 3.609375s, planned 609.375ms; lvs2 100 to "lvs1" after 3.4140625s, planned 414.0625ms`,
+		},
+		{
+			"peers", []string{`priority = { lvs1 = 150, lvs2 = 100 }`, `peers = ["198.51.100.7", "198.51.100.8"]`},
+			`edge: winner "lvs1", first stays false; lvs1 150 to "lvs2" after 3.609375s, planned 609.375ms; lvs2 100 to "lvs1" after 3.4140625s, planned 414.0625ms`,
+		},
+		{
+			"signed adverts", []string{`priority = { lvs1 = 150, lvs2 = 100 }`, `hmac = "enforce"`},
+			`edge: winner "lvs1", first stays false; lvs1 150 to "lvs2" after 3.609375s, planned 609.375ms; lvs2 100 to "lvs1" after 3.4140625s, planned 414.0625ms`,
+		},
+		{
+			"trackers", []string{`priority = { lvs1 = 150, lvs2 = 100 }`, `track = [{ process = "named", weight = 20 }, { interface = "eth1" }]`},
+			`edge: winner "lvs1", first stays false; lvs1 150 to "lvs2" after 3.53125s, planned 531.25ms; lvs2 100 to "lvs1" after 3.3359375s, planned 335.9375ms`,
+		},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			outcomes, problems := play(t, block("edge", 51, test.keys...))
+			if len(problems) > 0 || len(outcomes) != 1 || line(outcomes[0]) != test.want {
+				t.Errorf("%+v\n%s\nwant %s", problems, line(outcomes[0]), test.want)
+			}
+		})
+	}
+}
+
+func TestElectionsThatGoWrong(t *testing.T) {
+	const pair = `priority = { lvs1 = 150, lvs2 = 100 }`
+	first, second := netip.MustParseAddr("198.51.100.7"), netip.MustParseAddr("198.51.100.8")
+	for _, test := range []struct {
+		name   string
+		keys   []string
+		own    netip.Addr
+		want   string // empty: nothing is wrong
+		unsure bool
+	}{
+		{"one peer for two nodes", []string{pair, `peers = ["198.51.100.8"]`}, netip.Addr{}, "lvs1 and lvs2 are master at the same time: peers does not list all of their addresses", false},
+		{"this node's address as the only peer", []string{pair, `peers = ["198.51.100.7"]`}, first, "lvs1 and lvs2 are master at the same time", false},
+		{"the other node as the only peer, as in a file for each node", []string{pair, `peers = ["198.51.100.8"]`}, first, "if they use the same file, all become master", true},
+		{"a list of others on a host that is none of them", []string{pair, `peers = ["198.51.100.5", "198.51.100.6"]`}, first, "", false},
+		{"two peers for three nodes", []string{`priority = { lvs1 = 3, lvs2 = 2, lvs3 = 1 }`, `peers = ["198.51.100.7", "198.51.100.8"]`}, netip.Addr{}, "are master at the same time: peers does not list", false},
+		{"both are peers", []string{pair, `peers = ["198.51.100.7", "198.51.100.8"]`}, second, "", false},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			var own []netip.Addr
+			if test.own.IsValid() {
+				own = append(own, test.own)
+			}
+			_, problems := play(t, block("edge", 51, test.keys...), own...)
+			if test.want == "" && len(problems) > 0 || test.want != "" && (len(problems) != 1 || !strings.Contains(problems[0].Message, test.want) || problems[0].Unsure != test.unsure) {
+				t.Errorf("%+v, want %q, unsure %v", problems, test.want, test.unsure)
+			}
+		})
+	}
+}
+
+// The members of a group change their state together, even if only one of them has a
+// tracker.
+func TestGroupsMoveTogether(t *testing.T) {
+	text := block("inside", 52, `priority = { lvs1 = 150, lvs2 = 100 }`, `interval = "100ms"`) +
+		block("other", 53, `priority = { lvs1 = 100, lvs2 = 150 }`) +
+		strings.Replace(block("edge", 51, `priority = { lvs1 = 150, lvs2 = 100 }`, `interval = "100ms"`), `"192.0.2.51/24"`, `"192.0.2.51/24", "2001:db8::51/64"`, 1) +
+		"[[sync_group]]\nname = \"both\"\nmembers = [\"edge\", \"inside\"]\ntrack = [{ interface = \"eth1\" }]\n"
+	outcomes, problems := play(t, text)
+	var got []string
+	for _, o := range outcomes {
+		got = append(got, line(o))
+	}
+	want := []string{
+		`inside: winner "lvs1", first stays false; lvs1 150 to "lvs2" after 360.9375ms, planned 60.9375ms; lvs2 100 to "lvs1" after 341.40625ms, planned 41.40625ms`,
+		`other: winner "lvs2", first stays false; lvs2 150 to "lvs1" after 3.609375s, planned 609.375ms; lvs1 100 to "lvs2" after 3.4140625s, planned 414.0625ms`,
+		`edge: winner "lvs1", first stays false; lvs1 150 to "lvs2" after 360.9375ms, planned 60.9375ms; lvs2 100 to "lvs1" after 341.40625ms, planned 41.40625ms`,
+	}
+	if len(problems) > 0 || !slices.Equal(got, want) {
+		t.Errorf("%+v\n%s\nwant\n%s", problems, strings.Join(got, "\n"), strings.Join(want, "\n"))
+	}
+}
+
+func TestShippedExamplesElectOneMaster(t *testing.T) {
+	files, err := filepath.Glob("../../../etc/examples/*.toml")
+	if err != nil || len(files) < 3 {
+		t.Fatalf("found %d files, error %v", len(files), err)
+	}
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		first := regexp.MustCompile(`priority = \{ (\w+)`).FindStringSubmatch(string(text))[1]
+		cfg, err := config.Load(file, config.Options{Node: first})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if outcomes, problems := simulate.Elections(cfg, nil, desired.Routers); len(problems) > 0 || outcomes[0].Winner != first {
+			t.Errorf("%s: %+v, %+v", file, outcomes, problems)
+		}
+	}
+}
+
+func BenchmarkElections(b *testing.B) {
+	var text strings.Builder
+	for i := range 60 {
+		text.WriteString(block(fmt.Sprintf("r%d", i), i+1, `priority = { lvs1 = 150, lvs2 = 100 }`, `track = [{ interface = "eth1", weight = -60 }, { interface = "eth2" }]`))
+	}
+	for b.Loop() {
+		if _, problems := play(b, text.String()); len(problems) > 0 {
+			b.Fatal(problems)
+		}
+	}
+}

@@ -1,3 +1,0 @@
-// Package control implements the API of a running node: its versioned JSON types, the server on a Unix
-// socket, and the client that the commands use. A Backend provides the answers.
-package control

@@ -1,0 +1,70 @@
+package apply
+
+import (
+	"maps"
+	"runtime"
+	"time"
+
+	"github.com/haldir-lb/haldir/arp"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+)
+
+// announcements announces addresses, and remembers when this node became master for each address.
+type announcements struct {
+	host   Host
+	epochs map[arp.Target]time.Time // see desired.State.Epochs; nil before the first call of set
+}
+
+// silence stops the announcements that are no longer desired. It starts none.
+func (n *announcements) silence(d desired.State) {
+	if kept := n.continuing(d); n.epochs == nil || len(kept) < len(n.epochs) {
+		n.host.Announce(kept, false)
+	}
+}
+
+// continuing returns the desired announcements that have started already.
+func (n *announcements) continuing(d desired.State) map[arp.Target]arp.Schedule {
+	kept := make(map[arp.Target]arp.Schedule, len(d.Announce))
+	for target := range n.epochs {
+		if schedule, stays := d.Announce[target]; stays {
+			kept[target] = schedule
+		}
+	}
+	return kept
+}
+
+// add announces newly added addresses before they are read back, because clients are waiting. It does nothing if the
+// desired state includes links or routes, because those have to exist first.
+func (n *announcements) add(d desired.State, added []netif.Address) {
+	if len(d.Links) > 0 || !d.Routing.Empty() {
+		return
+	}
+	announced := n.continuing(d)
+	for _, address := range added {
+		target := arp.Target{Interface: address.Interface, Address: address.Prefix.Addr()}
+		if schedule, wanted := d.Announce[target]; wanted {
+			announced[target] = schedule
+		}
+	}
+	n.host.Announce(announced, false)
+	runtime.Gosched() // as in Applier.Set
+}
+
+// set announces the addresses that the host has. If this node has become master again, the announcements start over.
+func (n *announcements) set(d desired.State, out *Outcome) {
+	announced, epochs := d.Announce, d.Epochs
+	unknown := out.AddressErr != nil || out.LinkErr != nil // it is unknown which addresses the host has
+	if unknown || len(out.Addresses.Failed)+len(out.Links.Failed) > 0 {
+		announced, epochs = maps.Clone(announced), maps.Clone(epochs)
+		maps.DeleteFunc(announced, func(t arp.Target, _ arp.Schedule) bool { return unknown || out.lacks(t) })
+		maps.DeleteFunc(epochs, func(t arp.Target, _ time.Time) bool { return unknown || out.lacks(t) })
+	}
+	again := false
+	for target, epoch := range epochs {
+		before, known := n.epochs[target]
+		again = again || known && !before.Equal(epoch)
+	}
+	n.epochs = epochs
+	n.host.Announce(announced, again)
+}

@@ -1,0 +1,314 @@
+// Package apply brings a host to its desired state and keeps it there: virtual interfaces,
+// addresses, routes, the IPVS table, firewall marks, kernel parameters and announcements. After a
+// crash of the node it removes what the node left behind.
+//
+// All changes are made by one goroutine, so a slow kernel delays nothing else.
+package apply
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"runtime"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
+	"github.com/haldir-lb/haldir/ipvsctl"
+)
+
+const (
+	// Bound is the time limit of one application. A kernel that hangs must not block the
+	// Applier forever.
+	Bound = 30 * time.Second
+	// retryAfter is the pause after a failed application.
+	retryAfter = time.Second
+	// SweepEvery is how often the whole host is compared with its desired state, to repair
+	// changes that no event reports.
+	SweepEvery = 10 * time.Second
+	// opsLogged limits how many changes of the IPVS table one application logs. A takeover
+	// of many services has no time for more.
+	opsLogged = 100
+)
+
+// Applier applies the desired state to a host in one goroutine, Run.
+type Applier struct {
+	host   Host
+	runDir string
+	log    *slog.Logger
+	record func(journal.Event) // adds an event to the journal
+
+	wake         chan struct{}             // starts an application
+	rulesChanged chan struct{}             // nftables has changed
+	linkUp       atomic.Bool               // an interface came up, perhaps a new one without our kernel parameters
+	staleSync    atomic.Bool               // the synchronisation daemons have to be restarted
+	began        atomic.Pointer[time.Time] // when the current application began; nil if there is none
+
+	mu      sync.Mutex                    // guards the fields of this block
+	work    Work                          // the latest desired state
+	applied Outcome                       // written only by Run
+	changed chan struct{}                 // closed and replaced with each outcome
+	trouble chan struct{}                 // see Troubles
+	owned   func(ipvsctl.ServiceKey) bool // see Owned
+
+	// Run owns all fields from here on.
+
+	last  Work      // of the last application
+	swept time.Time // when the last sweep began
+
+	// mayExist records which kinds of our objects might exist on the host. The Applier does not
+	// read the other kinds, because the kernel may lack support for them.
+	mayExist struct{ links, routes, marks bool }
+
+	announcements announcements
+	conflicts     conflicts[netif.Address]
+	table         tableState
+	// routeConflicts identifies routes and rules by their text in netif.RoutingResult.
+	routeConflicts conflicts[string]
+	schedulers     map[string]bool // the schedulers that the kernel supports, as far as is known
+	services       *serviceRecord
+	syncs          []ipvsctl.SyncDaemon // the content of syncsPath
+	watchesRules   bool                 // see watchRules
+}
+
+// New returns an Applier that starts with the records that a previous process left in the run directory. For each
+// unreadable record, New calls the function damaged with a description of the consequence. The function record adds an
+// event to the journal and must not block.
+func New(host Host, runDir string, log *slog.Logger, record func(journal.Event), damaged func(consequence string, err error)) *Applier {
+	services, err := openServiceRecord(runDir)
+	if err != nil {
+		damaged("IPVS services that are no longer configured will not be removed", err)
+	}
+	var syncs []ipvsctl.SyncDaemon
+	if err := statefile.Load(syncsPath(runDir), &syncs); err != nil {
+		damaged("synchronisation daemons that are no longer configured will not be stopped", err)
+	}
+	if err := statefile.Load(timeoutsPath(runDir), new(ipvsctl.HeldTimeouts)); err != nil {
+		damaged("the original timeouts of connections will not be restored", err)
+	}
+	a := &Applier{
+		host: host, runDir: runDir, log: log, record: record,
+		wake: make(chan struct{}, 1), changed: make(chan struct{}), trouble: make(chan struct{}, 1),
+		announcements: announcements{host: host}, services: services, syncs: syncs, rulesChanged: make(chan struct{}, 1),
+	}
+	a.mayExist.links, a.mayExist.routes, a.schedulers = true, true, make(map[string]bool)
+	return a
+}
+
+// Set replaces the desired state. It never blocks.
+func (a *Applier) Set(w Work) {
+	a.mu.Lock()
+	a.work = w
+	a.mu.Unlock()
+	syncx.Wake(a.wake)
+	runtime.Gosched() // run the Applier now, not when another thread has woken up: clients may be waiting
+}
+
+// Kick starts a comparison with the kernel.
+func (a *Applier) Kick() { syncx.Wake(a.wake) }
+
+// LinkCameUp starts a comparison that includes the kernel parameters of the new interface.
+func (a *Applier) LinkCameUp() {
+	a.linkUp.Store(true)
+	a.Kick()
+}
+
+// Restore restores the original settings of the host. Run must have ended.
+func (a *Applier) Restore(ctx context.Context) error {
+	return errors.Join(restoreHost(ctx, a.runDir, a.host), a.services.remove())
+}
+
+// Outcome returns the latest outcome.
+func (a *Applier) Outcome() Outcome {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.applied
+}
+
+// Troubles returns a channel that receives a value after failures have begun, changed or ended.
+func (a *Applier) Troubles() <-chan struct{} { return a.trouble }
+
+// Wait blocks until the work of this generation, or a later one, has been applied.
+func (a *Applier) Wait(ctx context.Context, generation uint64) (Outcome, error) {
+	for {
+		a.mu.Lock()
+		outcome, changed := a.applied, a.changed
+		a.mu.Unlock()
+		if outcome.Generation >= generation {
+			return outcome, nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return outcome, ctx.Err()
+		}
+	}
+}
+
+// BusyFor returns how long the current application has been running.
+func (a *Applier) BusyFor(now time.Time) time.Duration {
+	if began := a.began.Load(); began != nil {
+		return now.Sub(*began)
+	}
+	return 0
+}
+
+// Run applies the latest work until ctx ends.
+func (a *Applier) Run(ctx context.Context) error {
+	timer, driftTimer, fingerprints := time.NewTimer(SweepEvery), time.NewTimer(DriftEvery), make(chan fingerprint, 1)
+	defer timer.Stop()
+	defer driftTimer.Stop()
+	for ctx.Err() == nil {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-a.wake:
+		case <-timer.C:
+		case <-driftTimer.C:
+			if !a.table.asDesired { // there are no services, or the next application compares everything anyway
+				driftTimer.Reset(DriftEvery)
+				continue
+			}
+			changes := a.table.changes
+			go func() { fingerprints <- a.readFingerprint(ctx, changes) }() // takes long if the table is large
+			continue
+		case f := <-fingerprints:
+			driftTimer.Reset(max(DriftEvery, costShare*f.took))
+			if !a.table.suspicious(f) {
+				continue
+			}
+		case <-a.rulesChanged:
+			if a.repairMarks(ctx) != nil {
+				timer.Reset(retryAfter)
+			}
+			continue
+		}
+		timer.Reset(a.applyLatest(ctx))
+	}
+	return nil
+}
+
+// applyLatest applies the latest work once. It returns how long to wait before the next time.
+func (a *Applier) applyLatest(ctx context.Context) time.Duration {
+	a.mu.Lock()
+	w := a.work
+	a.mu.Unlock()
+	if w.Generation == 0 {
+		return SweepEvery // change nothing before the first Set
+	}
+	now := time.Now()
+	if pause := max(a.conflicts.pause(now), a.routeConflicts.pause(now)); pause > 0 && w.Generation == a.last.Generation {
+		return pause
+	}
+	sweep := a.table.suspect || now.Sub(a.swept) >= a.sweepEvery()
+	if sweep {
+		a.swept = now
+	}
+	bounded, cancel := context.WithTimeout(ctx, Bound)
+	defer cancel()
+	a.began.Store(&now)
+	outcome := a.apply(bounded, w, sweep)
+	a.began.Store(nil)
+	if ctx.Err() != nil {
+		return 0 // the application was interrupted, so its outcome is meaningless
+	}
+	a.last = w
+	a.publish(outcome)
+	a.watchRules(ctx)
+	if !outcome.ok() && !outcome.unsupported() {
+		return retryAfter
+	}
+	return max(0, time.Until(a.swept.Add(a.sweepEvery())))
+}
+
+// sweepEvery is the time between two sweeps. It grows if the IPVS table is slow to read.
+func (a *Applier) sweepEvery() time.Duration { return max(SweepEvery, costShare*a.table.readTook) }
+
+// apply makes the changes in the order that a takeover needs. It stops announcing lost addresses and removes them, sets
+// the IPVS table and the marks, adds new addresses and routes, brings links up, and announces the addresses. Links with
+// a virtual MAC address that are no longer desired go down first.
+//
+// An address without its IPVS service would make the kernel reset the connections of clients. The kernel would reject
+// the clients' packets, and would forward the replies of NAT real servers untranslated.
+//
+// Without a sweep, the IPVS table, kernel parameters and timeouts are compared with the host only where
+// the desired state has changed or another program may have interfered.
+func (a *Applier) apply(ctx context.Context, w Work, sweep bool) Outcome {
+	out := Outcome{Generation: w.Generation}
+	a.announcements.silence(w.State)
+	a.setLinks(ctx, w, &out)
+	change := a.removeAddresses(ctx, w, &out)
+	out.Table, out.TableErr = a.setTable(ctx, w, sweep)
+	out.MarkErr = a.setMarks(ctx, w.State.Marks)
+	a.addAddresses(ctx, w, change, &out)
+	a.setRouting(ctx, w, &out)
+	a.noteConflicts(w, &out)
+	a.raiseLinks(ctx, w, &out)
+	a.announcements.set(w.State, &out)
+	out.Sync, out.SyncErr = a.setSync(ctx, w.Sync)
+	out.SysctlErr = a.keepSysctls(w, sweep)
+	out.TimeoutErr = a.keepTimeouts(ctx, w, sweep)
+	out.NoSchedulers = a.applied.NoSchedulers
+	if sweep || !slices.Equal(w.Schedulers, a.last.Schedulers) {
+		out.NoSchedulers = a.missingSchedulers(w)
+	}
+	out.At, out.Drift = time.Now(), a.table.drift
+	return out
+}
+
+// publish makes an outcome the latest one, and logs what was changed.
+func (a *Applier) publish(outcome Outcome) {
+	before, ops, links, routing := a.applied, outcome.Table.Ops, outcome.Links.Changed, outcome.Routing
+	// These may be large, and nothing needs them after they were logged.
+	outcome.Table.Ops, outcome.Table.Live = nil, nil
+	outcome.Links.Changed, outcome.Routing.Added, outcome.Routing.Removed = nil, nil, nil
+	a.mu.Lock()
+	a.applied = outcome
+	close(a.changed)
+	a.changed = make(chan struct{})
+	a.mu.Unlock()
+	for _, change := range links {
+		a.log.Info("virtual interface", "change", change)
+	}
+	for _, route := range routing.Added {
+		a.log.Info("routing", "added", route)
+	}
+	for _, route := range routing.Removed {
+		a.log.Info("routing", "removed", route)
+	}
+	if len(outcome.Table.Failed) > 0 { // logFailures logs these
+		failed := make(map[string]bool)
+		for _, f := range outcome.Table.Failed {
+			failed[f.Op.String()] = true
+		}
+		ops = slices.DeleteFunc(ops, func(op ipvsctl.Op) bool { return failed[op.String()] })
+	}
+	for _, op := range ops[:min(opsLogged, len(ops))] {
+		a.log.Info("ipvs", "op", op.String())
+	}
+	if more := len(ops) - opsLogged; more > 0 {
+		a.log.Info("ipvs", "more_operations", more)
+	}
+	if a.logFailures(before.Err(), outcome.Err()) || !slices.Equal(before.NoSchedulers, outcome.NoSchedulers) {
+		syncx.Wake(a.trouble)
+	}
+}
+
+// logFailures logs the failures of an application unless the previous application had the same failures. It reports
+// whether the failures have changed.
+func (a *Applier) logFailures(before, now error) (changed bool) {
+	switch {
+	case now == nil && before != nil:
+		a.log.Info("the host is in its desired state again")
+	case now != nil && (before == nil || before.Error() != now.Error()):
+		a.log.Error("applying the desired state failed; retrying", "error", now)
+	default:
+		return false
+	}
+	return true
+}

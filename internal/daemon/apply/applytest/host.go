@@ -1,0 +1,517 @@
+// Package applytest provides an apply.Host in memory for tests.
+package applytest
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"maps"
+	"net/netip"
+	"reflect"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/arp"
+	"github.com/haldir-lb/haldir/internal/linux/fwmark"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/ipvsctl"
+	"github.com/haldir-lb/haldir/ipvsctl/ipvstest"
+)
+
+// Host is a machine in memory. It continues to exist when the processes of its node end.
+type Host struct {
+	release   <-chan struct{} // see Hang
+	FakeTable *ipvstest.Fake
+	Kernel    Kernel // replaces FakeTable if it is not nil
+	FakeSync  *ipvstest.FakeSync
+	Segment   *Segment
+
+	ConnTable []ipvsctl.Connection
+
+	Mu           sync.Mutex
+	calls        []string // the changes, in order; see Did
+	Present      []netif.PresentAddress
+	VirtualLinks []netif.VirtualLink
+	routing      netif.Routing
+	Announcing   map[arp.Target]arp.Schedule
+	Sysctls      []netif.Sysctl
+	Marks        []fwmark.Rule
+	Flushed      chan struct{} // a test sends a value here after changing Marks, to simulate another program
+	ConnTimeouts ipvsctl.Timeouts
+	Refuse       error // the error that SetSysctls returns
+	// RefuseSome returns the error with which SetSysctls fails after it has set the first parameter.
+	RefuseSome func([]netif.Sysctl) error
+	NoMarks    error // the error that SetMarks returns if it is given any rules
+	NoRoutes   error // the error with which adding any route fails
+	NoModules  map[string]bool
+	// NoAddress returns the error with which adding an address fails. If NoAddress is nil, all addresses are added.
+	NoAddress func(netif.Address) error
+	// HeardOn and AskedOn record the interfaces for which Claims and Claimants were called.
+	HeardOn, AskedOn map[string]bool
+}
+
+// Kernel is the IPVS table of a real kernel.
+type Kernel interface {
+	ipvsctl.Handle
+	Fingerprint() (uint64, error)
+}
+
+// NewHost returns a host without addresses, services and links.
+func NewHost() *Host {
+	return &Host{
+		FakeTable: ipvstest.NewFake(), FakeSync: &ipvstest.FakeSync{Interfaces: []string{"eth1"}},
+		Segment: &Segment{}, HeardOn: map[string]bool{}, AskedOn: map[string]bool{}, Flushed: make(chan struct{}),
+	}
+}
+
+func (h *Host) ipvs() ipvsctl.Handle {
+	if h.Kernel != nil {
+		return h.Kernel
+	}
+	return h.FakeTable
+}
+
+// IPVS returns a handle that records changes to the table and to the synchronisation daemons.
+func (h *Host) IPVS() IPVS { return &ipvs{Handle: h.ipvs(), FakeSync: h.FakeSync, Host: h} }
+
+// IPVS is the same as apply.IPVS. This package cannot import apply, because the tests of apply import this package.
+type IPVS = interface {
+	ipvsctl.Handle
+	ipvsctl.SyncHandle
+	ipvsctl.TimeoutHandle
+	Zero(ctx context.Context, key ipvsctl.ServiceKey) error
+}
+
+type ipvs struct {
+	ipvsctl.Handle
+	*ipvstest.FakeSync
+	*Host
+}
+
+func (i *ipvs) Apply(ctx context.Context, ops []ipvsctl.Op) []error {
+	errs := i.Handle.Apply(ctx, ops)
+	for _, op := range ops {
+		i.record("ipvs %s", op)
+	}
+	return errs
+}
+
+func (i *ipvs) record(format string, args ...any) {
+	i.Mu.Lock()
+	defer i.Mu.Unlock()
+	i.recordLocked(format, args...)
+}
+
+func (i *ipvs) StartSync(ctx context.Context, d ipvsctl.SyncDaemon) error {
+	err := i.FakeSync.StartSync(ctx, d)
+	if err == nil {
+		i.record("starting %v", d)
+	}
+	return err
+}
+
+func (i *ipvs) StopSync(ctx context.Context, d ipvsctl.SyncDaemon) error {
+	err := i.FakeSync.StopSync(ctx, d)
+	if err == nil {
+		i.record("stopping %v", d)
+	}
+	return err
+}
+
+func (i *ipvs) Zero(_ context.Context, key ipvsctl.ServiceKey) error { return i.FakeTable.Zero(key) }
+
+func (h *Host) recordLocked(format string, args ...any) {
+	h.calls = append(h.calls, fmt.Sprintf(format, args...))
+}
+
+// Did returns the changes since the last call of Did.
+func (h *Host) Did() []string {
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	calls := h.calls
+	h.calls = nil
+	return calls
+}
+
+// Hang makes ChangeAddresses block until the channel release is closed, even if the context of the call ends.
+func (h *Host) Hang(release <-chan struct{}) {
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	h.release = release
+}
+
+func (h *Host) ChangeAddresses(_ context.Context, desired []netif.Address, _ map[netif.Address]netif.Attributes) (netif.AddressChange, error) {
+	h.Mu.Lock()
+	release := h.release
+	h.Mu.Unlock()
+	if release != nil {
+		<-release
+	}
+	return &addressChange{host: h, desired: desired}, nil
+}
+
+type addressChange struct {
+	host    *Host
+	desired []netif.Address
+	result  netif.AddressResult
+}
+
+func (c *addressChange) Remove(context.Context) error {
+	h := c.host
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	h.Present = slices.DeleteFunc(h.Present, func(p netif.PresentAddress) bool {
+		gone := p.Ours && !slices.Contains(c.desired, p.Address)
+		if gone {
+			h.recordLocked("remove %s", p.Prefix)
+			c.result.Removed = append(c.result.Removed, p.Address)
+		}
+		return gone
+	})
+	return nil
+}
+
+func (c *addressChange) Add(context.Context) ([]netif.Address, error) {
+	h := c.host
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	before := len(c.result.Added)
+	c.result.Failed = nil
+	for _, a := range c.desired {
+		if h.NoAddress != nil {
+			if err := h.NoAddress(a); err != nil {
+				c.result.Failed = append(c.result.Failed, netif.NewAddressError(a, "adding", err))
+				continue
+			}
+		}
+		if !slices.ContainsFunc(h.Present, func(p netif.PresentAddress) bool { return p.Address == a }) {
+			h.recordLocked("add %s", a.Prefix)
+			h.Present = append(h.Present, netif.PresentAddress{Address: a, Ours: true, Proto: netif.Protocol})
+			c.result.Added = append(c.result.Added, a)
+		}
+	}
+	slices.SortFunc(h.Present, func(a, b netif.PresentAddress) int { return a.Compare(b.Address) })
+	return c.result.Added[before:], nil
+}
+
+func (c *addressChange) Finish(context.Context) (netif.AddressResult, error) {
+	h := c.host
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	if len(c.result.Added) > 0 {
+		h.recordLocked("read back")
+	}
+	c.result.Present = slices.Clone(h.Present)
+	return c.result, nil
+}
+
+func (h *Host) PrepareLinks(_ context.Context, desired []netif.VirtualLink) (netif.VirtualLinkResult, error) {
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	var next []netif.VirtualLink
+	for _, l := range h.VirtualLinks {
+		i := slices.IndexFunc(desired, func(d netif.VirtualLink) bool { return d.Name == l.Name })
+		if i < 0 {
+			h.recordLocked("unlink %s", l.Name)
+			h.Present = slices.DeleteFunc(h.Present, func(p netif.PresentAddress) bool { return p.Interface == l.Name })
+			continue
+		}
+		if l.Up && !desired[i].Up {
+			h.recordLocked("lower %s", l.Name)
+			l.Up = false
+		}
+		if l.Up && l.Muted != desired[i].Muted {
+			h.recordLocked("%s muted: %v", l.Name, desired[i].Muted)
+		}
+		l.Muted = l.Up && desired[i].Muted
+		next = append(next, l)
+	}
+	for _, d := range desired {
+		if !slices.ContainsFunc(next, func(l netif.VirtualLink) bool { return l.Name == d.Name }) {
+			h.recordLocked("link %s", d.Name)
+			d.Up = false
+			next = append(next, d)
+		}
+	}
+	h.VirtualLinks = next
+	return netif.VirtualLinkResult{}, nil
+}
+
+func (h *Host) RaiseLinks(_ context.Context, desired []netif.VirtualLink) (netif.VirtualLinkResult, error) {
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	for i, l := range h.VirtualLinks {
+		if !l.Up && slices.ContainsFunc(desired, func(d netif.VirtualLink) bool { return d.Name == l.Name && d.Up }) {
+			h.recordLocked("raise %s", l.Name)
+			h.VirtualLinks[i].Up = true
+		}
+	}
+	return netif.VirtualLinkResult{}, nil
+}
+
+func (h *Host) Links(context.Context) ([]netif.Link, error) {
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	var links []netif.Link
+	for i, l := range h.VirtualLinks {
+		links = append(links, netif.Link{Name: l.Name, Index: 100 + i, MAC: l.MAC[:], Up: l.Up, Virtual: true})
+	}
+	return links, nil
+}
+
+func (h *Host) SetRouting(_ context.Context, desired netif.Routing) (netif.RoutingResult, error) {
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	var result netif.RoutingResult
+	if len(h.routing.Routes) != len(desired.Routes) || len(h.routing.Rules) != len(desired.Rules) {
+		h.recordLocked("%d routes, %d rules", len(desired.Routes), len(desired.Rules))
+	}
+	h.routing = desired
+	if h.NoRoutes != nil {
+		h.routing.Routes = nil
+		for _, r := range desired.Routes {
+			result.Failed = append(result.Failed, &netif.ChangeError{What: "route " + r.String(), Op: "adding", Err: h.NoRoutes})
+		}
+	}
+	return result, nil
+}
+
+func (h *Host) Addresses(context.Context) ([]netif.PresentAddress, error) {
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	return slices.Clone(h.Present), nil
+}
+
+func (h *Host) TableFingerprint(ctx context.Context) (uint64, error) {
+	if h.Kernel != nil {
+		return h.Kernel.Fingerprint()
+	}
+	live, err := h.FakeTable.Read(ctx)
+	if err != nil {
+		return 0, err
+	}
+	table := live.Table()
+	for _, s := range table {
+		for i := range s.Dests {
+			s.Dests[i].Upper, s.Dests[i].Lower = 0, 0 // the kernel's fingerprint does not cover them
+		}
+	}
+	sum := fnv.New64a()
+	_, _ = fmt.Fprintf(sum, "%+v", table)
+	return sum.Sum64(), nil
+}
+
+func (h *Host) Table(ctx context.Context) (ipvsctl.LiveTable, error) {
+	return h.ipvs().Read(ctx)
+}
+
+func (h *Host) Module(name string) (netif.ModuleState, error) {
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	if h.NoModules[name] {
+		return netif.ModuleAbsent, nil
+	}
+	return netif.ModuleLoaded, nil
+}
+
+func (h *Host) SyncBacklog(port uint16) (ipvsctl.SyncBacklog, error) {
+	return ipvsctl.SyncBacklog{Sockets: 2, Unread: uint64(port), Lost: 3}, nil
+}
+
+func (h *Host) Connections(_ context.Context, fn func(ipvsctl.Connection) bool) error {
+	h.Mu.Lock()
+	all := slices.Clone(h.ConnTable)
+	h.Mu.Unlock()
+	for _, c := range all {
+		if !fn(c) {
+			break
+		}
+	}
+	return nil
+}
+
+func (h *Host) SetMarks(_ context.Context, rules []fwmark.Rule) (bool, error) {
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	if h.NoMarks != nil && len(rules) > 0 {
+		return false, h.NoMarks
+	}
+	changed := !reflect.DeepEqual(h.Marks, rules)
+	if changed {
+		h.recordLocked("%d marks", len(rules))
+		h.Marks = rules
+	}
+	return changed, nil
+}
+
+func (h *Host) WatchRules(ctx context.Context, changed func()) error {
+	changed()
+	for {
+		select {
+		case <-h.Flushed:
+			changed()
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+func (h *Host) SetSysctls(desired []netif.Sysctl) error {
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	if h.Refuse != nil {
+		return h.Refuse
+	}
+	if h.RefuseSome != nil {
+		if err := h.RefuseSome(desired); err != nil {
+			h.Sysctls = desired[:1]
+			return err
+		}
+	}
+	h.Sysctls = desired
+	return nil
+}
+
+func (h *Host) Timeouts(context.Context) (ipvsctl.Timeouts, error) {
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	return h.ConnTimeouts, nil
+}
+
+func (h *Host) SetTimeouts(_ context.Context, t ipvsctl.Timeouts) error {
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	h.ConnTimeouts.TCP = cmp.Or(t.TCP, h.ConnTimeouts.TCP)
+	h.ConnTimeouts.TCPFin = cmp.Or(t.TCPFin, h.ConnTimeouts.TCPFin)
+	h.ConnTimeouts.UDP = cmp.Or(t.UDP, h.ConnTimeouts.UDP)
+	return nil
+}
+
+func (h *Host) RestoreSysctls() error {
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	h.recordLocked("restore sysctls")
+	h.Sysctls = nil
+	return nil
+}
+
+// QuickAgain is the time between an announcement and its repetition.
+const QuickAgain = 20 * time.Millisecond
+
+func (h *Host) Announce(targets map[arp.Target]arp.Schedule, again bool) {
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	for t := range targets {
+		if _, before := h.Announcing[t]; !before || again {
+			h.recordLocked("announce %s", t.Address)
+			claim := arp.Claim{Address: t.Address, Announced: true}
+			h.Segment.Announce(h, claim)
+			if targets[t].Quick > 0 {
+				time.AfterFunc(QuickAgain, func() { h.Segment.Announce(h, claim) })
+			}
+		}
+	}
+	h.Announcing = maps.Clone(targets)
+}
+
+func (h *Host) Announced(context.Context) (map[arp.Target]arp.TargetStatus, error) {
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	out := make(map[arp.Target]arp.TargetStatus)
+	for t := range h.Announcing {
+		out[t] = arp.TargetStatus{Target: t}
+	}
+	return out, nil
+}
+
+// Claims reports the announcements of the other hosts on the segment.
+func (h *Host) Claims(ctx context.Context, ifname string, held func(netip.Addr) bool, sink func(arp.Claim)) error {
+	h.Mu.Lock()
+	h.HeardOn[ifname] = true
+	h.Mu.Unlock()
+	heard := h.Segment.listen(h)
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case c := <-heard:
+			if held(c.Address) {
+				sink(c)
+			}
+		}
+	}
+}
+
+// Claimants returns the other hosts on the segment that have the addresses.
+func (h *Host) Claimants(_ context.Context, ifname string, addresses []netip.Addr, _ time.Duration) (map[netip.Addr]string, error) {
+	h.Mu.Lock()
+	h.AskedOn[ifname] = true
+	h.Mu.Unlock()
+	claimants := make(map[netip.Addr]string)
+	for other := range h.Segment.others(h) {
+		all, _ := other.Addresses(context.Background())
+		for _, p := range all {
+			if slices.Contains(addresses, p.Prefix.Addr()) {
+				claimants[p.Prefix.Addr()] = "02:00:00:00:00:99"
+			}
+		}
+	}
+	return claimants, nil
+}
+
+// Segment carries announcements between fake hosts.
+type Segment struct {
+	mu        sync.Mutex
+	listeners map[*Host]chan arp.Claim
+}
+
+func (s *Segment) listen(h *Host) <-chan arp.Claim {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.listeners == nil {
+		s.listeners = make(map[*Host]chan arp.Claim)
+	}
+	s.listeners[h] = make(chan arp.Claim, 16)
+	return s.listeners[h]
+}
+
+// others returns the listeners of all hosts but one.
+func (s *Segment) others(but *Host) map[*Host]chan arp.Claim {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	others := maps.Clone(s.listeners)
+	delete(others, but)
+	return others
+}
+
+// Announce sends a claim to all other hosts.
+func (s *Segment) Announce(from *Host, c arp.Claim) {
+	for _, heard := range s.others(from) {
+		select {
+		case heard <- c:
+		default: // the listener has ended
+		}
+	}
+}
+
+func (h *Host) Run(ctx context.Context, _ func(netif.Event)) error {
+	<-ctx.Done()
+	return nil
+}
+
+// ErrTest is an error for tests to return.
+var ErrTest = errors.New("refused by the test")
+
+// Meddle changes the table as another program would.
+func Meddle(t *testing.T, h *Host, ops ...ipvsctl.Op) {
+	t.Helper()
+	for i, err := range h.FakeTable.Apply(t.Context(), ops) {
+		if err != nil {
+			t.Fatalf("%v: %v", ops[i], err)
+		}
+	}
+}

@@ -1,0 +1,174 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/secret"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
+	"github.com/haldir-lb/haldir/ipvsctl"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// CleanupPlan lists the virtual routers to resign for if all processes of this node die, and the systemd units to stop.
+// It is stored as a file in the run directory.
+type CleanupPlan struct {
+	Routers []vrrp.RouterConfig `json:"routers"`
+	Units   []string            `json:"units,omitempty"`
+}
+
+// UnitsBound limits how long Cleanup keeps the addresses of a crashed node while its units stop.
+const UnitsBound = 30 * time.Second
+
+func planPath(runDir string) string { return filepath.Join(runDir, "will.json") }
+
+// SavePlan writes the CleanupPlan.
+func SavePlan(runDir string, routers []vrrp.RouterConfig, units []string) error {
+	for i := range routers {
+		if routers[i].HMAC != nil {
+			routers[i].HMAC = &vrrp.HMAC{Mode: vrrp.HMACReceive} // accepts signed adverts without a key
+		}
+	}
+	return statefile.Save(planPath(runDir), CleanupPlan{Routers: routers, Units: units})
+}
+
+// Cleanup cleans up after a node whose processes have died. For each virtual router whose addresses
+// are still on the host, it resigns with priority 0. It also calls the function stop with the units that must run only
+// on a master. It removes the addresses when a successor advertises and the units have stopped, or after a time limit.
+// IPVS entries stay, because the next start adopts them. Cleanup is safe to call at any time while no director runs.
+func Cleanup(ctx context.Context, runDir string, host Host, network vrrp.Network, stop func(context.Context, []string) error, log *slog.Logger) error {
+	present, err := host.Addresses(ctx)
+	if err != nil {
+		return fmt.Errorf("reading the addresses of the host: %w", err)
+	}
+	left := func(a netip.Addr) bool {
+		return slices.ContainsFunc(present, func(p netif.PresentAddress) bool { return p.Ours && p.Prefix.Addr() == a })
+	}
+	var last CleanupPlan
+	errs := []error{statefile.Load(planPath(runDir), &last)}
+	var wait sync.WaitGroup
+	for _, router := range last.Routers {
+		if slices.ContainsFunc(router.Addresses, left) {
+			wait.Go(func() {
+				if err := resign(ctx, router, network, log); err != nil {
+					log.Warn("cannot resign for a crashed node", "router", router.Name, "error", err)
+				}
+			})
+		}
+	}
+	errs = append(errs, stopUnits(ctx, last.Units, stop))
+	wait.Wait()
+	return errors.Join(append(errs, removeLeftovers(ctx, host, log), restoreHost(ctx, runDir, host))...)
+}
+
+// stopUnits stops the units of a crashed master. They might need the master's addresses until they have stopped.
+func stopUnits(ctx context.Context, units []string, stop func(context.Context, []string) error) error {
+	if len(units) == 0 {
+		return nil
+	}
+	bounded, cancel := context.WithTimeout(ctx, UnitsBound)
+	defer cancel()
+	return stop(bounded, units)
+}
+
+// RemoveLeftovers removes what a crashed node left on the host, in case Cleanup has not run. If a unit does not stop,
+// RemoveLeftovers logs the error and continues.
+func RemoveLeftovers(ctx context.Context, runDir string, host Host, stop func(context.Context, []string) error, log *slog.Logger) error {
+	var last CleanupPlan
+	if err := errors.Join(statefile.Load(planPath(runDir), &last), stopUnits(ctx, last.Units, stop)); err != nil {
+		log.Error("the addresses of a crashed node are removed, but its units may still run", "error", err)
+	}
+	return removeLeftovers(ctx, host, log)
+}
+
+// removeLeftovers removes our links, addresses and routes after a crash. It starts with the links,
+// because removing a link also removes its addresses.
+func removeLeftovers(ctx context.Context, host Host, log *slog.Logger) error {
+	failed := func(what string, errs ...error) error {
+		if err := errors.Join(errs...); err != nil {
+			return fmt.Errorf("removing leftover %s: %w", what, err)
+		}
+		return nil
+	}
+	links, linkErr := host.PrepareLinks(ctx, nil)
+	for _, what := range links.Changed {
+		log.Warn("removed leftovers of a crashed node", "virtual_interface", what)
+	}
+	var addresses netif.AddressResult
+	change, addressErr := host.ChangeAddresses(ctx, nil, nil)
+	if addressErr == nil {
+		addressErr = change.Remove(ctx)
+	}
+	if addressErr == nil {
+		addresses, addressErr = change.Finish(ctx)
+	}
+	for _, a := range addresses.Removed {
+		log.Warn("removed leftovers of a crashed node", "address", a.String())
+	}
+	routing, routingErr := host.SetRouting(ctx, netif.Routing{})
+	return errors.Join(failed("virtual interfaces", linkErr, links.Err()), failed("addresses", addressErr, addresses.Err()), failed("routes", routingErr, routing.Err()))
+}
+
+// restoreHost restores the original kernel settings. It also deletes the CleanupPlan, which has been
+// carried out by now.
+func restoreHost(ctx context.Context, runDir string, host Host) error {
+	_, err := setTimeouts(ctx, runDir, host.IPVS(), ipvsctl.Timeouts{})
+	return errors.Join(host.RestoreSysctls(), err, statefile.Remove(planPath(runDir)))
+}
+
+// resign sends an advert with priority 0 for a virtual router, and waits for a successor.
+func resign(ctx context.Context, router vrrp.RouterConfig, network vrrp.Network, log *slog.Logger) (err error) {
+	if router.Authentication, err = secret.Resolve(router.Authentication); err != nil {
+		return err
+	}
+	port, err := vrrp.Open(network, &router)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = port.Close() }()
+	var vrids vrrp.VRIDs
+	vrids.Add(router.VRID)
+	source, err := port.Source(vrrp.SourceRule{Virtual: router.Addresses, Peers: router.Peers})
+	if err == nil {
+		err = port.Listen(vrids)
+	}
+	if err == nil {
+		err = vrrp.Resign(port, &router, source)
+	}
+	if err != nil {
+		return err
+	}
+	bound, cancel := context.WithTimeout(ctx, vrrp.HandoverBound(router.Interval))
+	defer cancel()
+	stop := context.AfterFunc(bound, func() { _ = port.Close() })
+	defer stop()
+	log.Info("resigned for a crashed node", "router", router.Name, "successor_heard", successor(port, router, source))
+	return nil
+}
+
+// successor waits until another router advertises. It returns false if the port is closed first.
+func successor(port vrrp.Port, router vrrp.RouterConfig, source netip.Addr) bool {
+	datagrams := vrrp.Datagrams(16)
+	var advert vrrp.Packet
+	for port.Wait() == nil {
+		n, err := port.Receive(datagrams)
+		if err != nil {
+			return false
+		}
+		for _, d := range datagrams[:n] {
+			drop := advert.ParseFor(&router, &d)
+			if drop == 0 && advert.VRID == router.VRID && advert.Priority > 0 && d.Source != source {
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -1,0 +1,122 @@
+package apply
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+)
+
+const (
+	// conflictMemory is how long a removal by another program is remembered.
+	conflictMemory = time.Minute
+	// conflictMost is how many removals within conflictMemory are repaired immediately. Later
+	// ones are repaired once every conflictPause.
+	conflictMost  = 10
+	conflictPause = time.Second
+)
+
+// conflicts counts how often another program removed one of our objects: addresses, or routes and rules.
+// It has no side effects, and is not safe for concurrent use.
+type conflicts[T comparable] struct {
+	held    func(T) bool // reports whether the host had an object after the last application
+	removed map[T][]time.Time
+}
+
+// applied records the result of an application. It returns the added objects that the host already had
+// after the previous application, because another program must have removed those. The function held
+// reports whether the host has an object now.
+func (f *conflicts[T]) applied(now time.Time, added []T, held func(T) bool) []T {
+	var back []T
+	for _, a := range added {
+		if f.held != nil && f.held(a) {
+			back = append(back, a)
+			if f.removed == nil {
+				f.removed = make(map[T][]time.Time)
+			}
+			f.removed[a] = append(f.recent(now, a), now)
+		}
+	}
+	f.held = held
+	maps.DeleteFunc(f.removed, func(a T, _ []time.Time) bool { return len(f.recent(now, a)) == 0 })
+	return back
+}
+
+// heldAddress returns a function that reports whether an address was desired and is present after an application.
+func heldAddress(desired []netif.Address, result netif.AddressResult) func(netif.Address) bool {
+	return func(a netif.Address) bool {
+		_, present := slices.BinarySearchFunc(result.Present, a, func(p netif.PresentAddress, a netif.Address) int { return p.Compare(a) })
+		return present && slices.Contains(desired, a)
+	}
+}
+
+// heldRouting is like heldAddress, for routes and rules.
+func heldRouting(desired netif.Routing, result netif.RoutingResult, err error) func(string) bool {
+	return func(what string) bool {
+		return err == nil && desired.Has(what) && !slices.ContainsFunc(result.Failed, func(f *netif.ChangeError) bool { return f.What == what })
+	}
+}
+
+// recent returns the removals within conflictMemory, but at most the last conflictMost+1.
+func (f *conflicts[T]) recent(now time.Time, a T) []time.Time {
+	times := f.removed[a]
+	for len(times) > 0 && (now.Sub(times[0]) > conflictMemory || len(times) > conflictMost+1) {
+		times = times[1:]
+	}
+	return times
+}
+
+// pause returns how long to wait before the next repair. It is zero unless an object is removed
+// again and again.
+func (f *conflicts[T]) pause(now time.Time) time.Duration {
+	for a := range f.removed {
+		times := f.recent(now, a)
+		if len(times) < conflictMost {
+			continue
+		}
+		if wait := conflictPause - now.Sub(times[len(times)-1]); wait > 0 {
+			return wait
+		}
+	}
+	return 0
+}
+
+// counts returns how often each object was restored within conflictMemory.
+func (f *conflicts[T]) counts(now time.Time) map[T]int {
+	counts := make(map[T]int)
+	for a := range f.removed {
+		if n := len(f.recent(now, a)); n > 0 {
+			counts[a] = n
+		}
+	}
+	return counts
+}
+
+// noteConflicts logs the addresses, routes and rules that another program had removed, and adds them to the
+// journal. Each address, route or rule gets at most conflictMost events within a minute.
+func (a *Applier) noteConflicts(w Work, out *Outcome) {
+	now := time.Now()
+	record := func(kind journal.Kind, subject, from string, times int) {
+		if times <= conflictMost {
+			a.record(journal.Event{
+				Kind: kind, Subject: subject, To: "put back", Reason: "another program had removed it",
+				Detail: fmt.Sprintf("%s%d within a minute", from, times),
+			})
+		}
+	}
+	back := a.conflicts.applied(now, out.Addresses.Added, heldAddress(w.State.Addresses, out.Addresses))
+	out.PutBack = a.conflicts.counts(now)
+	for _, address := range back {
+		a.log.Warn("restored an address that another program had removed", "address", address.String())
+		record(journal.KindAddress, address.Prefix.String(), "from "+address.Interface+", ", out.PutBack[address])
+	}
+	restored := a.routeConflicts.applied(now, out.Routing.Added, heldRouting(w.State.Routing, out.Routing, out.RoutingErr))
+	out.RoutingPutBack = a.routeConflicts.counts(now)
+	for _, what := range restored {
+		a.log.Warn("restored a route or rule that another program had removed", "removed", what)
+		record(journal.KindRouting, what, "", out.RoutingPutBack[what])
+	}
+}

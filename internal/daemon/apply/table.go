@@ -1,0 +1,167 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/ipvsctl"
+)
+
+const (
+	// DriftEvery is how often the fingerprint of the IPVS table is read. Reading it is much cheaper
+	// than comparing the table.
+	DriftEvery = time.Second
+	// costShare limits periodic work to 1/costShare of the time.
+	costShare = 50
+	// driftShown limits how many repairs a status shows.
+	driftShown = 10
+)
+
+// Drift describes changes of the IPVS table that another program made and haldir undid.
+type Drift struct {
+	At    time.Time // of the last repair; zero if there was none since the start
+	Times int       // number of repairs since the start
+	// Repairs lists the first few operations of the last repair. Operations counts all operations of that repair.
+	Repairs    []string
+	Operations int
+}
+
+// tableState is what the Applier knows about the kernel's IPVS table. It is not a copy of the table:
+// a service is read again before it is changed, and each sweep reads them all.
+type tableState struct {
+	asDesired bool // after the last application; false without services
+	changes   int  // number of operations since the start
+	// suspect is true if another program may have changed the table since it was last
+	// read. It stays true after a repair, until a comparison finds nothing to repair,
+	// because that program may still be at work.
+	suspect     bool
+	fingerprint uint64        // as last read; zero if haldir has changed the table since
+	readTook    time.Duration // duration of the last comparison of the whole table
+	drift       Drift
+}
+
+// setTable brings the IPVS table to its desired state. It compares the whole table with the kernel
+// if necessary, else only the services whose desired state has changed.
+func (a *Applier) setTable(ctx context.Context, w Work, sweep bool) (ipvsctl.Result, error) {
+	t, recorded, wasAsDesired := &a.table, a.services.current, a.table.asDesired
+	t.asDesired = false
+	if len(w.Configured) == 0 && len(recorded) == 0 {
+		t.suspect, t.fingerprint = false, 0
+		return ipvsctl.Result{}, nil // without services, the kernel need not have ip_vs
+	}
+	// If this fails, continue: the record is for a later process, and clients need the table.
+	unrecorded := a.services.add(w.Configured)
+	a.mu.Lock()
+	a.owned = func(key ipvsctl.ServiceKey) bool { return w.Configured[key] || recorded[key] }
+	a.mu.Unlock()
+
+	whole := sweep || t.suspect || !wasAsDesired ||
+		!maps.Equal(a.last.Configured, w.Configured) || !maps.Equal(a.last.State.Untouched, w.State.Untouched)
+	result, err := a.reconcileTable(ctx, w, whole)
+	switch fresh := w.Generation != a.last.Generation; {
+	case len(result.Ops) == 0:
+		t.suspect = t.suspect && !(whole && err == nil)
+	case fresh: // a retry adds no event, because it repeats the operations that the kernel has refused
+		a.record(journal.Event{At: time.Now(), Kind: journal.KindIPVS, To: "changed", Detail: summary(result.Ops)})
+	case wasAsDesired:
+		a.noteDrift(result.Ops)
+	}
+	if len(result.Ops) > 0 {
+		t.changes += len(result.Ops)
+		t.fingerprint = 0
+	}
+	if err == nil && unrecorded == nil && len(result.Failed) == 0 {
+		err = a.services.keep(w.Configured)
+		t.asDesired = err == nil
+	}
+	return result, errors.Join(unrecorded, err)
+}
+
+func (a *Applier) reconcileTable(ctx context.Context, w Work, whole bool) (ipvsctl.Result, error) {
+	kernel := ipvsctl.NewReconciler(a.host.IPVS())
+	deletable := func(key ipvsctl.ServiceKey) bool { return a.owned(key) && !w.State.Untouched[key] }
+	if whole {
+		began := time.Now()
+		defer func() { a.table.readTook = time.Since(began) }()
+		return kernel.Reconcile(ctx, w.State.Table, deletable)
+	}
+	keys := ipvsctl.Changed(a.last.State.Table, w.State.Table)
+	if len(keys) == 0 {
+		return ipvsctl.Result{}, nil
+	}
+	return kernel.ReconcileServices(ctx, w.State.Table, keys, deletable)
+}
+
+// missingSchedulers returns the configured schedulers that the kernel cannot load, so that a backup can report them
+// before a takeover. If the kernel has no list of modules, as in most containers, only an attempt to use a scheduler
+// shows that it is missing.
+func (a *Applier) missingSchedulers(w Work) (missing []string) {
+	for _, name := range w.Schedulers {
+		if a.schedulers[name] {
+			continue
+		}
+		state, err := a.host.Module("ip_vs_" + name)
+		if err == nil && state == netif.ModuleAbsent {
+			missing = append(missing, name)
+			continue
+		}
+		a.schedulers[name] = err == nil
+	}
+	return missing
+}
+
+// Owned returns a function that reports whether an IPVS service belongs to haldir, even if it is not
+// loaded yet. Owned returns nil before the first application.
+func (a *Applier) Owned() func(ipvsctl.ServiceKey) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.owned
+}
+
+// noteDrift records operations that undid changes of another program.
+func (a *Applier) noteDrift(ops []ipvsctl.Op) {
+	t, now := &a.table, time.Now()
+	t.suspect = true
+	t.drift = Drift{At: now, Times: t.drift.Times + 1, Operations: len(ops)}
+	t.drift.Repairs = slicesx.Map(ops[:min(driftShown, len(ops))], ipvsctl.Op.String)
+	a.record(journal.Event{At: now, Kind: journal.KindDrift, Subject: "ipvs", To: "undone", Detail: summary(ops)})
+	a.log.Warn("undid another program's changes to the IPVS table", "operations", len(ops), "first", ops[0].String())
+}
+
+// summary returns the number of operations and the first one.
+func summary(ops []ipvsctl.Op) string {
+	return fmt.Sprintf("%d operations, the first %s", len(ops), ops[0])
+}
+
+// fingerprint is the result of reading the fingerprint of the IPVS table.
+type fingerprint struct {
+	sum     uint64
+	err     error
+	took    time.Duration
+	changes int // tableState.changes when the reading began
+}
+
+func (a *Applier) readFingerprint(ctx context.Context, changes int) fingerprint {
+	began := time.Now()
+	sum, err := a.host.TableFingerprint(ctx)
+	return fingerprint{sum, err, time.Since(began), changes}
+}
+
+// suspicious reports whether another program may have changed the table.
+func (t *tableState) suspicious(f fingerprint) bool {
+	if !t.asDesired || f.changes != t.changes {
+		return false // haldir itself has changed the table in the meantime
+	}
+	// An error may mean that the ip_vs module was unloaded. The comparison will report it.
+	if f.err != nil || t.fingerprint != 0 && f.sum != t.fingerprint {
+		t.suspect = true
+	}
+	t.fingerprint = f.sum
+	return t.suspect
+}

@@ -1,0 +1,237 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/ipvsctl"
+	"github.com/haldir-lb/haldir/ipvsctl/ipvstest"
+)
+
+// applierOf returns an Applier that is not running.
+func applierOf(t *testing.T, host Host) *Applier {
+	t.Helper()
+	return New(host, t.TempDir(), slog.New(slog.DiscardHandler), func(journal.Event) {}, nil)
+}
+
+// TestDriftIsReportedUntilItIsUndone: a repair may have to wait.
+func TestDriftIsReportedUntilItIsUndone(t *testing.T) {
+	host := applytest.NewHost()
+	a := applierOf(t, host)
+	service := ipvsctl.Service{Key: configtest.WebKey, Scheduler: "rr"}
+	w := Work{State: desired.State{Table: ipvsctl.Table{service}}, Configured: map[ipvsctl.ServiceKey]bool{configtest.WebKey: true}, Generation: 1}
+	if _, err := a.setTable(t.Context(), w, false); err != nil {
+		t.Fatal(err)
+	}
+	look := func() bool { return a.table.suspicious(a.readFingerprint(t.Context(), a.table.changes)) }
+	if look() {
+		t.Error("an unchanged table is reported as changed")
+	}
+	applytest.Meddle(t, host, ipvsctl.Op{Kind: ipvsctl.DeleteService, Service: service})
+	for range 2 {
+		if !look() {
+			t.Error("the deletion of a service is not noticed")
+		}
+	}
+}
+
+// crowd returns work with this many services, each with one real server.
+func crowd(services uint16) Work {
+	w := Work{Configured: make(map[ipvsctl.ServiceKey]bool), Generation: 1}
+	for port := range services {
+		key := configtest.WebKey
+		key.Port = 1000 + port
+		w.Configured[key] = true
+		w.State.Table = append(w.State.Table, ipvsctl.Service{Key: key, Scheduler: "rr", Dests: []ipvsctl.Dest{
+			{Key: ipvsctl.DestKey{Address: configtest.WebKey.Address.Next(), Port: key.Port}, Weight: 1},
+		}})
+	}
+	w.State.Table = w.State.Table.Canonical()
+	return w
+}
+
+// weighed returns a service of the table with a different weight.
+func weighed(w Work, at int, weight uint32) ipvsctl.Service {
+	s := w.State.Table[at]
+	s.Dests = slices.Clone(s.Dests)
+	s.Dests[0].Weight = weight
+	return s
+}
+
+// TestChangeReadsOnlyChangedServices: the cost of a change does not grow with the table.
+func TestChangeReadsOnlyChangedServices(t *testing.T) {
+	host := applytest.NewHost()
+	a := applierOf(t, host)
+	w := crowd(100)
+	apply := func(w Work) {
+		out := a.apply(t.Context(), w, false)
+		a.last = w
+		if !out.ok() || out.Generation != w.Generation {
+			t.Errorf("generation %d, %v", out.Generation, out.Err())
+		}
+		a.publish(out)
+	}
+	apply(w)
+	host.Did()
+	host.FakeTable.Reads()
+	next := w
+	next.Generation, next.State.Table = 2, slices.Clone(w.State.Table)
+	next.State.Table[3], next.State.Table[7] = weighed(w, 3, 5), weighed(w, 7, 9)
+	apply(next)
+	update := func(port int) string {
+		return fmt.Sprintf("ipvs updating destination 192.0.2.101:%[1]d of service tcp 192.0.2.100:%[1]d", port)
+	}
+	if got, want := host.Did(), []string{update(1003), update(1007)}; !slices.Equal(got, want) {
+		t.Errorf("operations %q, want %q", got, want)
+	}
+	if reads := host.FakeTable.Reads(); reads != 4 {
+		t.Errorf("%d services read, want each of the two before and after its operation", reads)
+	}
+}
+
+// TestSweepFindsDriftOutsideTheFingerprint: the fingerprint does not cover thresholds.
+func TestSweepFindsDriftOutsideTheFingerprint(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, host := crowd(100), applytest.NewHost()
+		a := applierOf(t, host)
+		ctx, cancel := context.WithCancel(t.Context())
+		ended := make(chan error)
+		go func() { ended <- a.Run(ctx) }()
+		a.Set(w)
+		settle(2 * SweepEvery)
+		for _, s := range w.State.Table {
+			op := ipvsctl.Op{Kind: ipvsctl.UpdateDest, Service: ipvsctl.Service{Key: s.Key}, Dest: s.Dests[0]}
+			op.Dest.Upper = 5
+			applytest.Meddle(t, host, op)
+		}
+		settle(2 * SweepEvery)
+		cancel()
+		if err := <-ended; err != nil {
+			t.Error(err)
+		}
+		live, _ := host.FakeTable.Read(t.Context())
+		if slices.ContainsFunc(live, func(s ipvsctl.LiveService) bool { return s.Dests[0].Upper != 0 }) {
+			t.Error("a threshold that another program set stays")
+		}
+		if d := a.Outcome().Drift; d.Times != 1 || d.Operations != 100 {
+			t.Errorf("drift %d times, %d operations, want one with 100", d.Times, d.Operations)
+		}
+	})
+}
+
+// TestChangesAreLoggedOnce: repairMarks publishes the previous outcome again, but must not log its
+// changes again.
+func TestChangesAreLoggedOnce(t *testing.T) {
+	var text strings.Builder
+	a := applierOf(t, applytest.NewHost())
+	a.log = slog.New(slog.NewTextHandler(&text, nil))
+	a.publish(Outcome{Links: netif.VirtualLinkResult{Changed: []string{"the link"}}, Routing: netif.RoutingResult{Added: []string{"a route"}, Removed: []string{"a rule"}}})
+	a.publish(a.Outcome())
+	for _, what := range []string{"the link", "a route", "a rule"} {
+		if n := strings.Count(text.String(), what); n != 1 {
+			t.Errorf("%s is logged %d times, want once:\n%s", what, n, text.String())
+		}
+	}
+}
+
+// forgetful acknowledges thresholds, but does not store them.
+type forgetful struct{ *ipvstest.Fake }
+
+func (f forgetful) Apply(ctx context.Context, ops []ipvsctl.Op) []error {
+	ops = slices.Clone(ops)
+	for i := range ops {
+		ops[i].Dest.Upper = 0
+	}
+	return f.Fake.Apply(ctx, ops)
+}
+
+func (f forgetful) Fingerprint() (uint64, error) { return 1, nil }
+
+// TestIgnoredOperationsAreFailures: if the kernel ignores an operation, that is a failure, not a change
+// by another program. The operation is retried at intervals.
+func TestIgnoredOperationsAreFailures(t *testing.T) {
+	for _, lacking := range []int{1, 1000} {
+		synctest.Test(t, func(t *testing.T) {
+			w, host := crowd(1000), applytest.NewHost()
+			host.Kernel = forgetful{host.FakeTable}
+			for i := range lacking {
+				w.State.Table[(500+i)%1000].Dests[0].Upper = 5
+			}
+			a := applierOf(t, host)
+			ctx, cancel := context.WithCancel(t.Context())
+			ended := make(chan error)
+			go func() { ended <- a.Run(ctx) }()
+			a.Set(w)
+			settle(time.Millisecond)
+			if out := a.Outcome(); len(out.Table.Failed) != lacking || !errors.Is(out.Err(), ipvsctl.ErrNotTaken) || out.Drift.Times != 0 {
+				t.Errorf("%d lacking: %d failures, drift %+v, want as many and none", lacking, len(out.Table.Failed), out.Drift)
+			}
+			tried := len(host.FakeTable.Log())
+			time.Sleep(3*retryAfter + retryAfter/2)
+			if again := len(host.FakeTable.Log()); again != 3*lacking {
+				t.Errorf("%d lacking: %d operations in 3 s after the first %d, want 3 for each", lacking, again, tried)
+			}
+			cancel()
+			if err := <-ended; err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+// TestUnsupportedServiceIsRetriedOnlyBySweeps: only its first failure is logged.
+func TestUnsupportedServiceIsRetriedOnlyBySweeps(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, host := crowd(3), applytest.NewHost()
+		w.State.Table[1].Scheduler = "twos"
+		host.FakeTable.Refuse(func(op ipvsctl.Op) error {
+			if op.Service.Scheduler == "twos" {
+				return ipvsctl.ErrNoModule
+			}
+			return nil
+		})
+		var text strings.Builder
+		a := applierOf(t, host)
+		a.log = slog.New(slog.NewTextHandler(&text, nil))
+		ctx, cancel := context.WithCancel(t.Context())
+		ended := make(chan error)
+		go func() { ended <- a.Run(ctx) }()
+		a.Set(w)
+		settle(SweepEvery / 2)
+		logged, reads := text.Len(), host.FakeTable.Reads()
+		settle(SweepEvery / 4)
+		if again := host.FakeTable.Reads(); again != 0 || reads == 0 {
+			t.Errorf("the table was read %d times, and %d times before the next sweep, want none then", reads, again)
+		}
+		settle(2 * SweepEvery)
+		if host.FakeTable.Reads() == 0 {
+			t.Error("the next sweep did not try again")
+		}
+		if more := text.String()[logged:]; more != "" {
+			t.Errorf("logged again:\n%s", more)
+		}
+		cancel()
+		if err := <-ended; err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+var noon = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
+
+func settle(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
+}

@@ -1,0 +1,62 @@
+package apply
+
+import (
+	"context"
+
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+)
+
+// setLinks creates and removes links with a virtual MAC address. New ones stay down until
+// raiseLinks.
+func (a *Applier) setLinks(ctx context.Context, w Work, out *Outcome) {
+	if len(w.State.Links) == 0 && !a.mayExist.links {
+		return
+	}
+	out.Links, out.LinkErr = a.host.PrepareLinks(ctx, w.State.Links)
+	a.mayExist.links = len(w.State.Links) > 0 || out.LinkErr != nil || len(out.Links.Failed) > 0
+}
+
+// raiseLinks brings the links up. By now the host has everything that it needs to answer for them.
+func (a *Applier) raiseLinks(ctx context.Context, w Work, out *Outcome) {
+	if len(w.State.Links) == 0 || out.LinkErr != nil {
+		return
+	}
+	result, err := a.host.RaiseLinks(ctx, w.State.Links)
+	out.Links.Changed = append(out.Links.Changed, result.Changed...)
+	out.Links.Failed = append(out.Links.Failed, result.Failed...)
+	out.LinkErr = err
+}
+
+// removeAddresses removes the addresses that are no longer desired. It returns the unfinished change, which
+// addAddresses continues.
+func (a *Applier) removeAddresses(ctx context.Context, w Work, out *Outcome) netif.AddressChange {
+	change, err := a.host.ChangeAddresses(ctx, w.State.Addresses, w.State.Attributes)
+	if err == nil {
+		err = change.Remove(ctx)
+	}
+	out.AddressErr = err
+	return change
+}
+
+// addAddresses adds new addresses, and announces each batch immediately.
+func (a *Applier) addAddresses(ctx context.Context, w Work, change netif.AddressChange, out *Outcome) {
+	var all, added []netif.Address
+	for out.AddressErr == nil {
+		if added, out.AddressErr = change.Add(ctx); len(added) == 0 {
+			break
+		}
+		all = append(all, added...)
+		a.announcements.add(w.State, all)
+	}
+	if out.AddressErr == nil {
+		out.Addresses, out.AddressErr = change.Finish(ctx)
+	}
+}
+
+func (a *Applier) setRouting(ctx context.Context, w Work, out *Outcome) {
+	if w.State.Routing.Empty() && !a.mayExist.routes {
+		return
+	}
+	out.Routing, out.RoutingErr = a.host.SetRouting(ctx, w.State.Routing)
+	a.mayExist.routes = !w.State.Routing.Empty() || out.RoutingErr != nil || len(out.Routing.Failed) > 0
+}

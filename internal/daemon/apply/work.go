@@ -1,0 +1,71 @@
+package apply
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/arp"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/ipvsctl"
+)
+
+// Work is what the Applier applies to the host.
+type Work struct {
+	State      desired.State
+	Configured map[ipvsctl.ServiceKey]bool // the services in the configuration
+	Sync       []ipvsctl.SyncDaemon
+	Sysctls    []netif.Sysctl
+	Timeouts   ipvsctl.Timeouts
+	Schedulers []string // of all configured services, also on a backup
+	Generation uint64   // grows with each change; zero only before the first change
+}
+
+// Outcome is the result of the latest application.
+type Outcome struct {
+	Generation uint64
+	At         time.Time
+	Links      netif.VirtualLinkResult
+	Addresses  netif.AddressResult
+	// PutBack counts, for each address, how often it was restored within the last minute
+	// because another program had removed it.
+	PutBack map[netif.Address]int
+	Routing netif.RoutingResult
+	// RoutingPutBack counts the same for each route and rule.
+	RoutingPutBack map[string]int
+	Table          ipvsctl.Result
+	Sync           ipvsctl.SyncResult
+	// Drift is the last change of the IPVS table by another program.
+	Drift Drift
+	// NoSchedulers lists the schedulers in Work.Schedulers that the kernel cannot load.
+	NoSchedulers []string
+	// These errors report that a kind of object could not be read or changed at all. The
+	// results above list single objects that failed.
+	LinkErr, AddressErr, RoutingErr, TableErr, MarkErr, SyncErr, SysctlErr, TimeoutErr error
+}
+
+// lacks reports whether setting up an address, or its link, has failed.
+func (o *Outcome) lacks(t arp.Target) bool {
+	return slices.ContainsFunc(o.Addresses.Failed, func(f *netif.ChangeError) bool {
+		return f.Address.Interface == t.Interface && f.Address.Prefix.Addr() == t.Address
+	}) || slices.ContainsFunc(o.Links.Failed, func(f *netif.ChangeError) bool { return f.Address.Interface == t.Interface })
+}
+
+// ok reports whether the host is in its desired state.
+func (o *Outcome) ok() bool { return o.Err() == nil }
+
+// unsupported reports whether everything that failed needs a feature that the kernel lacks.
+func (o *Outcome) unsupported() bool {
+	others := *o
+	others.Table.Failed = nil
+	return !o.ok() && others.ok() && !slices.ContainsFunc(o.Table.Failed, func(f ipvsctl.OpError) bool {
+		return !errors.Is(f, ipvsctl.ErrNoModule) && !errors.Is(f, ipvsctl.ErrNoTunnel)
+	})
+}
+
+// Err joins all failures. It returns nil if the host is in its desired state.
+func (o *Outcome) Err() error {
+	return errors.Join(o.LinkErr, o.AddressErr, o.RoutingErr, o.TableErr, o.MarkErr, o.SyncErr, o.SysctlErr, o.TimeoutErr,
+		o.Links.Err(), o.Addresses.Err(), o.Routing.Err(), o.Table.Err(), errors.Join(o.Sync.Failed...))
+}

@@ -1,0 +1,101 @@
+// Package checker implements the process that checks real servers. It controls a healthcheck.Runner as
+// the director requests, and reports verdicts to the director. The process can safely die at any time, because the
+// director keeps the last verdicts and sends them to the next checker.
+package checker
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"strconv"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/linux/vipprobe"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/track"
+)
+
+// beatEvery is the time between two heartbeats.
+const beatEvery = 500 * time.Millisecond
+
+// Run checks the targets that the director sends, until ctx ends.
+func Run(ctx context.Context, director supervisor.Link, pulse *supervisor.Pulse, log *slog.Logger) error {
+	s := &server{director: director, log: log}
+	s.runner = healthcheck.NewRunner(func(v healthcheck.Verdict) { s.send(KindVerdict, v.ID, v) }, log)
+	s.runner.Digest(func(d healthcheck.Digest) { s.send(KindDigest, "", d) })
+	types := track.Types()
+	maps.Copy(types, vipprobe.Types())
+	s.runner.Extend(types)
+	s.runner.Local(track.TypeProcess, track.TypeNumber)
+	loop, cancel := context.WithCancel(ctx)
+	defer cancel()
+	ended := make(chan error, 1)
+	go func() { ended <- s.runner.Run(loop) }()
+
+	// The director answers a hello with the targets.
+	s.send(supervisor.KindHello, "", supervisor.NewHello())
+	beat := pulse.Every(beatEvery)
+	for {
+		select {
+		case err := <-ended:
+			return err
+		case <-beat:
+			if _, err := s.runner.History(loop, nil); err == nil { // send a heartbeat only if the runner responds too
+				pulse.Beat(supervisor.Checker, beatEvery*5/2)
+			}
+		case m, ok := <-director.Receive():
+			if !ok {
+				cancel()
+				<-ended
+				return fmt.Errorf("receiving from the director: %w", supervisor.ErrClosed)
+			}
+			if err := s.handle(loop, m); err != nil {
+				log.Warn("invalid message from the director", "kind", m.Kind, "error", err)
+			}
+		}
+	}
+}
+
+type server struct {
+	runner   *healthcheck.Runner
+	director supervisor.Link
+	log      *slog.Logger
+}
+
+func (s *server) handle(ctx context.Context, m supervisor.Message) error {
+	switch m.Kind {
+	case supervisor.KindHello:
+		list, err := s.runner.Snapshot(ctx)
+		if err != nil {
+			return fmt.Errorf("reading the verdicts: %w", err)
+		}
+		all := Verdicts{Verdicts: make(map[string]healthcheck.Verdict, len(list))}
+		for _, v := range list {
+			all.Verdicts[v.ID] = v
+		}
+		s.send(KindVerdicts, "", all)
+	case KindTargets:
+		return supervisor.Handle(m, func(t Targets) { s.runner.Set(t.Targets, t.Known) })
+	case KindHistoryRequest:
+		var request HistoryRequest
+		if err := m.Decode(&request); err != nil {
+			return err
+		}
+		records, err := s.runner.History(ctx, request.Targets)
+		if err != nil {
+			return fmt.Errorf("reading the history: %w", err)
+		}
+		s.send(KindHistory, strconv.FormatUint(request.ID, 10), History{ID: request.ID, Records: records})
+	default:
+		return fmt.Errorf("unknown kind %q", m.Kind)
+	}
+	return nil
+}
+
+func (s *server) send(kind, key string, body any) {
+	if err := s.director.Send(kind, key, body); err != nil {
+		s.log.Warn("sending a message to the director failed", "kind", kind, "error", err)
+	}
+}

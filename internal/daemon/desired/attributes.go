@@ -1,0 +1,66 @@
+package desired
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/linux/fwmark"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/ipvsctl"
+)
+
+// Tunnel returns the encapsulation of packets to a real server. It is the zero value unless the
+// service forwards through tunnels.
+func Tunnel(s *config.Service, real *config.Real) ipvsctl.Tunnel {
+	if forwardBy(s, real) != "tun" {
+		return ipvsctl.Tunnel{}
+	}
+	t := s.Attributes.Tunnel
+	return ipvsctl.Tunnel{
+		Type: map[string]ipvsctl.TunnelType{"ipip": ipvsctl.IPIP, "gue": ipvsctl.GUE, "gre": ipvsctl.GRE}[t.Type],
+		Port: t.Port,
+		Flags: map[string]ipvsctl.TunnelFlags{
+			"full": ipvsctl.TunnelChecksum, "remote": ipvsctl.TunnelRemoteChecksum,
+		}[t.Checksum],
+	}
+}
+
+// skipDrained lets the clients of a server with weight 0 use other servers. Otherwise the schedulers that hash the
+// client address would refuse these clients.
+func skipDrained(s *ipvsctl.Service) {
+	hashes := s.Scheduler == "sh" || s.Scheduler == "mh"
+	if hashes && slices.ContainsFunc(s.Dests, func(d ipvsctl.Dest) bool { return d.Weight == 0 }) {
+		s.Flags |= ipvsctl.SchedFallback
+	}
+}
+
+// marks returns the rules that mark the packets of a firewall-mark service at one listener.
+func marks(s config.Service, listen netip.AddrPort) []fwmark.Rule {
+	return slicesx.Map(s.MarkedAt(listen), func(r config.Range) fwmark.Rule {
+		return fwmark.Rule{
+			Mark: s.FWMark, Protocol: uint8(protocolOf(s)), FromPort: r.FromPort, ToPort: r.ToPort,
+			Addresses: []fwmark.Span{{From: r.From, To: r.To}},
+		}
+	})
+}
+
+// persistencePrefix returns the length of the prefix by which persistence groups clients.
+func persistencePrefix(s *config.Service, listen netip.AddrPort) uint8 {
+	if listen.Addr().Is6() {
+		return s.Attributes.PersistencePrefix6
+	}
+	return s.Attributes.PersistencePrefix
+}
+
+// ListenerName returns the display name of a listener. For a firewall-mark service it is the
+// mark with the marked addresses.
+func ListenerName(s config.Service, listen netip.AddrPort) string {
+	if s.FWMark == 0 {
+		return listen.String()
+	}
+	words := slicesx.Map(s.MarkedAt(listen), config.Range.String)
+	return fmt.Sprintf("fwmark %d: %s", s.FWMark, safetext.List(words))
+}

@@ -1,0 +1,66 @@
+package desired
+
+import (
+	"reflect"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+func TestOnlyDirectorsRunSyncDaemons(t *testing.T) {
+	c := configtest.ConnectionSync("rs1")
+	if got := SyncDaemons(c); len(got) != 0 {
+		t.Errorf("a node without priority wants %v, want none", got)
+	}
+	if got := connectionSysctls(c); len(got) != 0 {
+		t.Errorf("a node without priority wants %v, want none", got)
+	}
+}
+
+func TestConnectionSysctls(t *testing.T) {
+	vs := func(name, value string) netif.Sysctl { return netif.Sysctl{Path: "net/ipv4/vs/" + name, Value: value} }
+	c := configtest.ConnectionSync("lvs1")
+	want := []netif.Sysctl{
+		vs("sync_version", "1"), vs("sync_threshold", "0 0"), vs("sync_refresh_period", "10"), vs("sync_retries", "1"),
+		vs("sync_persist_mode", "0"), vs("backup_only", "0"),
+	}
+	if got := connectionSysctls(c); !reflect.DeepEqual(got, want) {
+		t.Errorf("sync needs %v, want %v", got, want)
+	}
+	c.Sync.Queue = 100
+	c.Services[0].Stateless = true
+	want = append(want, vs("sync_qlen_max", "100"), vs("sloppy_tcp", "1"))
+	if got := connectionSysctls(c); !reflect.DeepEqual(got, want) {
+		t.Errorf("sync and stateless need %v, want %v", got, want)
+	}
+	c.Sync = nil
+	c.Services[0].Protocol = "sctp"
+	if got, want := Sysctls(c), vs("sloppy_sctp", "1"); got[len(got)-1] != want {
+		t.Errorf("stateless sctp needs %v, want %v", got, want)
+	}
+}
+
+// TestLoadAlwaysLoadsServicesOnTheBackup: with load = "always", a backup has the services even before there is a
+// master. A node that has stopped, or does not have the router, has no services.
+func TestLoadAlwaysLoadsServicesOnTheBackup(t *testing.T) {
+	for name, c := range map[string]struct {
+		node string
+		role Role
+		want int
+	}{
+		"backup":    {"lvs2", Role{State: vrrp.Backup, Decided: true}, 1},
+		"undecided": {"lvs2", Role{State: vrrp.Backup}, 1},
+		"down":      {"lvs2", Role{State: vrrp.Init, Reason: vrrp.ReasonLinkDown, Decided: true}, 1},
+		"stopped":   {"lvs2", Role{State: vrrp.Init, Reason: vrrp.ReasonShutdown, Decided: true}, 0},
+		"no member": {"rs1", Role{}, 0},
+	} {
+		cfg := configtest.Pair(c.node)
+		cfg.Services[0].LoadAlways = true
+		got := Compute(Inputs{Config: cfg, Roles: map[string]Role{"edge": c.role}, Health: up("web 192.0.2.11:80")})
+		if len(got.Table) != c.want || len(got.Untouched) != 0 || len(got.Addresses) != 0 {
+			t.Errorf("%s: %d services, %d untouched, %d addresses, want %d, 0, 0", name, len(got.Table), len(got.Untouched), len(got.Addresses), c.want)
+		}
+	}
+}

@@ -1,0 +1,289 @@
+// Package desired computes the desired state of a host from the configuration, the roles of its
+// virtual routers, the health of the real servers, the overrides of operators, and the time.
+//
+// It has no side effects, and reads no clock, file or kernel.
+package desired
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"time"
+
+	"github.com/haldir-lb/haldir/arp"
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/linux/fwmark"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/ipvsctl"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// Inputs is everything that the desired state depends on.
+type Inputs struct {
+	Config *config.Config
+	Roles  map[string]Role                // by the name of the virtual router
+	Health map[string]healthcheck.Verdict // by target
+	Risen  map[string]time.Time           // by target: when this director saw it come up
+	// Pools holds the previous pools. The quorum of a pool depends on its previous value.
+	Pools map[ipvsctl.ServiceKey]Pool
+	// Served marks the services to which clients connect successfully, although no real server
+	// answers this node at the virtual address.
+	Served    map[ipvsctl.ServiceKey]bool
+	Overrides Overrides
+	Removed   []RemovedDest
+	Now       time.Time
+	// Directors lists the addresses of the other directors. They may be real servers as well.
+	Directors []netip.Addr
+	// Probes and Routers are derived from Config if they are nil.
+	Probes  *Probes
+	Routers []config.VRRP
+}
+
+// State is the desired state of a host.
+type State struct {
+	// Links lists the interfaces that carry the MAC addresses of virtual routers.
+	Links     []netif.VirtualLink
+	Addresses []netif.Address
+	// Attributes maps addresses to their attributes. It omits addresses without any.
+	Attributes map[netif.Address]netif.Attributes
+	Routing    netif.Routing
+	Table      ipvsctl.Table
+	// Marks lists the rules that mark the packets of firewall-mark services.
+	Marks []fwmark.Rule
+	// Untouched marks those of our services that stay as they are in the kernel, because the role of
+	// their router is not decided yet.
+	Untouched map[ipvsctl.ServiceKey]bool
+	Announce  map[arp.Target]arp.Schedule
+	// Epochs maps each announced address to the start of its mastership. A new mastership
+	// starts the announcements over.
+	Epochs map[arp.Target]time.Time
+	// Pools holds the pools of all services, whatever the roles are.
+	Pools map[ipvsctl.ServiceKey]Pool
+	// Next is when the state has to be computed again even if no input changes. Zero means never.
+	Next time.Time
+}
+
+// Compute computes the desired state.
+func Compute(in Inputs) State {
+	if in.Probes == nil {
+		in.Probes = NewProbes(in.Config)
+	}
+	if in.Routers == nil {
+		in.Routers = in.Config.Routers()
+	}
+	d := State{
+		Attributes: make(map[netif.Address]netif.Attributes),
+		Untouched:  make(map[ipvsctl.ServiceKey]bool),
+		Announce:   make(map[arp.Target]arp.Schedule),
+		Epochs:     make(map[arp.Target]time.Time),
+		Pools:      make(map[ipvsctl.ServiceKey]Pool, len(in.Config.Services)),
+		Table:      make(ipvsctl.Table, 0, len(in.Config.Services)),
+	}
+	elsewhere := make(map[string]bool) // the routers that only other nodes run
+	handovers := make(map[string]bool)
+	for _, v := range in.Routers {
+		role := in.Roles[v.Name]
+		elsewhere[v.Name] = v.Priority == 0
+		if end := handoverEnd(v, role, in.Now); !end.IsZero() && len(in.Directors) > 0 {
+			handovers[v.Name] = true
+			d.Next = Earlier(d.Next, end)
+		}
+		d.addLink(v, role)
+		if !role.Holds() {
+			continue
+		}
+		for _, address := range HeldAddresses(v) {
+			d.Addresses = append(d.Addresses, address)
+			if role.State == vrrp.Master {
+				target := arp.Target{Interface: address.Interface, Address: address.Prefix.Addr()}
+				link, any := VirtualLink(v)
+				d.Announce[target] = schedule(v.GARP, any && address.Interface == link.Name)
+				d.Epochs[target] = role.Epoch
+			}
+		}
+		maps.Copy(d.Attributes, attributes(v))
+		moving := Routing(v)
+		d.Routing.Routes = append(d.Routing.Routes, moving.Routes...)
+		d.Routing.Rules = append(d.Routing.Rules, moving.Rules...)
+	}
+	for listen, s := range config.Listeners(in.Config.Services) {
+		s := s.At(listen)
+		router, key := s.Router(listen), ServiceKey(s, listen)
+		role := in.Roles[router]
+		pool := decidePool(s.Pool, members(&s, listen, &in), in.Pools[key].Quorum, in.Now)
+		if pool.Unreached && in.Served[key] {
+			pool.State = PoolOK
+		}
+		d.Pools[key] = pool
+		d.Next = Earlier(d.Next, pool.Next)
+		switch {
+		case role.Holds(), s.LoadAlways && !elsewhere[router] && role.Reason != vrrp.ReasonShutdown:
+			loaded := service(&s, listen, pool)
+			if handovers[router] || s.LoadAlways {
+				pauseDirectors(loaded.Dests, in.Directors)
+			}
+			d.Table = append(d.Table, loaded)
+			d.Marks = append(d.Marks, marks(s, listen)...)
+		case !role.Decided && !elsewhere[router]:
+			d.Untouched[key] = true
+			d.Marks = append(d.Marks, marks(s, listen)...)
+		}
+	}
+	d.Table = addRemoved(d.Table, in.Removed, in.Roles)
+	for i := range d.Table {
+		skipDrained(&d.Table[i])
+	}
+	if !in.stopped() {
+		d.Table = append(d.Table, in.Probes.Paths...)
+	}
+	for _, s := range d.Table {
+		delete(d.Untouched, s.Key)
+	}
+	d.Table = d.Table.Canonical()
+	return d
+}
+
+// schedule returns when to announce an address. The previous master keeps the address until it hears
+// the first quick repetition, and may answer ARP requests until then. The quick repetitions correct the neighbours that
+// got such an answer. A moving MAC address needs one more repetition, because the last packets of the previous master
+// may have misled switches.
+func schedule(g config.GARP, movingMAC bool) arp.Schedule {
+	s := arp.Schedule{Burst: g.Burst, Quick: 2, Spacing: g.Spacing, Again: g.Again, Refresh: g.Refresh, MovingMAC: movingMAC}
+	if movingMAC {
+		s.Quick = 3
+	}
+	return s
+}
+
+// ServiceKey returns the key of a service at one of its listeners.
+func ServiceKey(s config.Service, listen netip.AddrPort) ipvsctl.ServiceKey {
+	if s.FWMark != 0 {
+		return ipvsctl.ServiceKey{FWMark: s.FWMark, Family: ipvsctl.FamilyOf(listen.Addr())}
+	}
+	return ipvsctl.ServiceKey{Protocol: protocolOf(s), Address: listen.Addr(), Port: listen.Port()}
+}
+
+func service(s *config.Service, listen netip.AddrPort, pool Pool) ipvsctl.Service {
+	out := ipvsctl.Service{
+		Key: ServiceKey(*s, listen), Scheduler: s.Scheduler, Flags: s.SchedulerBits(), Persistence: s.Persistence,
+		PersistencePrefix: persistencePrefix(s, listen), Engine: s.Attributes.PersistenceEngine, OnePacket: s.Attributes.OnePacket,
+	}
+	out.Dests = make([]ipvsctl.Dest, 0, len(pool.Entries)+1)
+	add := func(real *config.Real, weight uint32) {
+		out.Dests = append(out.Dests, ipvsctl.Dest{
+			Key: DestKey(*real, listen), Forward: forwardOf(forwardBy(s, real)), Weight: weight,
+			Upper: real.Upper, Lower: real.Lower, Tunnel: Tunnel(s, real),
+		})
+	}
+	for i := range s.Real {
+		if entry := pool.Entries[i]; entry.In {
+			add(&s.Real[i], entry.Weight)
+		}
+	}
+	if pool.Sorry {
+		add(s.Pool.Sorry, s.Pool.Sorry.Weight)
+	}
+	return out
+}
+
+// DestKey returns the key of a real server at a listener. A real server without its own port uses the listener's port.
+func DestKey(real config.Real, listen netip.AddrPort) ipvsctl.DestKey {
+	if real.Redirects {
+		return ipvsctl.DestKey{Address: real.Address, Port: listen.Port()}
+	}
+	return ipvsctl.DestKey{Address: real.Address, Port: cmp.Or(real.Port, listen.Port())}
+}
+
+// members returns the real servers of a service with their health.
+func members(s *config.Service, listen netip.AddrPort, in *Inputs) []member {
+	out, checked := make([]member, len(s.Real)), s.Checked()
+	for i := range s.Real {
+		out[i] = member{weight: s.Real[i].Weight, health: healthcheck.Up}
+		if len(in.Overrides) > 0 {
+			out[i].apply(in.Overrides.Of(s.Name, s.Real[i]))
+		}
+		if !checked {
+			continue
+		}
+		targets := in.Probes.TargetsAt(s, i, listen)
+		if len(targets) == 0 {
+			continue
+		}
+		verdict := JudgeReal(s, targets, in.Health)
+		out[i].health, out[i].share = cmp.Or(verdict.Status, healthcheck.Unknown), verdict.Share
+		if id := in.Probes.ReachOf(s, i, listen); id != "" {
+			out[i].reach = Answers(in.Health[id])
+		}
+		for _, t := range targets {
+			out[i].risen = Later(out[i].risen, in.Risen[t.ID])
+		}
+	}
+	blame(out)
+	return out
+}
+
+// protocolOf returns the protocol of a service. The configuration has validated its name.
+func protocolOf(s config.Service) ipvsctl.Protocol {
+	protocol, _ := ipvsctl.ParseProtocol(s.Protocol)
+	return protocol
+}
+
+// forwardBy returns the name of the method that forwards packets to a real server.
+func forwardBy(s *config.Service, real *config.Real) string {
+	if real.Local() {
+		return config.Local
+	}
+	return s.Forward
+}
+
+// forwardOf returns the forwarding method with the given name. The configuration has validated that name.
+func forwardOf(name string) ipvsctl.Forward {
+	method, _ := ipvsctl.ParseForward(name)
+	return method
+}
+
+// dummyAddress is the IPv4 dummy address (RFC 7600, section 4.8). It appears in the adverts of a
+// virtual router without addresses, because an advert must have at least one (RFC 9568, section 5.2.5).
+var dummyAddress = netip.AddrFrom4([4]byte{192, 0, 0, 8})
+
+// Routers returns the virtual routers of this node: those whose priorities list it.
+func Routers(cfg *config.Config) []vrrp.RouterConfig {
+	all := cfg.Routers()
+	routers := make([]vrrp.RouterConfig, 0, len(all))
+	for _, v := range all {
+		if v.Priority == 0 {
+			continue
+		}
+		if cfg.LeftOut != "" { // a part of the configuration is missing here, so do not take over from a complete node
+			v.Preempt, v.Priority = false, min(v.Priority, vrrp.OwnerPriority-1)
+		}
+		// If any node has the configured priority vrrp.LastResort, adverts do not show whether their sender is a last
+		// resort.
+		lastResort := cfg.LeftOut == "" && v.Priorities.Lowest() > vrrp.LastResort
+		r := vrrp.RouterConfig{
+			Name: v.Name, Interface: v.Interface, VRID: v.RouterID, Priority: v.Priority, Owner: v.Priority == vrrp.OwnerPriority,
+			Version: v.Version, Checksum: vrrp.Checksum(v.Checksum), Authentication: string(v.Authentication),
+			Interval: v.Interval, Preempt: v.Preempt, PreemptDelay: v.PreemptDelay, LastResort: lastResort,
+			Peers: v.Peers, MinTTL: v.MinTTL, Group: v.Group, WithoutCarrier: v.WithoutCarrier, ObeyFirewall: v.ObeyFirewall,
+		}
+		if v.HMAC != "" {
+			r.HMAC = &vrrp.HMAC{Mode: vrrp.HMACMode(v.HMAC)} // the director adds the keys
+		}
+		r.Addresses = slicesx.Map(v.Addresses, netip.Prefix.Addr)
+		if len(v.Addresses) == 0 {
+			r.Addresses = []netip.Addr{dummyAddress}
+		}
+		if link, any := VirtualLink(v); any {
+			r.Via = link.Name
+		}
+		routers = append(routers, r)
+	}
+	return routers
+}
+
+// ServiceKeys returns the keys of a service at all of its listeners.
+func ServiceKeys(s config.Service) []ipvsctl.ServiceKey {
+	return slicesx.Map(s.Listen, func(listen netip.AddrPort) ipvsctl.ServiceKey { return ServiceKey(s, listen) })
+}

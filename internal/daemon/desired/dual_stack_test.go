@@ -1,0 +1,123 @@
+package desired
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+var (
+	master6 = Role{State: vrrp.Master, Decided: true}
+	backup6 = Role{State: vrrp.Backup, Decided: true}
+)
+
+func TestEachFamilyIsARouterOfOneGroup(t *testing.T) {
+	got := Routers(configtest.DualStack("lvs1"))
+	if len(got) != 2 || got[0].Name != "edge" || got[1].Name != configtest.DualName || got[0].Group == "" || got[0].Group != got[1].Group {
+		t.Fatalf("routers %+v, want edge and edge/ipv6 of one group", got)
+	}
+	if want := []netip.Addr{configtest.VIP6.Addr(), configtest.Local6.Addr()}; !slices.Equal(got[1].Addresses, want) || len(got[0].Addresses) != 1 {
+		t.Errorf("addresses %v and %v, want each family's", got[0].Addresses, got[1].Addresses)
+	}
+	for _, r := range got {
+		if err := r.Validate(); err != nil {
+			t.Error(err)
+		}
+	}
+	if got := Routers(configtest.Pair("lvs1")); got[0].Group != "" {
+		t.Errorf("a router of one family is in group %q", got[0].Group)
+	}
+}
+
+// TestFamiliesFollowTheirOwnRouter: addresses and services of one family depend on the role of the router of
+// that family, and each listener has the real servers of its own family.
+func TestFamiliesFollowTheirOwnRouter(t *testing.T) {
+	for name, roles := range map[string]map[string]Role{
+		"both":       {"edge": master6, configtest.DualName: master6},
+		"none":       {"edge": backup6, configtest.DualName: backup6},
+		"IPv6 alone": {"edge": backup6, configtest.DualName: master6},
+	} {
+		got := Compute(Inputs{Config: configtest.DualStack("lvs1"), Roles: roles, Health: up(configtest.DualTargets...)})
+		var addresses, servers []string
+		for _, a := range got.Addresses {
+			addresses = append(addresses, a.Prefix.String())
+		}
+		for _, s := range got.Table {
+			for _, dest := range s.Dests {
+				servers = append(servers, s.Key.Address.String()+" by "+dest.Key.Address.String())
+			}
+		}
+		var wantAddresses, wantServers []string
+		if name == "both" {
+			wantAddresses, wantServers = []string{"192.0.2.100/24"}, []string{"192.0.2.100 by 192.0.2.11"}
+		}
+		if name != "none" {
+			wantAddresses = append(wantAddresses, configtest.VIP6.String(), configtest.Local6.String())
+			wantServers = append(wantServers, "2001:db8::100 by 2001:db8::11")
+		}
+		slices.Sort(servers)
+		if !slices.Equal(addresses, wantAddresses) || !slices.Equal(servers, wantServers) {
+			t.Errorf("%s: addresses %v, servers %v; want %v, %v", name, addresses, servers, wantAddresses, wantServers)
+		}
+	}
+}
+
+func TestEachFamilyIsCheckedAtItsOwnServers(t *testing.T) {
+	var got []string
+	for _, target := range NewProbes(configtest.DualStack("lvs1")).Targets {
+		got = append(got, target.ID)
+	}
+	if !slices.Equal(got, configtest.DualTargets) {
+		t.Errorf("targets %v, want %v", got, configtest.DualTargets)
+	}
+	down := up(configtest.DualTargets[0])
+	down[configtest.DualTargets[1]] = healthcheck.Verdict{ID: configtest.DualTargets[1], Status: healthcheck.Down}
+	table := Compute(Inputs{Config: configtest.DualStack("lvs1"), Roles: map[string]Role{"edge": master6, configtest.DualName: master6}, Health: down}).Table
+	if table[0].Key.Address.Is6() {
+		slices.Reverse(table)
+	}
+	if len(table[0].Dests) != 1 || len(table[1].Dests) != 0 {
+		t.Errorf("table %+v, want one server with an IPv4 address", table)
+	}
+}
+
+// A tunnel carries IPv6 to a server that has only IPv4.
+func TestTunnelCarriesTheOtherFamily(t *testing.T) {
+	c := configtest.DualStack("lvs1")
+	s := &c.Services[0]
+	s.Forward, s.Checks = "tun", nil
+	s.Real = s.Real[:1]
+	for _, got := range Compute(Inputs{Config: c, Roles: map[string]Role{"edge": master6, configtest.DualName: master6}}).Table {
+		if len(got.Dests) != 1 || got.Dests[0].Key.Address != s.Real[0].Address {
+			t.Errorf("%v is served by %+v, want the IPv4 server", got.Key, got.Dests)
+		}
+	}
+}
+
+func TestSysctlsOfIPv6(t *testing.T) {
+	forwards := func(listen ...netip.AddrPort) (four, six bool) {
+		c := configtest.DualStack("lvs1")
+		c.Services[0].Forward, c.Services[0].Listen = "nat", listen
+		all := Sysctls(c)
+		return slices.Contains(all, netif.Sysctl{Path: "net/ipv4/conf/eth0/forwarding", Value: "1"}),
+			slices.Contains(all, netif.ForwardIPv6("eth0"))
+	}
+	listen4 := netip.MustParseAddrPort("192.0.2.100:80")
+	if four, six := forwards(listen4, configtest.Listen6); !four || !six {
+		t.Errorf("NAT of both families forwards IPv4 %v, IPv6 %v", four, six)
+	}
+	if four, six := forwards(configtest.Listen6); four || !six {
+		t.Errorf("NAT of IPv6 forwards IPv4 %v, IPv6 %v", four, six)
+	}
+	if four, six := forwards(listen4); !four || six {
+		t.Errorf("NAT of IPv4 forwards IPv4 %v, IPv6 %v", four, six)
+	}
+	if slices.ContainsFunc(Sysctls(configtest.DualStack("lvs1")), func(s netif.Sysctl) bool { return s == netif.ForwardIPv6("eth0") }) {
+		t.Error("DR forwards IPv6")
+	}
+}

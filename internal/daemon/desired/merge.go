@@ -1,0 +1,114 @@
+package desired
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+)
+
+// maxRecords is how many of the newest orders are kept for other directors.
+const maxRecords = 1000
+
+// stampOf returns the stamp of an order. An order from an earlier version has no stamp, so its time is used.
+func stampOf(o Override) int64 { return cmp.Or(o.Stamp, o.At.UnixMilli()) }
+
+// NextStamp returns the stamp for a new order, which is higher than every known stamp. So the clocks
+// of the nodes matter only for orders that were given while the nodes could not reach each other.
+func (all Overrides) NextStamp(now time.Time) int64 {
+	next := now.UnixMilli()
+	for _, o := range all {
+		next = max(next, stampOf(o)+1)
+	}
+	return next
+}
+
+// newer reports whether a replaces b. Both nodes of a pair get the same result, even if the stamps are equal.
+func newer(a, b Override) bool {
+	rest := func(o Override) string { return fmt.Sprint(o.By, o.Revoked, o.Weight, o.Reason) }
+	return cmp.Or(cmp.Compare(stampOf(a), stampOf(b)), cmp.Compare(rest(a), rest(b))) > 0
+}
+
+// Merge adds the orders from the list others that are unknown or newer. The result next is the merged list, and the
+// result news lists only the adopted orders.
+func (all Overrides) Merge(others Overrides) (next, news Overrides) {
+	type subject struct{ service, real, what string }
+	next = slices.Clone(all)
+	at := make(map[subject]int, len(all))
+	for i, o := range next {
+		at[subject{o.Service, o.Real, o.What}] = i
+	}
+	for _, o := range others {
+		s := subject{o.Service, o.Real, o.What}
+		i, known := at[s]
+		switch {
+		case !known:
+			at[s] = len(next)
+			next = append(next, o)
+		case newer(o, next[i]):
+			next[i] = o
+		default:
+			continue
+		}
+		news = append(news, o)
+	}
+	return next, news
+}
+
+// Split separates the overrides in effect from the records for other directors: revoked overrides and maintenance
+// orders.
+func (all Overrides) Split() (active, records Overrides) {
+	for _, o := range all {
+		if o.Revoked || o.What == api.OverrideMaintenance {
+			records = append(records, o)
+		} else {
+			active = append(active, o)
+		}
+	}
+	if more := len(records) - maxRecords; more > 0 {
+		slices.SortFunc(records, func(a, b Override) int { return cmp.Compare(stampOf(a), stampOf(b)) })
+		records = records[more:]
+	}
+	return active, records
+}
+
+// Shared returns the orders for both nodes of a pair.
+func (all Overrides) Shared() (shared Overrides) {
+	for _, o := range all {
+		if o.Stamp = stampOf(o); !o.Here {
+			shared = append(shared, o)
+		}
+	}
+	return shared
+}
+
+// Received returns the orders of another node that apply to a configuration. The argument ahead is how far that node's
+// clock is ahead of ours.
+func (all Overrides) Received(c *config.Config, ahead time.Duration) (valid Overrides) {
+	for _, o := range all {
+		_, real, err := FindReal(c, o.Service, o.Real)
+		applies := o.Revoked || err == nil && real.String() == o.Real
+		switch o.What {
+		case api.OverrideDrain, api.OverrideDisable, api.OverrideWeight:
+		case api.OverrideMaintenance:
+			applies = o.Service == ""
+		default: // of a later version
+			applies = false
+		}
+		if !applies || o.Weight > maxWeight {
+			continue
+		}
+		for _, t := range []*time.Time{&o.At, &o.Until, &o.Ended} {
+			if !t.IsZero() {
+				*t = t.Add(-ahead)
+			}
+		}
+		o.Here, o.By, o.Reason = false, safetext.Line(o.By, api.MaxReason), safetext.Line(o.Reason, api.MaxReason)
+		valid = append(valid, o)
+	}
+	return valid
+}

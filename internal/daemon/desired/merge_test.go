@@ -1,0 +1,130 @@
+package desired
+
+import (
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+)
+
+// Three nodes with different clocks get orders and exchange them in any order, some twice and some late. In the end
+// all have the same ones, and for each server the last one that was given after an exchange.
+func TestNodesAgreeOnOrders(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	rapid.Check(t, func(t *rapid.T) {
+		type node struct {
+			ahead time.Duration
+			all   Overrides
+		}
+		nodes := make([]node, 3)
+		for i := range nodes {
+			nodes[i].ahead = time.Duration(rapid.IntRange(-24, 24).Draw(t, "hours")) * time.Hour
+		}
+		now := noon
+		exchange := func(to, from *node, sent Overrides) {
+			to.all, _ = to.all.Merge(sent.Received(c, from.ahead-to.ahead))
+			to.all, _ = to.all.Merge(sent.Received(c, from.ahead-to.ahead)) // a repetition changes nothing
+		}
+		var late []func()
+		for range rapid.IntRange(1, 30).Draw(t, "steps") {
+			now = now.Add(time.Duration(rapid.IntRange(0, 2000).Draw(t, "ms")) * time.Millisecond)
+			n, other := &nodes[rapid.IntRange(0, 2).Draw(t, "node")], &nodes[rapid.IntRange(0, 2).Draw(t, "other")]
+			switch rapid.IntRange(0, 3).Draw(t, "step") {
+			case 0:
+				exchange(n, other, other.all.Shared())
+			case 1:
+				sent := other.all.Shared()
+				late = append(late, func() { exchange(n, other, sent) })
+			default:
+				order := api.Order{
+					Service: "web", Real: rapid.SampledFrom([]string{"192.0.2.11", "192.0.2.12"}).Draw(t, "real"),
+					Action: rapid.SampledFrom([]string{"drain", "undrain", "disable", "enable", "weight", "configured"}).Draw(t, "action"),
+					Weight: 7, Stamp: n.all.NextStamp(now.Add(n.ahead)),
+				}
+				active, revoked := n.all.Split()
+				next, changed, err := active.Obey(c, order, rapid.StringMatching("[a-c]").Draw(t, "by"), now.Add(n.ahead))
+				if err != nil {
+					t.Fatal(err)
+				}
+				n.all, _ = revoked.Merge(next)
+				for _, o := range n.all {
+					if changed && o.Stamp > order.Stamp {
+						t.Fatalf("%+v is newer than the order that was just given", o)
+					}
+				}
+			}
+		}
+		for _, deliver := range late {
+			deliver()
+		}
+		for range nodes { // enough exchanges for every order to reach all nodes
+			for i := range nodes {
+				for k := range nodes {
+					exchange(&nodes[i], &nodes[k], nodes[k].all.Shared())
+				}
+			}
+		}
+		same := func(n node) (all []api.StandingOrder) {
+			for _, o := range n.all {
+				o.At, o.Until = o.At.Add(-n.ahead).UTC(), time.Time{}
+				all = append(all, o)
+			}
+			slices.SortFunc(all, func(a, b Override) int { return slices.Compare([]string{a.Real, a.What}, []string{b.Real, b.What}) })
+			return all
+		}
+		for i := range nodes {
+			if a, b := same(nodes[0]), same(nodes[i]); !reflect.DeepEqual(a, b) {
+				t.Fatalf("two nodes differ:\n%+v\n%+v", a, b)
+			}
+		}
+	})
+}
+
+func TestOrdersOfOneNodeStayThere(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	give := func(all Overrides, action string, here bool) Overrides {
+		next, _, err := all.Obey(c, api.Order{Service: "web", Real: "192.0.2.11", Action: action, Here: here, Stamp: all.NextStamp(noon)}, "alice", noon)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return next
+	}
+	if sent := give(nil, "disable", true).Shared(); len(sent) > 0 {
+		t.Errorf("an order for one node is sent: %+v", sent)
+	}
+	pair := give(nil, "disable", false)
+	here, news := give(pair, "enable", true).Merge(pair.Shared())
+	if active, _ := here.Split(); len(active)+len(news) > 0 {
+		t.Errorf("the order for the pair is back on the node that revoked it: %+v", active)
+	}
+	later := give(pair, "enable", false)
+	if next, _ := here.Merge(later.Shared()); !next[0].Revoked || next[0].Stamp <= pair[0].Stamp {
+		t.Errorf("after a newer order for the pair: %+v", next)
+	}
+}
+
+// The sender may have a different configuration or version.
+func TestOrdersThatDoNotApplyAreIgnored(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	valid := Override{Service: "web", Real: "192.0.2.11", Override: api.Override{What: "disable", Reason: "a\x1b"}}
+	all := Overrides{valid, valid, valid, valid}
+	all[1].Real, all[2].What, all[3].Weight = "192.0.2.13", "destroy", maxWeight+1
+	if got := all.Received(c, 0); len(got) != 1 || got[0].Reason != "a." {
+		t.Errorf("accepted %+v, want only the first one, with a printable reason", got)
+	}
+}
+
+func TestRevokedOrdersAreBounded(t *testing.T) {
+	all := make(Overrides, 3*maxRecords)
+	for i := range all {
+		all[i] = Override{Stamp: int64(i + 1), Revoked: true}
+	}
+	if _, revoked := all.Split(); len(revoked) != maxRecords || revoked[0].Stamp != 2*maxRecords+1 {
+		t.Errorf("%d are kept, from stamp %d", len(revoked), revoked[0].Stamp)
+	}
+}

@@ -1,0 +1,229 @@
+package desired
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/ipvsctl"
+)
+
+// Override is an operator's override of one real server of a service.
+type Override = api.StandingOrder
+
+// Overrides is a list of overrides, with at most one of each kind per real server.
+type Overrides []Override
+
+// Of returns the overrides of one real server.
+func (all Overrides) Of(service string, real config.Real) []api.Override {
+	var list []api.Override
+	name := real.String()
+	for _, o := range all {
+		if o.Service == service && o.Real == name {
+			list = append(list, o.Override)
+		}
+	}
+	return list
+}
+
+// PeerOrders returns the overrides in the form in which the other directors receive them.
+func (all Overrides) PeerOrders() []peer.Order {
+	return slicesx.Map(all, func(o Override) peer.Order {
+		if o.What == api.OverrideWeight {
+			o.What = o.String()
+		}
+		return peer.Order{Service: o.Service, Real: o.Real, What: o.What}
+	})
+}
+
+func (m *member) apply(list []api.Override) {
+	for _, o := range list {
+		switch {
+		case o.What == api.OverrideWeight:
+			m.weight = o.Weight
+		case o.What == api.OverrideDrain && o.Ended.IsZero():
+			m.mode = max(m.mode, draining)
+		default:
+			m.mode = out
+		}
+	}
+}
+
+// FindReal looks up a real server by the name that an operator types. That name is the address, with a port if
+// the service has several real servers at that address.
+func FindReal(c *config.Config, service, name string) (config.Service, config.Real, error) {
+	s, exists := slicesx.Find(c.Services, func(s config.Service) bool { return s.Name == service })
+	if !exists {
+		names := slicesx.Map(c.Services, func(s config.Service) string { return s.Name })
+		return s, config.Real{}, api.Invalid("there is no service %q; there are: %s", service, safetext.List(names))
+	}
+	if addr, err := netip.ParseAddr(strings.Trim(name, "[]")); err == nil {
+		name = addr.String()
+	} else if at, err := netip.ParseAddrPort(name); err == nil {
+		name = at.String()
+	}
+	names := slicesx.Map(s.Real, config.Real.String)
+	if i := slices.Index(names, name); i >= 0 {
+		return s, s.Real[i], nil
+	}
+	found := slicesx.Filter(s.Real, func(r config.Real) bool { return r.Address.String() == name || withListenersPort(s, r, name) })
+	switch len(found) {
+	case 1:
+		return s, found[0], nil
+	case 0:
+		return s, config.Real{}, api.Invalid("service %q has no real server %s; it has: %s", service, name, safetext.List(names))
+	}
+	return s, config.Real{}, api.Invalid("service %q has several real servers %s; name one of: %s", service, name, safetext.List(names))
+}
+
+// withListenersPort reports whether name is the address of the server with the port of a listener.
+// The status shows real servers in that form.
+func withListenersPort(s config.Service, r config.Real, name string) bool {
+	at, err := netip.ParseAddrPort(name)
+	return err == nil && r.Port == 0 && at.Addr() == r.Address &&
+		slices.ContainsFunc(s.Listen, func(l netip.AddrPort) bool { return l.Port() == at.Port() })
+}
+
+// Obey applies an operator's order to a copy of the overrides, and reports whether the copy differs. An override that
+// the order revokes stays in the copy, marked as revoked.
+func (all Overrides) Obey(c *config.Config, order api.Order, by string, now time.Time) (Overrides, bool, error) {
+	s, real, err := FindReal(c, order.Service, order.Real)
+	if err != nil {
+		return all, false, err
+	}
+	o := Override{
+		Service: s.Name, Real: real.String(), Override: api.Override{By: by, At: now.Round(0), Reason: order.Reason},
+		Stamp: order.Stamp, Here: order.Here,
+	}
+	same := func(e Override) bool { return e.Service == o.Service && e.Real == o.Real && e.What == o.What }
+	switch order.Action {
+	case "drain":
+		o.What = api.OverrideDrain
+		if i := slices.IndexFunc(all, same); i >= 0 && !all[i].Ended.IsZero() {
+			return all, false, nil // this drain has already ended
+		}
+		bound := s.Pool.Drain
+		if order.Timeout != 0 {
+			bound = order.Timeout.Duration()
+		}
+		if bound >= 0 { // a negative timeout means no limit
+			o.Until = o.At.Add(bound)
+		}
+	case "disable":
+		o.What = api.OverrideDisable
+	case "weight":
+		if order.Weight > maxWeight {
+			return all, false, fmt.Errorf("weight %d is out of range: 0 to %d", order.Weight, maxWeight)
+		}
+		o.What, o.Weight = api.OverrideWeight, order.Weight
+	case "undrain", "enable", "configured":
+		ends := map[string]string{"undrain": api.OverrideDrain, "enable": api.OverrideDisable, "configured": api.OverrideWeight}
+		o.What, o.Revoked = ends[order.Action], true
+		if !slices.ContainsFunc(all, same) {
+			return all, false, nil
+		}
+	default:
+		return all, false, fmt.Errorf("unknown action %q: drain, undrain, disable, enable, weight, configured", order.Action)
+	}
+	return append(slices.DeleteFunc(slices.Clone(all), same), o), true, nil
+}
+
+// DropUnconfigured returns the overrides of configured real servers, and a message for each override that it drops.
+func (all Overrides) DropUnconfigured(c *config.Config) (kept Overrides, dropped []string) {
+	for _, o := range all {
+		if _, real, err := FindReal(c, o.Service, o.Real); err != nil || real.String() != o.Real {
+			dropped = append(dropped, fmt.Sprintf("removed the override %q of real server %s of service %q, set by %s: this real server is no longer configured", o.String(), o.Real, o.Service, o.By))
+			continue
+		}
+		kept = append(kept, o)
+	}
+	return kept, dropped
+}
+
+// EndDrains returns a copy of the overrides in which each complete drain has its end time. A drain is complete if all
+// entries of the real server have weight 0 and no connections, or after its timeout. Only the node that holds the
+// address knows the connections. On other nodes a drain ends with its timeout.
+func (all Overrides) EndDrains(c *config.Config, r KernelReading, roles map[string]Role, now time.Time) (Overrides, bool) {
+	next, changed := slices.Clone(all), false
+	for i := range next {
+		o := &next[i]
+		if o.What != api.OverrideDrain || !o.Ended.IsZero() {
+			continue
+		}
+		s, real, err := FindReal(c, o.Service, o.Real)
+		if err != nil {
+			continue
+		}
+		count := CountReal(s, real, r.Live)
+		known := r.OK && holdsAll(s, real, roles) && count.services == len(ListenersOf(s, real))
+		late := !o.Until.IsZero() && !now.Before(o.Until)
+		if known && count.Weight == 0 && count.connections() == 0 || late {
+			o.Ended, changed = now.Round(0), true
+			if known {
+				o.Left = count.connections()
+			}
+		}
+	}
+	return next, changed
+}
+
+// KernelReading is the result of reading the services with draining real servers from the kernel.
+type KernelReading struct {
+	Live ipvsctl.LiveTable
+	OK   bool // Live was read without an error
+}
+
+// RealCount sums up the entries of one real server at all listeners.
+type RealCount struct {
+	services, Dests  int
+	Weight           uint32 // the highest
+	Active, Inactive uint32
+}
+
+func (c RealCount) connections() uint32 { return c.Active + c.Inactive }
+
+// CountReal counts the entries and connections of a real server in the kernel's table.
+func CountReal(s config.Service, real config.Real, live ipvsctl.LiveTable) RealCount {
+	var c RealCount
+	for _, listen := range ListenersOf(s, real) {
+		service, ok := live.Find(ServiceKey(s, listen))
+		if !ok {
+			continue
+		}
+		c.services++
+		if dest := FindDest(service, DestKey(real, listen)); dest != nil {
+			c.Dests++
+			c.Weight = max(c.Weight, dest.Weight)
+			c.Active += dest.ActiveConns
+			c.Inactive += dest.InactiveConns
+		}
+	}
+	return c
+}
+
+// ListenersOf returns the listeners at which a real server serves. If the service has listeners in both address
+// families, it returns only those in the real server's family.
+func ListenersOf(s config.Service, real config.Real) []netip.AddrPort {
+	return slices.DeleteFunc(slices.Clone(s.Listen), func(listen netip.AddrPort) bool {
+		return !slices.ContainsFunc(s.At(listen).Real, func(r config.Real) bool { return r.String() == real.String() })
+	})
+}
+
+// HoldsAny reports whether this node has the address of a listener at which the
+// real server serves.
+func HoldsAny(s config.Service, real config.Real, roles map[string]Role) bool {
+	return slices.ContainsFunc(ListenersOf(s, real), func(listen netip.AddrPort) bool { return roles[s.Router(listen)].Holds() })
+}
+
+// holdsAll reports whether this node has the addresses of all listeners at which the
+// real server serves.
+func holdsAll(s config.Service, real config.Real, roles map[string]Role) bool {
+	return !slices.ContainsFunc(ListenersOf(s, real), func(listen netip.AddrPort) bool { return !roles[s.Router(listen)].Holds() })
+}

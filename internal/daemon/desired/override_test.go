@@ -1,0 +1,204 @@
+package desired
+
+import (
+	"errors"
+	"net/netip"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/ipvsctl"
+)
+
+// severalPorts is a NAT service with two real servers on one address.
+func severalPorts() *config.Config {
+	c := configtest.Pair("lvs1")
+	s := &c.Services[0]
+	s.Forward = "nat"
+	s.Real = []config.Real{
+		{Address: netip.MustParseAddr("10.0.0.1"), Port: 81, Weight: 1},
+		{Address: netip.MustParseAddr("10.0.0.1"), Port: 82, Weight: 1},
+		{Address: netip.MustParseAddr("10.0.0.2"), Port: 81, Weight: 1},
+		{Address: netip.MustParseAddr("10.0.0.3"), Weight: 1},
+		{Address: netip.MustParseAddr("2001:db8::11"), Weight: 1},
+	}
+	return c
+}
+
+func TestRealServersAreFoundAsPeopleNameThem(t *testing.T) {
+	c := severalPorts()
+	for name, want := range map[string]string{
+		"10.0.0.1:82": "10.0.0.1:82",
+		"10.0.0.2":    "10.0.0.2:81",
+		"10.0.0.3":    "10.0.0.3",
+		"10.0.0.3:80": "10.0.0.3", // as the status shows it
+
+		"2001:DB8::11":        "2001:db8::11",
+		"[2001:db8:0::11]":    "2001:db8::11",
+		"[2001:DB8::0011]:80": "2001:db8::11",
+		"10.0.0.1":            `service "web" has several real servers 10.0.0.1; name one of: 10.0.0.1:81, 10.0.0.1:82, 10.0.0.2:81, 10.0.0.3, 2001:db8::11`,
+		"10.0.0.3:81":         `service "web" has no real server 10.0.0.3:81; it has: `,
+		"web1":                `service "web" has no real server web1; it has: `,
+		"":                    `service "web" has no real server ; it has: `,
+	} {
+		_, real, err := FindReal(c, "web", name)
+		if got := real.String(); err == nil && got != want || err != nil && !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("%q is %s (%v), want %s", name, got, err, want)
+		}
+	}
+	if _, _, err := FindReal(c, "mail", "10.0.0.3"); !errors.Is(err, api.ErrInvalid) || err.Error() != `there is no service "mail"; there are: web` {
+		t.Errorf("a service that is not there: %v", err)
+	}
+}
+
+func TestOrders(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	c.Services[0].Pool.Drain = time.Minute
+	var all Overrides
+	give := func(wantChange bool, order api.Order) {
+		t.Helper()
+		order.Service, order.Real = "web", "192.0.2.11"
+		next, changed, err := all.Obey(c, order, "alice", noon)
+		if err != nil || changed != wantChange {
+			t.Errorf("%s: changed %v, %v; want %v", order.Action, changed, err, wantChange)
+		}
+		all, _ = next.Split()
+	}
+	want := func(list ...api.Override) {
+		t.Helper()
+		if got := all.Of("web", c.Services[0].Real[0]); !reflect.DeepEqual(got, list) {
+			t.Errorf("overrides %+v, want %+v", got, list)
+		}
+		if other := all.Of("web", c.Services[0].Real[1]); other != nil {
+			t.Errorf("the other server has %+v", other)
+		}
+	}
+	drain := api.Override{What: "drain", By: "alice", At: noon, Reason: "disk", Until: noon.Add(time.Minute)}
+	weight := api.Override{What: "weight", Weight: 7, By: "alice", At: noon}
+
+	give(false, api.Order{Action: "undrain"})
+	give(true, api.Order{Action: "drain", Reason: "disk"})
+	want(drain)
+	give(true, api.Order{Action: "weight", Weight: 7})
+	want(drain, weight)
+	give(true, api.Order{Action: "drain", Timeout: api.Of(-time.Second)})
+	want(weight, api.Override{What: "drain", By: "alice", At: noon})
+	give(true, api.Order{Action: "undrain"})
+	want(weight)
+	give(true, api.Order{Action: "disable"})
+	want(weight, api.Override{What: "disable", By: "alice", At: noon})
+	give(true, api.Order{Action: "configured"})
+	give(true, api.Order{Action: "enable"})
+	give(false, api.Order{Action: "enable"})
+	if len(all) != 0 {
+		t.Errorf("left over: %+v", all)
+	}
+}
+
+func TestOrdersThatAreWrongChangeNothing(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	all := Overrides{{Service: "web", Real: "192.0.2.11", Override: api.Override{What: "disable"}}}
+	for name, order := range map[string]api.Order{
+		"there is no service": {Service: "mail", Real: "192.0.2.11", Action: "drain"},
+		"has no real server":  {Service: "web", Real: "192.0.2.13", Action: "drain"},
+		"unknown action":      {Service: "web", Real: "192.0.2.11", Action: "destroy"},
+		"out of range":        {Service: "web", Real: "192.0.2.11", Action: "weight", Weight: 65536},
+	} {
+		next, changed, err := all.Obey(c, order, "", noon)
+		if err == nil || !strings.Contains(err.Error(), name) || changed || len(next) != 1 {
+			t.Errorf("%s: %v, changed %v to %+v", name, err, changed, next)
+		}
+	}
+}
+
+func TestOverridesOfUnconfiguredServersAreDropped(t *testing.T) {
+	by := api.Override{What: "disable", By: "alice"}
+	all := Overrides{{Service: "web", Real: "192.0.2.11", Override: by}, {Service: "web", Real: "192.0.2.13", Override: by}, {Service: "mail", Real: "192.0.2.11", Override: by}, {Service: "web", Real: "192.0.2.12:80", Override: by}}
+	kept, dropped := all.DropUnconfigured(configtest.Pair("lvs1"))
+	if len(kept) != 1 || kept[0].Real != "192.0.2.11" || len(dropped) != 3 {
+		t.Fatalf("kept %+v, dropped %q", kept, dropped)
+	}
+	if want := `removed the override "disabled" of real server 192.0.2.13 of service "web", set by alice: this real server is no longer configured`; dropped[0] != want {
+		t.Errorf("got %q, want %q", dropped[0], want)
+	}
+}
+
+func TestDrainEnds(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	key := DestKey(c.Services[0].Real[0], c.Services[0].Listen[0])
+	live := func(weight, active, inactive uint32) ipvsctl.LiveTable {
+		return ipvsctl.LiveTable{{
+			Service: ipvsctl.Service{Key: configtest.WebKey},
+			Dests:   []ipvsctl.LiveDest{{Dest: ipvsctl.Dest{Key: key, Weight: weight}, ActiveConns: active, InactiveConns: inactive}},
+		}}
+	}
+	bare := ipvsctl.LiveTable{{Service: ipvsctl.Service{Key: configtest.WebKey}}}
+	for name, test := range map[string]struct {
+		KernelReading KernelReading
+		roles         map[string]Role
+		after         time.Duration
+		ended         bool
+		left          uint32
+	}{
+		"connections left":          {KernelReading{live(0, 1, 0), true}, master(), time.Second, false, 0},
+		"closing connections left":  {KernelReading{live(0, 0, 1), true}, master(), time.Second, false, 0},
+		"weight 0 is not there yet": {KernelReading{live(1, 0, 0), true}, master(), time.Second, false, 0},
+		"none left":                 {KernelReading{live(0, 0, 0), true}, master(), time.Second, true, 0},
+		"no entry":                  {KernelReading{bare, true}, master(), time.Second, true, 0},
+		"no service":                {KernelReading{nil, true}, master(), time.Second, false, 0},
+		"nothing was read":          {KernelReading{}, master(), time.Second, false, 0},
+		"no role":                   {KernelReading{live(0, 0, 0), true}, nil, time.Second, false, 0},
+		"deadline":                  {KernelReading{live(0, 2, 3), true}, master(), time.Minute, true, 5},
+		"deadline without a role":   {KernelReading{live(0, 2, 3), true}, nil, time.Minute, true, 0},
+		"deadline without reading":  {KernelReading{}, master(), time.Minute, true, 0},
+	} {
+		all := Overrides{{Service: "web", Real: "192.0.2.11", Override: api.Override{What: "drain", At: noon, Until: noon.Add(time.Minute)}}}
+		now := noon.Add(test.after)
+		next, changed := all.EndDrains(c, test.KernelReading, test.roles, now)
+		if o := next[0]; changed != test.ended || !o.Ended.IsZero() != test.ended || o.Left != test.left {
+			t.Errorf("%s: changed %v to %+v, want an end: %v with %d connections left", name, changed, o, test.ended, test.left)
+		}
+		if !all[0].Ended.IsZero() {
+			t.Errorf("%s: what held before was changed", name)
+		}
+	}
+}
+
+func TestOrdersHoldForServersThatAreNotChecked(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	c.Services[0].Checks = nil
+	all := Overrides{{Service: "web", Real: "192.0.2.12", Override: api.Override{What: "disable"}}}
+	if d := Compute(Inputs{Config: c, Roles: master(), Overrides: all, Now: noon}).Table[0].Dests; len(d) != 1 {
+		t.Errorf("destinations %+v, want only the other server", d)
+	}
+}
+
+func TestDrainedServersLeaveTheTableWhenTheDrainEnds(t *testing.T) {
+	in := Inputs{Config: configtest.Pair("lvs1"), Roles: master(), Health: up(configtest.Web1, configtest.Web2), Now: noon}
+	weights := func() map[string]uint32 {
+		out := make(map[string]uint32)
+		for _, d := range Compute(in).Table[0].Dests {
+			out[d.Key.Address.String()] = d.Weight
+		}
+		return out
+	}
+	override := func(o api.Override) { in.Overrides = Overrides{{Service: "web", Real: "192.0.2.12", Override: o}} }
+	for _, test := range []struct {
+		override api.Override
+		want     map[string]uint32
+	}{
+		{api.Override{What: "drain"}, map[string]uint32{"192.0.2.11": 1, "192.0.2.12": 0}},
+		{api.Override{What: "drain", Ended: noon}, map[string]uint32{"192.0.2.11": 1}},
+		{api.Override{What: "disable"}, map[string]uint32{"192.0.2.11": 1}},
+		{api.Override{What: "weight", Weight: 9}, map[string]uint32{"192.0.2.11": 1, "192.0.2.12": 9}},
+	} {
+		override(test.override)
+		if got := weights(); !reflect.DeepEqual(got, test.want) {
+			t.Errorf("%s: weights %v, want %v", test.override, got, test.want)
+		}
+	}
+}

@@ -1,0 +1,115 @@
+package desired
+
+import (
+	"cmp"
+	"fmt"
+	"hash/fnv"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/ipvsctl"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// path is a route through IPVS to one real server, for checks that go to a virtual address. It is a
+// firewall-mark service with one destination. The packets of such a check have that mark. A director keeps its paths
+// loaded in every role.
+type path struct {
+	real    netip.Addr
+	port    uint16 // the port that NAT maps to; zero keeps the port
+	forward string
+	tunnel  ipvsctl.Tunnel
+}
+
+func pathOf(s config.Service, c config.Check, real config.Real, listen netip.AddrPort) path {
+	p := path{real: real.Address, forward: forwardBy(&s, &real), tunnel: Tunnel(&s, &real)}
+	if p.forward == "nat" {
+		p.port = cmp.Or(c.Port, real.Port, listen.Port())
+	}
+	return p
+}
+
+func (w path) String() string { return fmt.Sprintf("%s %s %d %v", w.forward, w.real, w.port, w.tunnel) }
+
+// addPaths gives each path a mark. The mark is a hash of the path's name, so it does not change when
+// other paths do. If two paths have the same hash, the second one gets the next free mark.
+func (p *Probes) addPaths(cfg *config.Config) {
+	p.marks = make(map[path]uint32)
+	schedulers := make(map[path]string)
+	for listen, s := range config.Listeners(cfg.Services) {
+		for _, real := range s.At(listen).Real {
+			for _, c := range s.ChecksOf(real) {
+				if way := pathOf(*s, c, real, listen); c.ThroughVIP && schedulers[way] == "" {
+					schedulers[way] = s.Scheduler // the service needs its kernel module anyway
+				}
+			}
+		}
+	}
+	ways := slices.SortedFunc(maps.Keys(schedulers), func(a, b path) int { return cmp.Compare(a.String(), b.String()) })
+	taken := make(map[uint32]bool, len(ways))
+	for _, way := range ways[:min(len(ways), config.MarkCount)] {
+		h := fnv.New32a()
+		h.Write([]byte(way.String()))
+		offset := h.Sum32() % config.MarkCount
+		for taken[offset] {
+			offset = (offset + 1) % config.MarkCount
+		}
+		taken[offset] = true
+		p.marks[way] = cfg.MarkBase + offset
+		p.Paths = append(p.Paths, ipvsctl.Service{
+			Key:       ipvsctl.ServiceKey{FWMark: cfg.MarkBase + offset, Family: ipvsctl.FamilyOf(way.real)},
+			Scheduler: schedulers[way],
+			Dests: []ipvsctl.Dest{{
+				Key: ipvsctl.DestKey{Address: way.real, Port: way.port}, Forward: forwardOf(way.forward), Weight: 1, Tunnel: way.tunnel,
+			}},
+		})
+	}
+}
+
+// stopped reports whether this node has shut down. Then none of our IPVS services may stay.
+func (in Inputs) stopped() bool {
+	for _, role := range in.Roles {
+		if role.Reason != vrrp.ReasonShutdown {
+			return false
+		}
+	}
+	return len(in.Roles) > 0
+}
+
+// ownedElsewhere reports whether another node owns the addresses of a router. The owner might send its adverts from one
+// of these addresses, even while this node holds it.
+func ownedElsewhere(v config.VRRP) bool {
+	return v.Priority != 0 && v.Priority != vrrp.OwnerPriority && slices.Contains(slices.Collect(maps.Values(v.Priorities.ByNode)), vrrp.OwnerPriority)
+}
+
+// pathSysctls returns the kernel parameters for packets from a virtual address. By default the kernel
+// drops packets whose source is one of its own addresses. On the master, that affects the adverts of a node that owns
+// the address. It also affects the replies of real servers to checks through the virtual address, unless they come back
+// by NAT.
+func pathSysctls(cfg *config.Config) []netif.Sysctl {
+	checked := make(map[string]bool) // the virtual routers with checks through the virtual address
+	for _, s := range cfg.Services {
+		through := func(r config.Real) bool {
+			return slices.ContainsFunc(s.ChecksOf(r), func(c config.Check) bool { return c.ThroughVIP })
+		}
+		checked[s.VRRP] = checked[s.VRRP] || s.Forward != "nat" && slices.ContainsFunc(s.Real, through)
+	}
+	var interfaces []string
+	for _, v := range cfg.VRRP {
+		if v.Priority != 0 && checked[v.Name] {
+			interfaces = append(interfaces, v.Interfaces()...)
+		}
+		if ownedElsewhere(v) {
+			interfaces = append(interfaces, v.Interface)
+		}
+	}
+	slices.Sort(interfaces)
+	var out []netif.Sysctl
+	for _, name := range slices.Compact(interfaces) {
+		out = append(out, netif.Sysctl{Path: "net/ipv4/conf/" + name + "/accept_local", Value: "1"})
+	}
+	return out
+}

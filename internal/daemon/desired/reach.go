@@ -1,0 +1,90 @@
+package desired
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/linux/vipprobe"
+)
+
+// reachTarget returns a health check that sends a real server packets addressed to a listener's virtual address. The
+// check passes if the server answers. It returns false if this check is unnecessary or impossible.
+func reachTarget(s *config.Service, real *config.Real, listen netip.AddrPort) (healthcheck.Target, bool) {
+	checks := s.ChecksOf(*real)
+	own := DestKey(*real, listen)
+	if len(checks) == 0 || slices.ContainsFunc(checks, func(c config.Check) bool { return c.ThroughVIP }) ||
+		s.Forward == "nat" || s.Redirect && s.Protocol != "tcp" || s.FWMark != 0 || real.Local() || own.Port == 0 || real.Address.Is6() != listen.Addr().Is6() {
+		return healthcheck.Target{}, false
+	}
+	way := vipprobe.Way{}
+	if s.Forward == "tun" {
+		way = vipprobe.Way{Tunnel: s.Attributes.Tunnel.Type, Port: s.Attributes.Tunnel.Port}
+	}
+	at := netip.AddrPortFrom(own.Address, own.Port)
+	return healthcheck.Target{
+		ID: s.Forward + " " + listen.String() + " to " + at.String(), Type: vipprobe.Type, Options: way.Options(), Address: listen, Real: at,
+		Every: 20 * time.Second, EveryDoubt: time.Second, EveryDown: 5 * time.Second, EverySteady: time.Minute,
+		Timeout: 5 * vipprobe.Wait, Rise: 1, Fall: 3,
+	}, true
+}
+
+// addReach adds the check of reachTarget, and returns its ID. The ID is empty if there is no such check.
+func (p *Probes) addReach(s *config.Service, real *config.Real, listen netip.AddrPort) string {
+	t, possible := reachTarget(s, real, listen)
+	if !possible {
+		return ""
+	}
+	if !p.Reached[t.ID] {
+		p.Reached[t.ID] = true
+		p.Questions = append(p.Questions, t)
+	}
+	p.addUser(t.ID, s.Name)
+	return t.ID
+}
+
+// ReachOf returns the ID of the check that reachTarget returned for the i'th real server of s and a listener. The ID is
+// empty if there is no such check.
+func (p *Probes) ReachOf(s *config.Service, i int, listen netip.AddrPort) string {
+	if reals := p.reals[listener{s.Name, listen}]; len(reals) == len(s.Real) {
+		return reals[i].reach
+	}
+	return ""
+}
+
+// Answers returns whether a real server answers at the virtual address. A timeout is inconclusive:
+// only a definite failure counts against the server.
+func Answers(v healthcheck.Verdict) healthcheck.Status {
+	if v.Status == healthcheck.Down && v.Reason == healthcheck.ReasonTimeout {
+		return healthcheck.Unknown
+	}
+	return v.Status
+}
+
+// blame marks a member as down if it passes its health checks but does not answer at the virtual address. If no member
+// answers there, blame changes nothing: this node may be the cause, and the pool would be empty.
+func blame(members []member) {
+	if !slices.ContainsFunc(members, func(m member) bool { return m.able() && m.reach == healthcheck.Up }) {
+		return
+	}
+	for i := range members {
+		if m := &members[i]; m.failsAtVIP() {
+			m.health, m.blamed = healthcheck.Down, true
+		}
+	}
+}
+
+// able reports whether a member could get new connections.
+func (m member) able() bool { return m.mode == serving && m.weight > 0 && m.health == healthcheck.Up }
+
+// failsAtVIP reports whether a member is up but does not answer at the virtual address.
+func (m member) failsAtVIP() bool { return m.health == healthcheck.Up && m.reach == healthcheck.Down }
+
+// unreached reports whether there are members that could serve, but none of them answers at the
+// virtual address.
+func unreached(members []member) bool {
+	return slices.ContainsFunc(members, member.able) &&
+		!slices.ContainsFunc(members, func(m member) bool { return m.able() && !m.failsAtVIP() })
+}

@@ -1,0 +1,235 @@
+package desired
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/netip"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// Others lists the other directors of a [[vrrp]] block. Able lists the directors that can be master of the block, as
+// far as this node knows. Behind lists the directors in Able that do not yet run this node's new configuration.
+type Others struct {
+	Able, Behind []string
+	// Rivals lists the directors in Behind that would certainly be master at the same time as this node if the nodes
+	// ignored each other's adverts. If this node is master, these are the backups. Otherwise it is the master.
+	Rivals []string
+	Master bool // this node is master
+}
+
+// Losses lists what the clients of this node lose when it applies a new configuration, and the roles
+// that move. The map others is keyed by [[vrrp]] block name. The second result, first, lists the nodes that must apply
+// the configuration before this one, because no node would answer for an address otherwise.
+func Losses(old, next *config.Config, roles map[string]Role, others map[string]Others) (lines, first []string) {
+	addf := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
+	wanted, routerOf := make(map[string]config.VRRP), make(map[netip.Addr]string)
+	for _, v := range next.Routers() {
+		wanted[v.Name] = v
+		for _, a := range HeldAddresses(v) {
+			routerOf[a.Prefix.Addr()] = v.Name
+		}
+	}
+	for _, v := range old.Routers() {
+		role, now := roles[v.Name], wanted[v.Name]
+		if role.Holds() {
+			for _, a := range HeldAddresses(v) {
+				to, stays := routerOf[a.Prefix.Addr()]
+				behind := others[config.Block(to)].Behind
+				switch {
+				case !stays:
+					addf("address %s is removed: this node no longer answers for it", a.Prefix.Addr())
+				case to != v.Name && roles[to].State == vrrp.Backup && len(behind) > 0:
+					first = append(first, behind...)
+					addf("address %s moves to virtual router %q, of which this node is not master: no node answers for it until this change is applied on %s as well (remedy: reload there first)",
+						a.Prefix.Addr(), to, strings.Join(behind, " and "))
+				}
+			}
+		}
+		if line := moves(next.Node, v, now, role, others[config.Block(v.Name)]); line != "" {
+			addf("virtual router %q: %s", v.Name, line)
+		}
+	}
+	was, now := config.Different(old, next)
+	for _, s := range was {
+		kept, stays := slicesx.Find(now, func(n config.Service) bool { return n.Name == s.Name })
+		ends := "open connections are cut"
+		if s.Pool.Drain > 0 {
+			ends = fmt.Sprintf("open connections have %v to end", s.Pool.Drain)
+		}
+		if !slices.ContainsFunc(s.Listen, func(l netip.AddrPort) bool { return roles[s.Router(l)].Holds() }) {
+			continue
+		}
+		if !stays {
+			addf("service %q is removed: %s", s.Name, ends)
+			continue
+		}
+		for _, l := range s.Listen {
+			if !slices.Contains(kept.Listen, l) {
+				addf("service %q no longer listens on %s: %s", s.Name, l, ends)
+			}
+		}
+		for _, r := range s.Real {
+			if !slices.ContainsFunc(kept.Real, func(n config.Real) bool { return n.String() == r.String() }) {
+				addf("real server %s of service %q is removed: %s", r, s.Name, ends)
+			}
+		}
+	}
+	return lines, first
+}
+
+// Deafness is a [[vrrp]] block in which nodes with the old and the new configuration ignore each other's adverts.
+type Deafness struct {
+	Block string
+	// Steps describes how to change the HMAC mode without causing two masters. It is empty if the mode is not the only
+	// reason.
+	Steps    string
+	key      string // the configuration key that causes the deafness
+	priority uint8  // of this node
+}
+
+// Deaf returns the blocks in which nodes with the old and the new configuration ignore each other's adverts.
+func Deaf(old, next *config.Config) (all []Deafness) {
+	for _, now := range next.VRRP {
+		for _, was := range old.VRRP {
+			if was.Name != now.Name {
+				continue
+			}
+			was, now := old.WithPassword(was), next.WithPassword(now)
+			if key := differentAdverts(was, now); key != "" {
+				all = append(all, Deafness{now.Name, hmacSteps(was, now), key, now.Priority})
+			}
+		}
+	}
+	return all
+}
+
+// Splits returns an error for each [[vrrp]] block that would have a second master at once if only this node applied a new
+// configuration.
+func Splits(old, next *config.Config, others map[string]Others) (wrong config.Diagnostics) {
+	for _, deaf := range Deaf(old, next) {
+		o := others[deaf.Block]
+		// If some nodes have the change already, the others have to follow.
+		if deaf.priority == 0 || len(o.Rivals) == 0 || len(o.Behind) < len(o.Able) {
+			continue
+		}
+		rivals := strings.Join(o.Rivals, " and ")
+		backup, master := rivals, next.Node
+		if !o.Master {
+			backup, master = next.Node, rivals
+		}
+		remedy := cmp.Or(deaf.Steps, fmt.Sprintf("on %s, run haldir maintenance on; run haldir reload on %s, then on %[1]s; on %[1]s, run haldir maintenance off", backup, master))
+		wrong = append(wrong, next.AboutVRRP(deaf.Block, fmt.Sprintf("%s and %s would both be master until both have the new %s (remedy: %s)",
+			next.Node, rivals, deaf.key, remedy), ""))
+	}
+	return wrong
+}
+
+// hmacSteps returns Deafness.Steps.
+func hmacSteps(old, next config.VRRP) string {
+	same := next
+	same.HMAC = old.HMAC
+	if sameAdverts(old, next) || !sameAdverts(old, same) {
+		return ""
+	}
+	modes := []string{"", string(vrrp.HMACReceive), string(vrrp.HMACPermissive), string(vrrp.HMACEnforce)}
+	steps := []string{"without hmac", `with hmac = "receive"`, `with hmac = "permissive"`, `with hmac = "enforce"`}
+	from, to := slices.Index(modes, old.HMAC), slices.Index(modes, next.HMAC)
+	if from > to {
+		slices.Reverse(steps)
+		from, to = len(steps)-1-from, len(steps)-1-to
+	}
+	return "reload all nodes " + strings.Join(steps[from+1:to+1], ", then ")
+}
+
+// moves describes how the role of a virtual router moves with a new configuration. It is empty if
+// the role stays. Trackers are not considered.
+func moves(node string, old, next config.VRRP, role Role, others Others) string {
+	was, now := Favourite(old.Priorities), Favourite(next.Priorities)
+	ends := next.Priority == 0 || next.Interface != old.Interface || next.RouterID != old.RouterID
+	switch {
+	case role.State == vrrp.Master && next.Name == "":
+		return "removed"
+	case (role.State == vrrp.Master || role.State == vrrp.Backup) && next.Priority > 0 && !sameAdverts(old, next) && len(others.Behind) > 0:
+		line := fmt.Sprintf("two masters until this change is applied on %s as well", strings.Join(others.Behind, " and "))
+		if steps := hmacSteps(old, next); steps != "" {
+			line += " (remedy: " + steps + ")"
+		}
+		return line
+	case role.State == vrrp.Master && ends && len(others.Able) > 0:
+		return "this node hands over its addresses"
+	case role.State == vrrp.Master && next.Priority == 0:
+		return "this node gives up its addresses, and no other node can take over"
+	case role.State == vrrp.Master && ends:
+		return fmt.Sprintf("no node holds its addresses for %v, until this node is master again", vrrp.MasterDownInterval(next.Priority, next.Interval).Round(time.Millisecond))
+	case role.State == vrrp.Backup && next.Preempt && !role.Ceded && was == node && now == node && next.Priorities.For(node) > old.Priorities.For(node):
+		// According to the file, this node already had the highest priority. But another node is master, for example
+		// one that runs keepalived.
+		return "this node gets a higher priority and may take over"
+	case !next.Preempt || now == was || now == "":
+	case role.State == vrrp.Master && now != node:
+		return now + " gets the highest priority and takes over"
+	case role.State == vrrp.Backup && now == node:
+		return "this node gets the highest priority and takes over"
+	}
+	return ""
+}
+
+// sameAdverts reports whether directors with these two configurations of a virtual router accept
+// each other's adverts.
+func sameAdverts(a, b config.VRRP) bool { return differentAdverts(a, b) == "" }
+
+// differentAdverts compares two configurations of a virtual router, and returns the key that makes their directors
+// ignore each other's adverts. The result is empty if the directors accept each other's adverts.
+func differentAdverts(a, b config.VRRP) string {
+	switch {
+	case a.RouterID != b.RouterID:
+		return "router_id"
+	case a.Version != b.Version:
+		return "version"
+	case a.Authentication != b.Authentication:
+		return "authentication"
+	case !acceptsFrom(a.HMAC, b.HMAC) || !acceptsFrom(b.HMAC, a.HMAC):
+		return "hmac"
+	case (len(a.Peers) == 0) != (len(b.Peers) == 0):
+		return "peers"
+	case a.Version == 2 && a.Interval != b.Interval:
+		return "interval"
+	}
+	return ""
+}
+
+// acceptsFrom reports whether a director with one HMAC mode accepts the adverts of a director with another mode.
+func acceptsFrom(receiver, sender string) bool {
+	if signed := sender == string(vrrp.HMACPermissive) || sender == string(vrrp.HMACEnforce); signed {
+		return receiver != ""
+	}
+	return receiver != string(vrrp.HMACEnforce)
+}
+
+// Favourite returns the preferred node: the one with the highest priority. It is empty if several
+// nodes share that priority.
+func Favourite(p config.Priorities) string {
+	best, highest := "", uint8(0)
+	for _, node := range p.Nodes() {
+		switch priority := p.ByNode[node]; {
+		case priority > highest:
+			best, highest = node, priority
+		case priority == highest:
+			best = ""
+		}
+	}
+	return best
+}
+
+// SameRouters reports whether two configurations are the same for the speaker, so that it needs no update.
+func SameRouters(a, b *config.Config) bool {
+	return a.LeftOut == b.LeftOut && maps.Equal(a.Secrets, b.Secrets) && reflect.DeepEqual(a.VRRP, b.VRRP) && reflect.DeepEqual(a.SyncGroups, b.SyncGroups)
+}

@@ -1,0 +1,118 @@
+package desired
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+func TestLosses(t *testing.T) {
+	lvs2 := Others{Able: []string{"lvs2"}, Behind: []string{"lvs2"}}
+	unicast := func(c *config.Config) {
+		c.VRRP[0].Peers = []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")}
+	}
+	twoMasters := []string{`virtual router "edge": two masters until this change is applied on lvs2 as well`}
+	for name, c := range map[string]struct {
+		node   string
+		state  vrrp.State
+		change func(*config.Config)
+		others Others
+		want   []string
+	}{
+		"a weight": {"lvs1", vrrp.Master, func(c *config.Config) { c.Services[0].Real[0].Weight = 7 }, lvs2, nil},
+		"a server": {"lvs1", vrrp.Master, func(c *config.Config) { c.Services[0].Real = c.Services[0].Real[1:] }, lvs2,
+			[]string{`real server 192.0.2.11 of service "web" is removed: open connections have 5m0s to end`}},
+		"a server of a backup": {"lvs2", vrrp.Backup, func(c *config.Config) { c.Services[0].Real = c.Services[0].Real[1:] }, lvs2, nil},
+		"a port": {"lvs1", vrrp.Master, func(c *config.Config) { c.Services[0].Listen[0] = netip.MustParseAddrPort("192.0.2.100:81") }, lvs2,
+			[]string{`service "web" no longer listens on 192.0.2.100:80: open connections have 5m0s to end`}},
+		"another router ID": {"lvs1", vrrp.Master, func(c *config.Config) { c.VRRP[0].RouterID = 52 }, lvs2, twoMasters},
+		"another router ID, which the other one has": {"lvs1", vrrp.Master, func(c *config.Config) { c.VRRP[0].RouterID = 52 }, Others{Able: lvs2.Able},
+			[]string{`virtual router "edge": this node hands over its addresses`}},
+		"different router ID, and no node takes over": {"lvs1", vrrp.Master, func(c *config.Config) { c.VRRP[0].RouterID = 52 }, Others{},
+			[]string{`virtual router "edge": no node holds its addresses for 3.414s, until this node is master again`}},
+		"unicast":                       {"lvs1", vrrp.Master, unicast, lvs2, twoMasters},
+		"unicast on a backup":           {"lvs1", vrrp.Backup, unicast, lvs2, twoMasters},
+		"unicast in maintenance":        {"lvs1", vrrp.Init, unicast, lvs2, nil},
+		"unicast, without another node": {"lvs1", vrrp.Master, unicast, Others{}, nil},
+		"no priority, without another node": {"lvs1", vrrp.Master, func(c *config.Config) { c.VRRP[0].Priority = 0 }, Others{},
+			[]string{`virtual router "edge": this node gives up its addresses, and no other node can take over`}},
+		"the same order":   {"lvs1", vrrp.Master, func(c *config.Config) { c.VRRP[0].Priorities.ByNode["lvs1"] = 101 }, lvs2, nil},
+		"equal priorities": {"lvs2", vrrp.Backup, func(c *config.Config) { c.VRRP[0].Priorities.ByNode["lvs2"] = 150 }, lvs2, nil},
+		"a backup that is better": {"lvs2", vrrp.Backup, func(c *config.Config) { c.VRRP[0].Priorities.ByNode["lvs2"] = 200 }, lvs2,
+			[]string{`virtual router "edge": this node gets the highest priority and takes over`}},
+		"a backup that was already the best": {"lvs1", vrrp.Backup, func(c *config.Config) { c.VRRP[0].Priorities.ByNode["lvs1"] = 250 }, lvs2,
+			[]string{`virtual router "edge": this node gets a higher priority and may take over`}},
+		"the same without preemption": {"lvs2", vrrp.Backup, func(c *config.Config) {
+			c.VRRP[0].Priorities.ByNode["lvs2"], c.VRRP[0].Preempt = 200, false
+		}, lvs2, nil},
+	} {
+		old, next := configtest.Pair(c.node), configtest.Pair(c.node)
+		old.Services[0].Pool.Drain, next.Services[0].Pool.Drain = 5*time.Minute, 5*time.Minute
+		c.change(next)
+		if got, _ := Losses(old, next, map[string]Role{"edge": {State: c.state}}, map[string]Others{"edge": c.others}); !slices.Equal(got, c.want) {
+			t.Errorf("%s: %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+// Each step of the introduction of signed adverts is possible while the other node is still at the previous one.
+func TestSignedAdvertsAreIntroducedInSteps(t *testing.T) {
+	modes := []vrrp.HMACMode{"", vrrp.HMACReceive, vrrp.HMACPermissive, vrrp.HMACEnforce}
+	for i, old := range modes {
+		for k, next := range modes {
+			a, b := configtest.Pair("lvs1"), configtest.Pair("lvs1")
+			a.VRRP[0].HMAC, b.VRRP[0].HMAC = string(old), string(next)
+			deaf, skips, steps := Deaf(a, b), max(i-k, k-i) > 1, ""
+			if len(deaf) > 0 != skips {
+				t.Errorf("from %q to %q: the nodes ignore each other: %+v, want %v", old, next, deaf, skips)
+			}
+			if len(deaf) > 0 {
+				steps = deaf[0].Steps
+			}
+			want := map[[2]vrrp.HMACMode]string{
+				{"", vrrp.HMACPermissive}:            `reload all nodes with hmac = "receive", then with hmac = "permissive"`,
+				{"", vrrp.HMACEnforce}:               `reload all nodes with hmac = "receive", then with hmac = "permissive", then with hmac = "enforce"`,
+				{vrrp.HMACReceive, vrrp.HMACEnforce}: `reload all nodes with hmac = "permissive", then with hmac = "enforce"`,
+				{vrrp.HMACPermissive, ""}:            `reload all nodes with hmac = "receive", then without hmac`,
+				{vrrp.HMACEnforce, ""}:               `reload all nodes with hmac = "permissive", then with hmac = "receive", then without hmac`,
+				{vrrp.HMACEnforce, vrrp.HMACReceive}: `reload all nodes with hmac = "permissive", then with hmac = "receive"`,
+			}[[2]vrrp.HMACMode{old, next}]
+			if steps != want {
+				t.Errorf("from %q to %q: %q, want %q", old, next, steps, want)
+			}
+			b.VRRP[0].RouterID++
+			if deaf := Deaf(a, b); len(deaf) != 1 || deaf[0].Steps != "" {
+				t.Errorf("from %q to %q with another router ID: %+v, want no steps, which would not help", old, next, deaf)
+			}
+		}
+	}
+}
+
+// The address moves to a virtual router of which the other node is master.
+func TestLossesNameTheNodeToReloadFirst(t *testing.T) {
+	moved := netip.MustParsePrefix("192.0.2.101/24")
+	configured := func(edge, back []netip.Prefix) *config.Config {
+		c := configtest.Pair("lvs1")
+		second := c.VRRP[0]
+		c.VRRP[0].Addresses = append(c.VRRP[0].Addresses[:1:1], edge...)
+		second.Name, second.RouterID, second.Addresses = "back", 52, append([]netip.Prefix{netip.MustParsePrefix("192.0.2.110/24")}, back...)
+		c.VRRP = append(c.VRRP, second)
+		return c
+	}
+	old, next := configured([]netip.Prefix{moved}, nil), configured(nil, []netip.Prefix{moved})
+	roles := map[string]Role{"edge": {State: vrrp.Master}, "back": {State: vrrp.Backup}}
+	behind := Others{Able: []string{"lvs2"}, Behind: []string{"lvs2"}}
+	want := []string{`address 192.0.2.101 moves to virtual router "back", of which this node is not master: ` +
+		`no node answers for it until this change is applied on lvs2 as well (remedy: reload there first)`}
+	if got, first := Losses(old, next, roles, map[string]Others{"back": behind}); !slices.Equal(got, want) || !slices.Equal(first, behind.Behind) {
+		t.Errorf("losses %q, first %q, want %q", got, first, want)
+	}
+	if got, _ := Losses(old, next, roles, nil); len(got) != 0 {
+		t.Errorf("losses %q, want none: lvs2 has the change already", got)
+	}
+}

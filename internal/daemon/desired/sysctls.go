@@ -1,0 +1,119 @@
+package desired
+
+import (
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/ipvsctl"
+)
+
+// Sysctls returns the kernel parameters that forwarding needs, in the order in which they have to be
+// set.
+func Sysctls(cfg *config.Config) []netif.Sysctl {
+	out := virtualSysctls(cfg)
+	if len(cfg.Services) == 0 {
+		return append(out, pathSysctls(cfg)...)
+	}
+	nat4, nat6 := false, false
+	for listen, s := range config.Listeners(cfg.Services) {
+		nat4 = nat4 || s.Forward == "nat" && listen.Addr().Is4()
+		nat6 = nat6 || s.Forward == "nat" && listen.Addr().Is6()
+	}
+	var interfaces []string // with virtual addresses of this node
+	for _, v := range cfg.VRRP {
+		if v.Priority != 0 {
+			interfaces = append(interfaces, v.Interfaces()...)
+		}
+	}
+	slices.Sort(interfaces)
+	interfaces = slices.Compact(interfaces)
+	set := func(path, value string) { out = append(out, netif.Sysctl{Path: "net/ipv4/" + path, Value: value}) }
+	// An ICMP redirect would make real servers and clients bypass the director. The kernel sends
+	// redirects if either "all" or the interface allows them.
+	set("conf/all/send_redirects", "0")
+	for _, name := range interfaces {
+		set("conf/"+name+"/send_redirects", "0")
+	}
+	// By default the kernel drops the packets of a connection whose real server was removed, until the
+	// client gives up. This setting ends the connection, so that the client can reconnect at once.
+	set("vs/expire_nodest_conn", "1")
+	// A server with weight 0 must drain: neither persistence nor a reused port may send new
+	// connections to it.
+	set("vs/expire_quiescent_template", "1")
+	set("vs/conn_reuse_mode", reuseMode(cfg))
+	// Reject packets that do not fit into a tunnel, and report the size that fits. Otherwise they
+	// are fragmented, and many networks drop fragments.
+	if slices.ContainsFunc(cfg.Services, func(s config.Service) bool { return s.Forward == "tun" }) {
+		set("vs/pmtu_disc", "1")
+	}
+	// Replies of NAT real servers arrive on an interface with their gateway address. Enable
+	// forwarding only there: the global switch changes every interface, and could not be restored
+	// exactly.
+	for _, name := range interfaces {
+		if nat4 {
+			set("conf/"+name+"/forwarding", "1")
+		}
+	}
+	for _, name := range interfaces {
+		if nat6 {
+			out = append(out, netif.ForwardIPv6(name))
+		}
+	}
+	out = append(out, pathSysctls(cfg)...)
+	return append(out, connectionSysctls(cfg)...)
+}
+
+// reuseMode returns the value of conn_reuse_mode, which selects the connection states in which a new connection may
+// reuse a port. With dr and tun the director sees no replies, so a closed connection stays in FIN_WAIT, which needs
+// mode 3. With nat, mode 1 is enough.
+func reuseMode(cfg *config.Config) string {
+	if slices.ContainsFunc(cfg.Services, func(s config.Service) bool { return s.Forward != "nat" }) {
+		return "3"
+	}
+	return "1"
+}
+
+// Timeouts returns the configured connection timeouts.
+func Timeouts(cfg *config.Config) ipvsctl.Timeouts {
+	if len(cfg.Services) == 0 {
+		return ipvsctl.Timeouts{}
+	}
+	return ipvsctl.Timeouts(cfg.Timeouts)
+}
+
+// SyncDaemons returns the synchronisation daemons of this node. Both run in every role. So a takeover
+// has nothing to start, and a node that is master of one router and backup of another can send and
+// receive.
+func SyncDaemons(cfg *config.Config) []ipvsctl.SyncDaemon {
+	s := cfg.Sync
+	if s == nil || !cfg.Directs() {
+		return nil
+	}
+	var out []ipvsctl.SyncDaemon
+	for _, role := range []ipvsctl.SyncRole{ipvsctl.SyncMaster, ipvsctl.SyncBackup} {
+		d := ipvsctl.SyncDaemon{Role: role, Interface: s.Interface, ID: s.ID, Group: s.Group, Port: s.Port, TTL: s.TTL}
+		out = append(out, d.Canonical())
+	}
+	return out
+}
+
+// connectionSysctls returns the kernel parameters that keep connections open across a takeover.
+func connectionSysctls(cfg *config.Config) []netif.Sysctl {
+	var out []netif.Sysctl
+	set := func(name, value string) {
+		out = append(out, netif.Sysctl{Path: "net/ipv4/vs/" + name, Value: value})
+	}
+	if s := cfg.Sync; s != nil && len(SyncDaemons(cfg)) > 0 {
+		for _, setting := range ipvsctl.SyncSettings(s.Refresh, s.Retries, s.Queue) {
+			set(setting.Name, setting.Value)
+		}
+	}
+	// Schedule packets in the middle of an unknown connection like the first packet.
+	for _, protocol := range []string{"tcp", "sctp"} {
+		if slices.ContainsFunc(cfg.Services, func(s config.Service) bool { return s.Stateless && s.Protocol == protocol }) {
+			set("sloppy_"+protocol, "1")
+		}
+	}
+	return out
+}

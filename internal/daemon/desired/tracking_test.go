@@ -1,0 +1,177 @@
+package desired
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/track"
+	"github.com/haldir-lb/haldir/ipvsctl"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// If the routers of a group cannot run, the hindrance names the one with the cause.
+func TestHindranceNamesTheMemberThatCannotRun(t *testing.T) {
+	stopped := Role{State: vrrp.Init, Reason: vrrp.ReasonSuccessor}
+	for _, test := range []struct {
+		name       string
+		role, dual Role
+		want       string
+	}{
+		{"the other family has no address", Role{State: vrrp.Init, Reason: vrrp.ReasonGroupFault}, Role{State: vrrp.Init, Reason: vrrp.ReasonNoSource}, "no source address (edge/ipv6)"},
+		{"it handed over for that reason", stopped, Role{State: vrrp.Init, Reason: vrrp.ReasonNoSource}, "no source address (edge/ipv6)"},
+		{"the cause has just ended", Role{State: vrrp.Init, Reason: vrrp.ReasonGroupFault}, Role{State: vrrp.Backup}, "the group cannot run"},
+		{"haldir stops", stopped, stopped, Stopped},
+		{"the other family can run", Role{State: vrrp.Backup}, Role{State: vrrp.Backup}, ""},
+	} {
+		roles := map[string]Role{"edge": test.role, configtest.DualName: test.dual}
+		if got := Hindrance(configtest.DualStack("lvs1"), "edge", roles, track.EffectivePriority{Priority: 150, Eligible: true}); got != test.want {
+			t.Errorf("%s: %q, want %q", test.name, got, test.want)
+		}
+	}
+}
+
+// TestLocalServerDecidesEligibility follows a tracked check from the configuration file to a server on this host,
+// and from the response of the server to the eligibility of the router.
+func TestLocalServerDecidesEligibility(t *testing.T) {
+	var broken atomic.Bool
+	broken.Store(true)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/healthz" || broken.Load() {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	}))
+	defer server.Close()
+	_, port, err := net.SplitHostPort(server.Listener.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := config.LoadTexts([]config.Text{{Name: "haldir.toml", Text: `[[vrrp]]
+name = "edge"
+interface = "eth0"
+router_id = 51
+addresses = ["192.0.2.100/24"]
+track = [{ check = { type = "http", port = ` + port + `, path = "/healthz" }, every = "100ms", fall = 1, rise = 1 }]
+`}}, config.Options{Node: "lvs1"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	verdicts := make(chan healthcheck.Verdict, 1000)
+	runner := healthcheck.NewRunner(func(v healthcheck.Verdict) { verdicts <- v }, slog.New(slog.DiscardHandler))
+	runner.Set(NewProbes(c).Targets, nil)
+	ctx, stop := context.WithCancel(t.Context())
+	ended := make(chan error, 1)
+	go func() { ended <- runner.Run(ctx) }()
+	defer func() { stop(); <-ended }()
+	var proven map[string]bool
+	wait := func(eligible bool, priority uint8, why string) {
+		t.Helper()
+		limit := time.After(time.Minute)
+		for {
+			select {
+			case v := <-verdicts:
+				r := TrackerStates{Health: map[string]healthcheck.Verdict{v.ID: v}, Proven: proven}
+				proven, _ = r.Prove(c, c.VRRP)
+				r.Proven = proven
+				if s := EffectivePriorities(c, c.VRRP, r, nil)["edge"]; s.Eligible == eligible && s.Priority == priority && s.Why == why {
+					return
+				}
+			case <-limit:
+				t.Fatalf("never eligible = %v with priority %d because of %q", eligible, priority, why)
+			}
+		}
+	}
+	down := "http 127.0.0.1:" + port + "/healthz down"
+	wait(false, 100, down)
+	broken.Store(false)
+	wait(true, 100, "")
+	broken.Store(true)
+	wait(false, 100, down)
+	broken.Store(false)
+	wait(true, 100, "")
+}
+
+// A replica, or a node that its file drains, must not become master just because it has never been anything else.
+func TestOnlyMissingServerIsExcusedUntilItWasUp(t *testing.T) {
+	for tracker, excused := range map[string]bool{
+		`{ process = "haproxy" }`:                                           true,
+		`{ check = { port = 80 } }`:                                         true,
+		`{ check = { type = "tcp", port = 80, address = "192.0.2.1" } }`:    true,
+		`{ check = { port = 6379, send = "ROLE\r\n", expect = "master" } }`: false,
+		`{ check = { port = 22, expect = "SSH" } }`:                         false,
+		`{ check = { type = "http", port = 8008, path = "/primary" } }`:     false,
+		`{ check = { type = "tls", port = 443, skip_verify = true } }`:      false,
+		`{ script = ["/usr/local/bin/leader"] }`:                            false,
+		`{ file = "/run/leader" }`:                                          false,
+		`{ file = "/etc/haldir/drain", up_when = "absent" }`:                false,
+		`{ gateway = "192.0.2.254" }`:                                       false,
+		`{ gateway = "192.0.2.254", by = "arp", interface = "eth0" }`:       false,
+		`{ interface = "eth1" }`:                                            false,
+	} {
+		text := "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\naddresses = [\"192.0.2.100/24\"]\ntrack = [" + tracker + "]\n"
+		c, err := config.LoadTexts([]config.Text{{Name: "haldir.toml", Text: text}}, config.Options{Node: "lvs1"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		down := c.VRRP[0].Track[0]
+		r := TrackerStates{
+			Links:  map[InterfaceTracker]track.Status{InterfaceTrackerOf(down): track.Down},
+			Health: map[string]healthcheck.Verdict{down.Target(): {Status: healthcheck.Down}},
+		}
+		if s := EffectivePriorities(c, c.VRRP, r, nil)["edge"]; s.Eligible != excused || s.LastResort != excused {
+			t.Errorf("%s was never up: %+v, want a last resort: %v", tracker, s, excused)
+		}
+		r.Proven = map[string]bool{down.ID(): true}
+		if s := EffectivePriorities(c, c.VRRP, r, nil)["edge"]; s.Eligible {
+			t.Errorf("%s was up before: %+v, want not eligible", tracker, s)
+		}
+	}
+}
+
+// A tracker is forgotten when it leaves the configuration.
+func TestProvenTrackersAreThoseOfTheConfiguration(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	eth1, eth2 := config.Tracker{Kind: config.TrackInterface, Subject: "eth1"}, config.Tracker{Kind: config.TrackInterface, Subject: "eth2"}
+	c.VRRP[0].Track = []config.Tracker{eth1, eth2}
+	r := TrackerStates{Links: map[InterfaceTracker]track.Status{InterfaceTrackerOf(eth1): track.Up, InterfaceTrackerOf(eth2): track.Down}}
+	r.Proven = map[string]bool{"interface eth3": true}
+	proven, added := r.Prove(c, c.Routers())
+	if !added || !maps.Equal(proven, map[string]bool{"interface eth1": true}) {
+		t.Errorf("proven %v, new: %v, want eth1, which is new", proven, added)
+	}
+}
+
+// With keep_if_all_down, a router whose trackers are all down still serves if no better node can, even if
+// the trackers were up before.
+func TestKeepIfAllDownLeavesALastResort(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	eth1 := config.Tracker{Kind: config.TrackInterface, Subject: "eth1"}
+	c.VRRP[0].Track = []config.Tracker{eth1}
+	r := TrackerStates{Links: map[InterfaceTracker]track.Status{InterfaceTrackerOf(eth1): track.Down}, Proven: map[string]bool{eth1.ID(): true}}
+	for _, keeps := range []bool{false, true} {
+		c.VRRP[0].KeepIfAllDown = keeps
+		if s := EffectivePriorities(c, c.Routers(), r, nil)["edge"]; s.Eligible != keeps || s.LastResort != keeps {
+			t.Errorf("keep_if_all_down = %v: %+v", keeps, s)
+		}
+	}
+}
+
+func TestServiceIsTrackedByItsQuorum(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	c.VRRP[0].Track = []config.Tracker{{Kind: config.TrackService, Subject: "web"}}
+	for quorum, want := range map[Quorum]track.Status{QuorumUndecided: track.Unknown, QuorumMet: track.Up, QuorumLost: track.Down} {
+		r := TrackerStates{Pools: map[ipvsctl.ServiceKey]Pool{configtest.WebKey: {Quorum: quorum}}}
+		if got := r.service(c, "web"); got != want {
+			t.Errorf("quorum %v: %v, want %v", quorum, got, want)
+		}
+	}
+}

@@ -1,0 +1,74 @@
+package desired
+
+import (
+	"net/netip"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/haldir-lb/haldir/arp"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// movingConfig returns a pair whose router has extra addresses, routes and rules.
+func movingConfig() *config.Config {
+	c := configtest.Pair("lvs1")
+	c.VRRP[0].Also = []config.ExtraAddress{{Prefix: netip.MustParsePrefix("198.51.100.7/24"), Interface: "eth1", Label: "eth1:also"}}
+	c.VRRP[0].Routes = []config.Route{{Kind: "unicast", Destination: netip.MustParsePrefix("0.0.0.0/0"), Gateway: netip.MustParseAddr("192.0.2.254"), Table: 100}}
+	c.VRRP[0].Rules = []config.Rule{{From: netip.MustParsePrefix("192.0.2.100/32"), Table: 100, Priority: 1000}}
+	return c
+}
+
+func TestOnlyMasterHoldsAddressesAndRoutes(t *testing.T) {
+	extra := netif.Address{Interface: "eth1", Prefix: netip.MustParsePrefix("198.51.100.7/24")}
+	got := Compute(Inputs{Config: movingConfig(), Roles: master()})
+	if want := []netif.Address{configtest.VIP, extra}; !reflect.DeepEqual(got.Addresses, want) {
+		t.Errorf("addresses %v, want %v", got.Addresses, want)
+	}
+	if want := map[netif.Address]netif.Attributes{extra: {Label: "eth1:also"}}; !reflect.DeepEqual(got.Attributes, want) {
+		t.Errorf("attributes %v, want %v", got.Attributes, want)
+	}
+	// Each address is announced on its own interface.
+	if _, ok := got.Announce[arp.Target{Interface: "eth1", Address: extra.Prefix.Addr()}]; !ok {
+		t.Errorf("announcements %v, want one of %v", got.Announce, extra)
+	}
+	want := netif.Routing{
+		Routes: []netif.VirtualRoute{{Kind: netif.Unicast, Destination: netip.MustParsePrefix("0.0.0.0/0"), Gateway: netip.MustParseAddr("192.0.2.254"), Table: 100}},
+		Rules:  []netif.VirtualRule{{From: netip.MustParsePrefix("192.0.2.100/32"), Table: 100, Priority: 1000}},
+	}
+	if !reflect.DeepEqual(got.Routing, want) {
+		t.Errorf("routing %+v, want %+v", got.Routing, want)
+	}
+	backup := Compute(Inputs{Config: movingConfig(), Roles: map[string]Role{"edge": {State: vrrp.Backup, Decided: true}}})
+	if len(backup.Addresses) != 0 || len(backup.Attributes) != 0 || !backup.Routing.Empty() {
+		t.Errorf("a backup wants %+v, want nothing", backup)
+	}
+}
+
+func TestAdvertisedAddressOnAnotherInterface(t *testing.T) {
+	placed := netif.Address{Interface: "eth1", Prefix: netip.MustParsePrefix("198.51.100.8/24")}
+	with := netif.Attributes{Label: "eth1:0", Scope: "link", Broadcast: netip.MustParseAddr("198.51.100.127")}
+	c := configtest.Pair("lvs1")
+	c.VRRP[0].Addresses = append(c.VRRP[0].Addresses, placed.Prefix)
+	c.VRRP[0].Attributes = []config.ExtraAddress{{Prefix: placed.Prefix, Interface: "eth1", Label: with.Label, Scope: with.Scope, Broadcast: with.Broadcast}}
+	got := Compute(Inputs{Config: c, Roles: master()})
+	if want := []netif.Address{configtest.VIP, placed}; !reflect.DeepEqual(got.Addresses, want) {
+		t.Errorf("addresses %v, want %v", got.Addresses, want)
+	}
+	if want := map[netif.Address]netif.Attributes{placed: with}; !reflect.DeepEqual(got.Attributes, want) {
+		t.Errorf("attributes %v, want %v", got.Attributes, want)
+	}
+	if _, ok := got.Announce[arp.Target{Interface: "eth1", Address: placed.Prefix.Addr()}]; !ok || len(got.Announce) != 2 {
+		t.Errorf("announcements %v, want one of %v", got.Announce, placed)
+	}
+	if r := Routers(c)[0]; r.Interface != "eth0" || len(r.Addresses) != 2 {
+		t.Errorf("the router advertises %v on %s, want both addresses on eth0", r.Addresses, r.Interface)
+	}
+	redirects := netif.Sysctl{Path: "net/ipv4/conf/eth1/send_redirects", Value: "0"}
+	if all := Sysctls(c); !slices.Contains(all, redirects) {
+		t.Errorf("sysctls %v lack %v", all, redirects)
+	}
+}

@@ -1,0 +1,67 @@
+package desired
+
+import (
+	"net/netip"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/haldir-lb/haldir/arp"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+const vlink = "vr4.51.eth0"
+
+func TestVirtualMACOfAMaster(t *testing.T) {
+	c := configtest.VirtualMAC("lvs1")
+	c.VRRP[0].Also = []config.ExtraAddress{
+		{Prefix: netip.MustParsePrefix("192.0.2.101/24")},
+		{Prefix: netip.MustParsePrefix("192.0.2.102/24"), Interface: "eth1"},
+		{Prefix: netip.MustParsePrefix("2001:db8::1/64")},
+	}
+	got := Compute(Inputs{Config: c, Roles: master()})
+	link := netif.NewVirtualLink("eth0", 51, false)
+	link.Up = true
+	if !reflect.DeepEqual(got.Links, []netif.VirtualLink{link}) {
+		t.Errorf("links %+v, want %+v", got.Links, link)
+	}
+	// Addresses on another interface, or of the other family, use the MAC address of their interface.
+	want := map[string]bool{vlink: true, "eth1": false, "eth0": false}
+	var on []string
+	for _, a := range got.Addresses {
+		on = append(on, a.Interface)
+		if got.Attributes[a].NoRoute != want[a.Interface] {
+			t.Errorf("%s: NoRoute %v, want %v", a, got.Attributes[a].NoRoute, want[a.Interface])
+		}
+		target := arp.Target{Interface: a.Interface, Address: a.Prefix.Addr()}
+		if got.Announce[target].MovingMAC != want[a.Interface] {
+			t.Errorf("%s is announced with a moving MAC address: %v, want %v", target, !want[a.Interface], want[a.Interface])
+		}
+	}
+	if wantOn := []string{vlink, vlink, "eth1", "eth0"}; !slices.Equal(on, wantOn) {
+		t.Errorf("addresses on %v, want %v", on, wantOn)
+	}
+	if r := Routers(c)[0]; r.Via != vlink {
+		t.Errorf("adverts by %q, want %q", r.Via, vlink)
+	}
+}
+
+func TestVirtualMACWithoutMastership(t *testing.T) {
+	for name, test := range map[string]struct {
+		node string
+		role Role
+		want []netif.VirtualLink
+	}{
+		"backup":        {"lvs1", Role{State: vrrp.Backup}, []netif.VirtualLink{netif.NewVirtualLink("eth0", 51, false)}},
+		"no director":   {"elsewhere", Role{}, nil},
+		"after the end": {"lvs1", Role{State: vrrp.Init, Reason: vrrp.ReasonShutdown}, nil},
+	} {
+		got := Compute(Inputs{Config: configtest.VirtualMAC(test.node), Roles: map[string]Role{"edge": test.role}}).Links
+		if !reflect.DeepEqual(got, test.want) {
+			t.Errorf("%s: links %+v, want %+v", name, got, test.want)
+		}
+	}
+}

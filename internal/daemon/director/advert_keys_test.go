@@ -1,0 +1,516 @@
+package director
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/util/secret"
+	"github.com/haldir-lb/haldir/vrrp"
+	"github.com/haldir-lb/haldir/vrrp/vrrptest"
+)
+
+// signingPair is a pair whose adverts are signed with its keys.
+type signingPair struct {
+	*pairOfNodes
+	length  atomic.Int64 // of the last advert
+	unnamed bool         // the configuration does not name the nodes
+}
+
+var addressOf = map[string]string{"lvs1": "192.0.2.1", "lvs2": "192.0.2.2"}
+
+func startSigning(t *testing.T) *signingPair { return startSigningWith(t, func(*node) {}) }
+
+// startSigningWith starts a pair after it has called prepare for each node.
+func startSigningWith(t *testing.T, prepare func(*node)) *signingPair {
+	segment := &applytest.Segment{}
+	p := &signingPair{pairOfNodes: startPairWith(t, func(n *node) {
+		n.host.Segment = segment
+		prepare(n)
+		file := n.keys
+		read := func(adverts bool) ([]secret.Key, error) {
+			keys, err := file()
+			return slices.DeleteFunc(slices.Clone(keys), func(k secret.Key) bool { return k.Advert != adverts }), err
+		}
+		n.keys = func() ([]secret.Key, error) { return read(false) }
+		n.adverts = func() ([]secret.Key, error) {
+			keys, err := read(true)
+			if len(keys) == 0 && err == nil {
+				keys, err = read(false)
+			}
+			if len(keys) == 0 && err == nil {
+				err = errors.New("there is no key")
+			}
+			return keys, err
+		}
+	})}
+	p.lan.Tap(func(f vrrptest.Frame) { p.length.Store(int64(len(f.Message))) })
+	return p
+}
+
+// reload changes the mode on both nodes, and returns the errors.
+func (p *signingPair) reload(mode vrrp.HMACMode) (errs string) {
+	p.Helper()
+	for name, n := range p.nodes {
+		next := configtest.Pair(name)
+		next.VRRP[0].HMAC, next.VRRP[0].Units = string(mode), n.config.VRRP[0].Units
+		if p.unnamed {
+			next.VRRP[0].Priorities = config.Priorities{}
+		}
+		n.file(next, nil)
+		result, err := n.director.Reload(p.Context())
+		if err != nil {
+			p.Fatal(err)
+		}
+		errs += strings.Join(result.Errors, "\n")
+	}
+	settle(3 * election)
+	return errs
+}
+
+// enforce makes both nodes accept only signed adverts, in the steps that a reload requires.
+func (p *signingPair) enforce() {
+	p.Helper()
+	for _, mode := range []vrrp.HMACMode{vrrp.HMACReceive, vrrp.HMACPermissive, vrrp.HMACEnforce} {
+		if errs := p.reload(mode); errs != "" {
+			p.Fatal(errs)
+		}
+	}
+}
+
+// check fails if a node has dropped an advert, or if lvs1 is not the only master since the start.
+func (p *signingPair) check(when string) {
+	p.Helper()
+	for name, n := range p.nodes {
+		s, err := n.director.Status(p.Context())
+		if err != nil {
+			p.Fatal(err)
+		}
+		r, want := s.Routers[0], uint64(0)
+		if name == "lvs1" {
+			want = 1
+		}
+		if len(r.Dropped) > 0 || r.Transitions["master"] != want {
+			p.Errorf("%s: %s has dropped %v, and was master %d times, want %d", when, name, r.Dropped, r.Transitions["master"], want)
+		}
+	}
+}
+
+var (
+	oldKey = secret.Key{ID: 1, Secret: secret.Text(strings.Repeat("a", 32))}
+	newKey = secret.Key{ID: 1, Secret: secret.Text(strings.Repeat("b", 32))}
+)
+
+// A pair begins to sign by reloads, which need a key.
+func TestAdvertsAreSignedWithTheKeyFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startSigning(t)
+		defer p.end()
+		if errs := p.reload(vrrp.HMACReceive); !strings.Contains(errs, "there is no key") {
+			t.Errorf("a reload without a key: %q", errs)
+		}
+		unsigned := p.length.Load()
+		for _, address := range addressOf {
+			p.lines.setKeys(address, oldKey)
+		}
+		for _, mode := range []vrrp.HMACMode{vrrp.HMACReceive, vrrp.HMACPermissive, vrrp.HMACEnforce} {
+			if errs := p.reload(mode); errs != "" {
+				t.Error(errs)
+			}
+			p.check(string(mode))
+		}
+		if signed := p.length.Load(); signed != unsigned+28 {
+			t.Errorf("adverts have %d octets, and %d before", signed, unsigned)
+		}
+		p.lines.setKeys("192.0.2.1")
+		settle(2 * shareEvery)
+		p.check("without the file")
+		if s, err := p.nodes["lvs1"].director.Status(t.Context()); err != nil || !strings.Contains(strings.Join(s.Problems, "\n"), "there is no key") {
+			t.Errorf("the problems of a node that cannot start again: %q, %v", s.Problems, err)
+		}
+		p.lines.mu.Lock()
+		p.lines.wrong = errors.New("other users can read it")
+		p.lines.mu.Unlock()
+		settle(2 * shareEvery)
+		if got := p.nodes["lvs1"].problems(); !strings.Contains(got, "the next start of haldir will be refused: other users can read it") {
+			t.Errorf("the problems of a node whose file is readable: %q", got)
+		}
+	})
+}
+
+// A changed key file takes effect by itself. In whatever order the files change, each node accepts the adverts of the other.
+func TestKeysAreReplacedWithoutAnInterruption(t *testing.T) {
+	type step struct {
+		node string
+		keys []secret.Key
+	}
+	onlyNew, below, above := []secret.Key{newKey}, []secret.Key{oldKey, newKey}, []secret.Key{newKey, oldKey}
+	for name, steps := range map[string][]step{
+		"the new file is copied":             {{"lvs1", onlyNew}, {"lvs2", onlyNew}},
+		"the new file is copied from lvs2":   {{"lvs2", onlyNew}, {"lvs1", onlyNew}},
+		"the new key is added below":         {{"lvs1", below}, {"lvs2", below}, {"lvs1", onlyNew}, {"lvs2", onlyNew}},
+		"the new key is added above":         {{"lvs1", above}, {"lvs2", above}, {"lvs2", onlyNew}, {"lvs1", onlyNew}},
+		"lvs1 is ready before lvs2 begins":   {{"lvs1", below}, {"lvs1", onlyNew}, {"lvs2", below}, {"lvs2", onlyNew}},
+		"lvs2 is ready before lvs1 begins":   {{"lvs2", above}, {"lvs2", onlyNew}, {"lvs1", above}, {"lvs1", onlyNew}},
+		"one node is ready in a single step": {{"lvs2", onlyNew}, {"lvs1", below}, {"lvs1", onlyNew}},
+	} {
+		for _, closed := range []bool{false, true} { // the firewalls may drop the connections that show who has the new key
+			synctest.Test(t, func(t *testing.T) {
+				p := startSigning(t)
+				defer p.end()
+				p.lines.setCut(closed)
+				for _, address := range addressOf {
+					p.lines.setKeys(address, oldKey)
+				}
+				p.enforce()
+				for _, s := range steps {
+					p.lines.setKeys(addressOf[s.node], s.keys...)
+					settle(4 * shareEvery)
+					p.check(fmt.Sprintf("%s, closed: %v: %s", name, closed, s.node))
+				}
+			})
+		}
+	}
+}
+
+// signs returns the secret of the key that signs the adverts of a node.
+func (p *signingPair) signs(node string) (key secret.Text) {
+	p.Helper()
+	d := p.nodes[node].director
+	if err := d.do(p.Context(), func() { key = secret.Text(d.advertKeys.used[0].Secret) }); err != nil {
+		p.Fatal(err)
+	}
+	return key
+}
+
+// Directors show their keys in their messages, so no connection between them is necessary.
+func TestKeyOnlyForAdvertsIsReplacedWithoutAnInterruption(t *testing.T) {
+	oldLine, newLine := oldKey, newKey
+	oldLine.Advert, newLine.Advert = true, true
+	for name, pair := range map[string][]secret.Key{"with a pair key": {pairKey}, "without one": nil} {
+		synctest.Test(t, func(t *testing.T) {
+			p := startSigning(t)
+			defer p.end()
+			for _, address := range addressOf {
+				p.lines.setKeys(address, append(slices.Clone(pair), oldLine)...)
+			}
+			p.enforce()
+			settle(2 * shareEvery)
+			for _, node := range []string{"lvs1", "lvs2"} {
+				p.lines.setKeys(addressOf[node], append(slices.Clone(pair), newLine)...)
+				settle(time.Minute)
+				p.check(name + ": " + node)
+			}
+			if p.signs("lvs1") != newKey.Secret || p.signs("lvs2") != newKey.Secret {
+				t.Errorf("%s: the previous key still signs", name)
+			}
+		})
+	}
+}
+
+// A director that was away during the replacement returns with the previous key.
+func TestKeyIsReplacedWhileTheOtherNodeIsAway(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startSigning(t)
+		defer p.end()
+		p.unnamed = true
+		for _, address := range addressOf {
+			p.lines.setKeys(address, oldKey)
+		}
+		p.enforce()
+		settle(2 * shareEvery)
+		p.kill("lvs2")
+		settle(time.Minute)
+		p.lines.setKeys("192.0.2.1", newKey)
+		settle(time.Minute)
+		p.start("lvs2")
+		settle(time.Minute)
+		p.check("after the return")
+	})
+}
+
+// A node that is installed again has only the new key, but the other one still signs with the previous key.
+func TestNodeIsInstalledDuringTheReplacement(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startSigning(t)
+		defer p.end()
+		for _, address := range addressOf {
+			p.lines.setKeys(address, oldKey)
+		}
+		p.enforce()
+		p.kill("lvs2")
+		p.lines.setKeys("192.0.2.1", newKey)
+		settle(time.Minute)
+		if p.signs("lvs1") != oldKey.Secret {
+			t.Error("lvs1 signs with a key that lvs2 lacks")
+		}
+		two := p.nodes["lvs2"]
+		two.state, two.runDir, two.restarted = t.TempDir(), t.TempDir(), false
+		p.lines.setKeys("192.0.2.2", newKey)
+		p.start("lvs2")
+		settle(time.Minute)
+		s, err := two.director.Status(t.Context())
+		if err != nil || s.Routers[0].Transitions["master"] != 0 || p.signs("lvs1") != newKey.Secret {
+			t.Errorf("lvs2 has entered %v, %v, and lvs1 signs with the new key: %v", s.Routers[0].Transitions, err, p.signs("lvs1") == newKey.Secret)
+		}
+	})
+}
+
+// keepalived shows its key only by its adverts.
+func TestKeyIsReplacedOnAPairWithKeepalived(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startSigning(t)
+		defer p.end()
+		next := secret.Key{ID: 2, Secret: newKey.Secret}
+		for _, address := range addressOf {
+			p.lines.setKeys(address, oldKey)
+		}
+		p.enforce()
+		p.kill("lvs2") // keepalived takes its place
+		p.lines.setKeys("192.0.2.1", next, oldKey)
+		settle(time.Minute)
+		if p.signs("lvs1") != oldKey.Secret {
+			t.Error("lvs1 signs with a key that no other node has shown")
+		}
+		router := desired.Routers(configtest.Pair("lvs2"))[0]
+		router.Priority = 200
+		router.HMAC = &vrrp.HMAC{Mode: vrrp.HMACEnforce}
+		for _, k := range []secret.Key{next, oldKey} {
+			router.HMAC.Keys = append(router.HMAC.Keys, vrrp.HMACKey{ID: k.ID, Secret: []byte(k.Secret)})
+		}
+		keepalived := vrrp.NewSpeaker(p.lan.Host("keepalived", "eth0", netip.MustParseAddr("192.0.2.3")), func(vrrp.Transition) {}, quiet())
+		ctx, end := context.WithCancel(t.Context())
+		ended := make(chan error, 1)
+		go func() { ended <- keepalived.Run(ctx) }()
+		defer func() { end(); <-ended }()
+		keepalived.Set([]vrrp.RouterConfig{router}, nil)
+		settle(election + 2*shareEvery)
+		if p.signs("lvs1") != next.Secret {
+			t.Error("lvs1 signs with the previous key, although keepalived uses the new one")
+		}
+	})
+}
+
+// The previous key signs until every other director has shown the new one. It is accepted as long as another director
+// may still sign with it.
+func TestCompareFindsNodesWithoutTheNewKey(t *testing.T) {
+	old, next := []vrrp.HMACKey{{ID: 1, Secret: []byte(oldKey.Secret)}}, []vrrp.HMACKey{{ID: 1, Secret: []byte(newKey.Secret)}}
+	shows := func(node string, file, signs []string) peer.Peer {
+		return peer.Peer{Message: peer.Message{Node: node, Keys: file, Signs: signs[0]}}
+	}
+	pair := []string{"lvs2"}
+	has, had := proofs(next, "lvs2"), proofs(old, "lvs2")
+	for name, c := range map[string]struct {
+		nodes []string
+		peers []peer.Peer
+		want  string // lacking, ready, behind
+	}{
+		"no other director":                      {nil, nil, "[] false false"},
+		"it was never heard":                     {pair, nil, "[lvs2] false true"},
+		"it has the key":                         {pair, []peer.Peer{shows("lvs2", has, has)}, "[] true false"},
+		"it still signs with the previous key":   {pair, []peer.Peer{shows("lvs2", has, had)}, "[] true true"},
+		"it lacks the key":                       {pair, []peer.Peer{shows("lvs2", had, had)}, "[lvs2] false true"},
+		"it repeats what lvs1 has shown":         {pair, []peer.Peer{shows("lvs2", proofs(next, "lvs1"), had)}, "[lvs2] false true"},
+		"another station says that it lacks it":  {pair, []peer.Peer{shows("lvs2", has, has), shows("lvs2", had, had)}, "[] true false"},
+		"a third director has not shown the key": {[]string{"lvs2", "lvs3"}, []peer.Peer{shows("lvs2", has, has)}, "[lvs3] false true"},
+	} {
+		keys := advertKeys{used: old, file: next}
+		lacking, ready, behind := keys.compare(c.nodes, c.peers)
+		if got := fmt.Sprint(lacking, ready, behind); got != c.want {
+			t.Errorf("%s: lacking, ready and behind are %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+// Until the new key is on both nodes, they understand each other after any restart. The status says what is left to do.
+func TestReplacedKeySurvivesRestarts(t *testing.T) {
+	for name, restart := range map[string]func(*signingPair, *node){
+		"the director dies": func(_ *signingPair, n *node) {
+			n.killDirector()
+			_ = n.endDirector()
+			n.startDirector()
+		},
+		"the node dies": func(p *signingPair, _ *node) {
+			p.kill("lvs1")
+			settle(2 * election)
+			p.start("lvs1")
+		},
+	} {
+		for _, noticed := range []bool{false, true} { // whether the director has read the new file before
+			synctest.Test(t, func(t *testing.T) {
+				p := startSigning(t)
+				defer p.end()
+				for _, address := range addressOf {
+					p.lines.setKeys(address, oldKey)
+				}
+				p.enforce()
+				settle(2 * time.Minute)
+				p.lines.setKeys("192.0.2.1", newKey)
+				if noticed {
+					settle(2 * shareEvery)
+				}
+				one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+				restart(p, one)
+				when := fmt.Sprintf("%s, noticed: %v", name, noticed)
+				for range 20 {
+					settle(time.Second)
+					if first, second := one.stateOf("edge"), two.stateOf("edge"); first == vrrp.Master && second == vrrp.Master {
+						t.Fatalf("%s: two masters", when)
+					}
+				}
+				settle(2 * shareEvery)
+				if got := one.problems(); !strings.Contains(got, "copy pair.key to lvs2") {
+					t.Errorf("%s: problems %q", when, got)
+				}
+				if got := two.problems(); !strings.Contains(got, "copy pair.key from lvs1 to this node") {
+					t.Errorf("%s: problems of the other node: %q", when, got)
+				}
+				p.lines.setKeys("192.0.2.2", newKey)
+				settle(3 * shareEvery)
+				if got := one.problems(); strings.Contains(got, "pair.key") {
+					t.Errorf("%s: problems with the same key: %q", when, got)
+				}
+				for _, n := range p.nodes {
+					if s, err := n.director.Status(t.Context()); err != nil || len(s.Routers[0].Dropped) > 0 {
+						t.Errorf("%s: dropped %v, %v", when, s.Routers[0].Dropped, err)
+					}
+				}
+			})
+		}
+	}
+}
+
+// A credential changes only with a restart, and its keys are never saved. So it has both keys during a replacement.
+func TestKeyInACredentialIsReplacedWithoutACopyOnTheDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startSigningWith(t, func(n *node) { n.credential = true })
+		defer p.end()
+		for _, address := range addressOf {
+			p.lines.setKeys(address, oldKey)
+		}
+		p.enforce()
+		next := secret.Key{ID: 2, Secret: newKey.Secret}
+		for i, step := range []struct {
+			node  string
+			keys  []secret.Key
+			signs secret.Key
+		}{
+			{"lvs1", []secret.Key{next, oldKey}, oldKey}, {"lvs2", []secret.Key{next, oldKey}, next},
+			{"lvs1", []secret.Key{next}, next}, {"lvs2", []secret.Key{next}, next},
+		} {
+			p.kill(step.node)
+			p.lines.setKeys(addressOf[step.node], step.keys...)
+			settle(2 * election)
+			p.start(step.node)
+			settle(3 * shareEvery)
+			for name, n := range p.nodes {
+				if dropped := p.status(name).Routers[0].Dropped; len(dropped) > 0 || p.signs(name) != step.signs.Secret {
+					t.Errorf("step %d: %s has dropped %v, and signs with key %d: %v", i, name, dropped, step.signs.ID, p.signs(name) == step.signs.Secret)
+				}
+				if text, err := os.ReadFile(advertKeysPath(n.state)); err != nil || strings.Contains(string(text), "secret") {
+					t.Errorf("step %d: %s has saved %s, %v", i, name, text, err)
+				}
+			}
+		}
+	})
+}
+
+// An operator copies the new key to the other node late. Until then, the status names the remedy. TestReplacedKeyExpires has
+// the longer times.
+func TestKeyIsCopiedLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startSigning(t)
+		defer p.end()
+		for _, address := range addressOf {
+			p.lines.setKeys(address, oldKey)
+		}
+		p.enforce()
+		p.lines.setKeys("192.0.2.1", newKey)
+		settle(5 * time.Minute)
+		p.check("with the key only on lvs1")
+		for name, want := range map[string]string{
+			"lvs1": "the new one has not been shown by lvs2 (remedy: copy pair.key to lvs2)",
+			"lvs2": "lvs1 has a different pair key, but signed adverts need the same one (remedy: copy pair.key from lvs1 to this node)",
+		} {
+			if got := p.nodes[name].problems(); !strings.Contains(got, want) {
+				t.Errorf("%s: problems %q, want %q", name, got, want)
+			}
+		}
+		p.lines.setKeys("192.0.2.2", newKey)
+		settle(2*keepReplaced + shareEvery)
+		p.check("with the same key")
+		for name, n := range p.nodes {
+			accepted := 0
+			if err := n.director.do(t.Context(), func() { accepted = len(n.director.advertKeys.used) }); err != nil || accepted != 1 || p.signs(name) != newKey.Secret {
+				t.Errorf("%s accepts %d keys, and signs with the new one: %v; %v", name, accepted, p.signs(name) == newKey.Secret, err)
+			}
+			if got := n.problems(); strings.Contains(got, "pair.key") {
+				t.Errorf("%s: problems with the same key: %q", name, got)
+			}
+		}
+	})
+}
+
+// An operator has made a key on each node. The verdict names the remedy, which helps at once.
+func TestDifferentKeysAreNamed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startSigning(t)
+		defer p.end()
+		p.lines.setKeys("192.0.2.1", oldKey)
+		p.lines.setKeys("192.0.2.2", newKey)
+		p.enforce()
+		for name, want := range map[string]string{
+			"lvs1": "if 192.0.2.2 is lvs2, give both nodes the same pair.key; otherwise stop haldir there",
+			"lvs2": "if 192.0.2.1 is lvs1, give both nodes the same pair.key; otherwise stop haldir there",
+		} {
+			if s, err := p.nodes[name].director.Status(t.Context()); err != nil || s.Pair.State != "two masters" || s.Pair.Remedy != want {
+				t.Errorf("%s: %s, remedy %q, %v; want %q", name, s.Pair.Text, s.Pair.Remedy, err, want)
+			}
+		}
+		p.lines.setKeys("192.0.2.2", oldKey)
+		settle(2 * shareEvery)
+		if one, two := p.nodes["lvs1"].stateOf("edge"), p.nodes["lvs2"].stateOf("edge"); one != vrrp.Master || two != vrrp.Backup {
+			t.Errorf("with the same key lvs1 is %v, and lvs2 %v", one, two)
+		}
+	})
+}
+
+// The previous key signs until the other directors are ready. It is accepted for a while after that, and longer if a
+// director may still sign with it.
+func TestReplacedKeyExpires(t *testing.T) {
+	old, next := []vrrp.HMACKey{{ID: 1, Secret: []byte("old")}}, []vrrp.HMACKey{{ID: 1, Secret: []byte("new")}}
+	now := time.Now()
+	keys := advertKeys{used: old, file: old}
+	keys.read(next, now)
+	for _, step := range []struct {
+		after         time.Duration
+		ready, behind bool
+		used          string
+	}{
+		{0, false, true, "old new"}, {24 * time.Hour, false, true, "old new"}, {time.Second, true, true, "new old"},
+		{24 * time.Hour, true, true, "new old"}, {time.Second, true, false, "new"}, {time.Second, false, true, "new"},
+	} {
+		now = now.Add(step.after)
+		keys.renew(step.ready, step.behind, now)
+		var used []string
+		for _, k := range keys.used {
+			used = append(used, string(k.Secret))
+		}
+		if got := strings.Join(used, " "); got != step.used {
+			t.Errorf("ready: %v, behind: %v: the keys are %s, want %s", step.ready, step.behind, got, step.used)
+		}
+	}
+}

@@ -1,0 +1,174 @@
+package director
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
+)
+
+// takeBeacons returns the beacons that were sent since the last call.
+func (l *memoryLink) takeBeacons() (sent []string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	sent, l.beacons = l.beacons, nil
+	return sent
+}
+
+func (l *memoryLink) hearBeacon(from string, b peer.Beacon) {
+	l.sink(peer.Datagram{From: netip.MustParseAddr(from), Interface: "eth0", Payload: b.Encode()})
+}
+
+// loneMaster returns lvs1 as master. It has not heard another director.
+func loneMaster(t *testing.T) (*node, *memoryLink) {
+	n, link := single(t), &memoryLink{}
+	n.peers = link
+	n.start()
+	settle(time.Minute)
+	return n, link
+}
+
+func TestMasterSendsBeaconsOnlyWhileItMissesADirector(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, link := loneMaster(t)
+		defer n.end()
+		said := peer.Message{Node: "lvs2", Run: "x", Routers: []peer.Router{{Name: "edge", State: "backup"}}}
+		quiet := func(when string) {
+			t.Helper()
+			for range 5 {
+				said.Seq++
+				link.hear(t, said)
+				settle(peer.Every)
+			}
+			if sent := link.takeBeacons(); len(sent) > 0 {
+				t.Errorf("%s: beacons %q, want none", when, sent)
+			}
+		}
+		quiet("while lvs2 is heard")
+		missed := func(when string) {
+			t.Helper()
+			settle(peer.Silence)
+			if sent, want := link.takeBeacons(), "{lvs1 1} on eth0 to 192.0.2.2"; !slices.Equal(slices.Compact(sent), []string{want}) {
+				t.Errorf("%s: beacons %q, want %q", when, sent, want)
+			}
+		}
+		missed("while lvs2 is silent")
+		n.killDirector()
+		link.takeBeacons()
+		n.startDirector()
+		missed("after a restart of this director")
+		quiet("after its return")
+	})
+}
+
+func TestMasterAnnouncesItsAddressesAgainWhenBeaconsStop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, link := loneMaster(t)
+		defer n.end()
+		n.host.Did()
+		every := max(splitBrainQueryEvery, n.config.VRRP[0].Interval)
+		beacons := func(count, routers int) {
+			for range count {
+				link.hearBeacon("192.0.2.2", peer.Beacon{Node: "lvs2", Routers: routers})
+				settle(every)
+			}
+		}
+		again := func(when string, want bool) {
+			t.Helper()
+			if did := n.host.Did(); slices.Contains(did, "announce 192.0.2.100") != want {
+				t.Errorf("%s: %q, want another announcement: %v", when, did, want)
+			}
+		}
+		beacons(10, 2)
+		if sent := link.takeBeacons(); len(sent) < 10 {
+			t.Errorf("beacons %q, want an answer to each of ten, although lvs2 is unknown", sent)
+		}
+		settle(lostBeacons * every)
+		beacons(1, 2)
+		again("while beacons arrive, with a gap", false)
+		beacons(1, 1)
+		again("when the other master has fewer routers", true)
+		settle((lostBeacons + 2) * every)
+		again("when its beacons have stopped", true)
+		link.takeBeacons()
+		settle(time.Hour)
+		again("later", false)
+		if sent := link.takeBeacons(); len(sent) > 0 {
+			t.Errorf("%d beacons to an unknown director that has ended, want none", len(sent))
+		}
+	})
+}
+
+// Any host behind the gateway can send a beacon, so only that of a known director is evidence.
+func TestBeaconsOfASilentDirectorShowASplitBrain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, link := loneMaster(t)
+		defer n.end()
+		link.hear(t, peer.Message{Node: "lvs2", Run: "x", Seq: 1, Routers: []peer.Router{{Name: "edge", State: "backup"}}})
+		settle(time.Minute)
+		for _, test := range []struct {
+			from    string
+			routers int
+			want    bool
+		}{{"192.0.2.99", 1, false}, {"192.0.2.2", 0, false}, {"192.0.2.2", 1, true}} {
+			link.hearBeacon(test.from, peer.Beacon{Node: "lvs2", Routers: test.routers})
+			settle(time.Millisecond)
+			status, err := n.director.Status(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			second := status.Routers[0].SplitBrain
+			if (second != nil && second.Evidence == "beacons") != test.want || strings.Contains(status.Pair.Remedy, "gateway") != test.want {
+				t.Errorf("after the beacon %+v: split brain %+v, verdict %+v", test, second, status.Pair)
+			}
+		}
+	})
+}
+
+func TestForgedBeaconsLeaveRoomForAKnownDirector(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, link := loneMaster(t)
+		defer n.end()
+		link.hear(t, peer.Message{Node: "lvs2", Run: "x", Seq: 1, Routers: []peer.Router{{Name: "edge", State: "backup"}}})
+		settle(time.Minute)
+		for i := range 3 * maxMasters {
+			link.hearBeacon(fmt.Sprint("198.51.100.", i+1), peer.Beacon{Node: fmt.Sprint("forged", i)})
+		}
+		link.hearBeacon("192.0.2.2", peer.Beacon{Node: "lvs2", Routers: 1})
+		settle(time.Millisecond)
+		if receivers := slices.Compact(slices.Sorted(slices.Values(link.takeBeacons()))); len(receivers) != maxMasters+1 {
+			t.Errorf("beacons %q, want them for lvs2 and %d others", receivers, maxMasters)
+		}
+		status, err := n.director.Status(t.Context())
+		if err != nil || status.Routers[0].SplitBrain == nil {
+			t.Errorf("verdict %+v, error %v; want a split brain with lvs2", status.Pair, err)
+		}
+	})
+}
+
+func TestDirectorThatIsNoLongerConfiguredGetsNoBeacons(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, link := single(t), &memoryLink{}
+		defer n.end()
+		n.peers = link
+		if err := statefile.Save(directorsPath(n.state), map[string]location{
+			"lvs2":    {"eth0", netip.MustParseAddr("192.0.2.2")},
+			"removed": {"eth0", netip.MustParseAddr("192.0.2.3")},
+		}); err != nil {
+			t.Fatal(err)
+		}
+		n.start()
+		settle(time.Minute)
+		link.takeBeacons()
+		settle(time.Minute)
+		if sent, want := link.takeBeacons(), "{lvs1 1} on eth0 to 192.0.2.2"; !slices.Equal(slices.Compact(sent), []string{want}) {
+			t.Errorf("beacons %q, want only %q", sent, want)
+		}
+	})
+}

@@ -1,0 +1,55 @@
+package director
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
+	"github.com/haldir-lb/haldir/vrrp/vrrptest"
+)
+
+// BenchmarkStatus measures the work of the director for one haldir status. Each service has four real servers with checks.
+func BenchmarkStatus(b *testing.B) {
+	for _, services := range []int{100, 10000} {
+		b.Run(fmt.Sprint(services), func(b *testing.B) {
+			path := filepath.Join(b.TempDir(), "haldir.toml")
+			text := strings.ReplaceAll(largeText(services, 10), "scheduler = \"wrr\"\n", "scheduler = \"wrr\"\n[service.check]\ntype = \"tcp\"\n")
+			if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+				b.Fatal(err)
+			}
+			c, err := config.Load(path, config.Options{Node: "lvs1"})
+			if err != nil {
+				b.Fatal(err)
+			}
+			n := newNode(b, c, vrrptest.NewLAN().Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1")), applytest.NewHost())
+			defer n.end()
+			n.start()
+			for {
+				if table, err := n.host.Table(b.Context()); err == nil && len(table) == services {
+					break
+				}
+				time.Sleep(10 * time.Millisecond)
+			}
+			for b.Loop() {
+				began := time.Now()
+				s, err := n.director.Status(b.Context())
+				if err != nil {
+					b.Fatal(err)
+				}
+				b.ReportMetric(float64(time.Since(began).Microseconds())/1000, "ms-to-make")
+				answer, err := json.Marshal(s)
+				if err != nil {
+					b.Fatal(err)
+				}
+				b.ReportMetric(float64(len(answer))/1e6, "MB")
+			}
+		})
+	}
+}

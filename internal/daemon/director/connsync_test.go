@@ -1,0 +1,149 @@
+package director
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/ipvsctl"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+var syncStarts = []string{
+	"starting the master sync daemon on eth1 with id 51", "starting the backup sync daemon on eth1 with id 51",
+}
+
+var syncStops = []string{
+	"stopping the master sync daemon on eth1 with id 51", "stopping the backup sync daemon on eth1 with id 51",
+}
+
+func synced(t *testing.T) *node {
+	n := alone(t, func(n *node) { n.config = configtest.ConnectionSync("lvs1") })
+	settle(time.Second)
+	wantCalls(t, n.host, "at the start", syncStarts...)
+	settle(2 * election)
+	return n
+}
+
+func TestSyncRunsFromStartToStop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := synced(t)
+		defer n.end()
+		status, err := n.director.Status(t.Context())
+		if s := status.Sync; s != nil && (s.Backlog == nil || *s.Backlog != api.SyncBacklog{Unread: uint64(n.director.config.Sync.Port), Lost: 3}) {
+			t.Errorf("backlog %+v, want that of the port", s.Backlog)
+		}
+		if s := status.Sync; err != nil || s == nil || s.Sends == nil || !*s.Sends || s.Listens == nil || !*s.Listens {
+			t.Errorf("status = %+v, %v, want that it sends and listens", s, err)
+		}
+		n.host.Did()
+		began := time.Now()
+		if err := n.stopDirector(); err != nil {
+			t.Errorf("stopping: %v", err)
+		}
+		got := n.host.Did()
+		if i := slices.Index(got, syncStops[0]); i < 0 || !slices.Equal(got[i:], append(slices.Clone(syncStops), "restore sysctls")) {
+			t.Errorf("the stop did %q, want the sync stopped at its end", got)
+		}
+		if took := time.Since(began); took < 2*time.Second {
+			t.Errorf("it stopped after %v, want it to wait until the kernel has sent its buffered states", took)
+		}
+	})
+}
+
+func TestSyncOutlivesTheDirector(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := synced(t)
+		defer n.end()
+		n.host.Did()
+		n.killDirector()
+		settle(time.Second)
+		n.startDirector()
+		settle(20 * time.Second)
+		wantCalls(t, n.host, "after the crash of the director", "announce 192.0.2.100")
+	})
+}
+
+func TestSyncFollowsAReload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := synced(t)
+		defer n.end()
+		n.host.Did()
+		next := configtest.ConnectionSync("lvs1")
+		next.Sync.TTL = 2
+		n.reload(next)
+		settle(time.Second)
+		wantCalls(t, n.host, "another time to live", syncStops[0], syncStarts[0], syncStops[1], syncStarts[1])
+		n.reload(configtest.Pair("lvs1"))
+		settle(time.Second)
+		wantCalls(t, n.host, "no sync any more", syncStops...)
+		settle(30 * time.Second)
+		if err := n.host.FakeSync.StartSync(t.Context(), ipvsctl.SyncDaemon{Role: ipvsctl.SyncMaster, Interface: "eth1", ID: 51}); err != nil {
+			t.Fatal(err)
+		}
+		settle(30 * time.Second)
+		wantCalls(t, n.host, "a daemon of another program")
+	})
+}
+
+// An operator may have run ipvsadm --stop-daemon.
+func TestAStoppedSyncIsStartedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := synced(t)
+		defer n.end()
+		n.host.Did()
+		if err := n.host.FakeSync.StopSync(t.Context(), ipvsctl.SyncDaemon{Role: ipvsctl.SyncBackup}); err != nil {
+			t.Fatal(err)
+		}
+		settle(2 * apply.SweepEvery)
+		wantCalls(t, n.host, "after the backup was stopped", syncStarts[1])
+	})
+}
+
+// If the interface of a sync daemon disappears or changes its address, the kernel still lists the daemon as running.
+func TestSyncRestartsWithItsInterface(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := synced(t)
+		defer n.end()
+		n.director.event(netif.Event{Kind: netif.LinkUp, Link: link("eth1")})
+		n.director.event(netif.Event{Kind: netif.Synced})
+		settle(time.Second)
+		for what, events := range map[string][]netif.EventKind{
+			"the interface was made anew":       {netif.LinkGone, netif.LinkNew, netif.LinkUp},
+			"the interface has another address": {netif.AddressGone, netif.AddressNew},
+		} {
+			n.host.Did()
+			for _, kind := range events {
+				n.director.event(netif.Event{Kind: kind, Link: link("eth1")})
+			}
+			settle(time.Second)
+			wantCalls(t, n.host, what, slices.Concat(syncStops, syncStarts)...)
+		}
+	})
+}
+
+func TestAForeignSyncDaemonIsLeftAndShown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := alone(t, func(n *node) {
+			n.config = configtest.ConnectionSync("lvs1")
+			if err := n.host.FakeSync.StartSync(t.Context(), ipvsctl.SyncDaemon{Role: ipvsctl.SyncMaster, Interface: "eth1", ID: 7}); err != nil {
+				t.Fatal(err)
+			}
+		})
+		defer n.end()
+		settle(2 * election)
+		status, err := n.director.Status(t.Context())
+		if err != nil || !strings.Contains(strings.Join(status.Problems, "\n"), "another program has started the master sync daemon on eth1 with id 7") {
+			t.Errorf("problems = %q, %v, want the foreign daemon", status.Problems, err)
+		}
+		if state, _ := n.role(); state != vrrp.Master || !n.holds() {
+			t.Errorf("state %v, address held %v, want a master all the same", state, n.holds())
+		}
+	})
+}

@@ -1,0 +1,84 @@
+package director
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// A node with a damaged state file joins the election, and reports the consequence.
+func TestDamagedFilesStopNoNode(t *testing.T) {
+	damages := map[string]func(path string) error{
+		"empty":      func(path string) error { return os.WriteFile(path, nil, 0o600) },
+		"cut off":    func(path string) error { return os.WriteFile(path, []byte(`[{"ser`), 0o600) },
+		"wrong type": func(path string) error { return os.WriteFile(path, []byte(`7`), 0o600) },
+		"a pipe":     func(path string) error { return syscall.Mkfifo(path, 0o600) },
+	}
+	for _, name := range []string{"state/overrides.json", "state/health.json", "run/services.json", "run/connection-sync.json", "run/timeouts.json", "run/in-force", "run/notify.json"} {
+		for damage, make := range damages {
+			t.Run(name+" "+damage, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					n := single(t)
+					defer n.end()
+					folder, file := filepath.Split(name)
+					path := filepath.Join(map[string]string{"state/": n.state, "run/": n.runDir}[folder], file)
+					if err := make(path); err != nil {
+						t.Fatal(err)
+					}
+					n.start()
+					time.Sleep(10 * time.Second)
+					synctest.Wait()
+					status, err := n.director.Status(t.Context())
+					if err != nil || status.Routers[0].State != vrrp.Master.String() {
+						t.Fatalf("routers %+v, %v, want a master", status.Routers, err)
+					}
+					if !strings.Contains(strings.Join(status.Problems, "\n"), path+".damaged") {
+						t.Errorf("problems %q do not say where %s is kept", status.Problems, file)
+					}
+				})
+			})
+		}
+	}
+}
+
+// The status shows that the cleanup plan is not saved, until there is room.
+func TestUnsavedCleanupPlanIsAProblem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := single(t)
+		defer n.end()
+		inTheWay := filepath.Join(n.runDir, "will.json") + ".new"
+		if err := os.MkdirAll(filepath.Join(inTheWay, "with something"), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		n.start()
+		says := func() bool {
+			settle(2 * time.Second)
+			status, err := n.director.Status(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			return strings.Contains(strings.Join(status.Problems, "\n"), "cannot save the cleanup plan")
+		}
+		if !says() {
+			t.Error("the status does not report the missing cleanup plan")
+		}
+		if err := os.RemoveAll(inTheWay); err != nil {
+			t.Fatal(err)
+		}
+		if says() {
+			t.Error("the status still reports the missing cleanup plan, although it can be saved again")
+		}
+		var last apply.CleanupPlan
+		if err := statefile.Load(filepath.Join(n.runDir, "will.json"), &last); err != nil || len(last.Routers) != 1 {
+			t.Errorf("the will is %+v, %v", last, err)
+		}
+	})
+}

@@ -1,0 +1,142 @@
+package director
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/ipvsctl"
+)
+
+// The director notices drift within two readings of the IPVS table's fingerprint. It does not wait for
+// the next sweep.
+func TestDriftIsNoticedShownAndUndone(t *testing.T) {
+	weight := func(h *applytest.Host) ipvsctl.Op {
+		live, _ := h.FakeTable.Read(t.Context())
+		op := ipvsctl.Op{Kind: ipvsctl.UpdateDest, Service: ipvsctl.Service{Key: configtest.WebKey}, Dest: live[0].Dests[0].Dest}
+		op.Dest.Weight = 77
+		return op
+	}
+	for name, c := range map[string]struct {
+		op   func(*applytest.Host) ipvsctl.Op
+		want []string
+	}{
+		"another weight": {weight, []string{"ipvs updating destination 192.0.2.11:80 of service tcp 192.0.2.100:80"}},
+		"the service deleted": {
+			func(*applytest.Host) ipvsctl.Op {
+				return ipvsctl.Op{Kind: ipvsctl.DeleteService, Service: ipvsctl.Service{Key: configtest.WebKey}}
+			},
+			[]string{
+				"ipvs adding service tcp 192.0.2.100:80", "ipvs adding destination 192.0.2.11:80 to service tcp 192.0.2.100:80",
+			},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := running(t)
+				defer n.end()
+				settle(2 * apply.SweepEvery)
+				n.host.Did()
+				_, last := n.events(0)
+				applytest.Meddle(t, n.host, c.op(n.host))
+				settle(2 * apply.DriftEvery)
+				if lines, _ := n.events(last); len(lines) != 1 || !strings.HasPrefix(lines[0], "drift ipvs: undone") || !strings.Contains(lines[0], strings.TrimPrefix(c.want[0], "ipvs ")) {
+					t.Errorf("the journal has %q, want one drift with its first repair", lines)
+				}
+				got := n.host.Did()
+				for _, want := range c.want {
+					if !slices.Contains(got, want) {
+						t.Errorf("it did %q, want %q among it", got, want)
+					}
+				}
+				status, err := n.director.Status(t.Context())
+				if d := status.Drift; err != nil || d == nil || d.Times != 1 || !slices.Contains(d.Repairs, strings.TrimPrefix(c.want[0], "ipvs ")) {
+					t.Errorf("the status has %+v, %v, want one drift with its repair", d, err)
+				}
+			})
+		})
+	}
+}
+
+// Without services, the director does not look for drift. It must begin with the first service.
+func TestDriftIsNoticedOfServicesThatCameLater(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := alone(t, func(n *node) { n.config = configtest.Pair("lvs1"); n.config.Services = nil })
+		defer n.end()
+		settle(election + 2*apply.SweepEvery)
+		n.reload(configtest.Pair("lvs1"))
+		settle(apply.SweepEvery / 2)
+		n.host.Did()
+		applytest.Meddle(t, n.host, ipvsctl.Op{Kind: ipvsctl.DeleteService, Service: ipvsctl.Service{Key: configtest.WebKey}})
+		settle(2 * apply.DriftEvery)
+		if got, want := n.host.Did(), "ipvs adding service tcp 192.0.2.100:80"; !slices.Contains(got, want) {
+			t.Errorf("it did %q, want %q among it", got, want)
+		}
+	})
+}
+
+func TestAForeignServiceIsShownAndLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := running(t)
+		defer n.end()
+		settle(2 * apply.SweepEvery)
+		n.host.Did()
+		foreign := configtest.WebKey
+		foreign.Port = 8443
+		applytest.Meddle(t, n.host, ipvsctl.Op{Kind: ipvsctl.AddService, Service: ipvsctl.Service{Key: foreign, Scheduler: "rr"}})
+		settle(2 * apply.DriftEvery)
+		wantCalls(t, n.host, "after another program added a service")
+		status, err := n.director.Status(t.Context())
+		if err != nil || !slices.Contains(status.Foreign, foreign.String()) || status.Drift != nil {
+			t.Errorf("foreign %v, drift %+v, %v, want the service shown and no drift", status.Foreign, status.Drift, err)
+		}
+	})
+}
+
+// The service of another program appears between a repair and the next reading of the fingerprint.
+func TestAForeignServiceThatComesWithDriftIsShown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := running(t)
+		defer n.end()
+		settle(2 * apply.SweepEvery)
+		foreign := configtest.WebKey
+		foreign.Port = 8443
+		applytest.Meddle(t, n.host, ipvsctl.Op{Kind: ipvsctl.DeleteService, Service: ipvsctl.Service{Key: configtest.WebKey}})
+		for {
+			settle(apply.DriftEvery / 10)
+			if live, err := n.host.FakeTable.Read(t.Context()); err != nil || len(live) > 0 {
+				break
+			}
+		}
+		applytest.Meddle(t, n.host, ipvsctl.Op{Kind: ipvsctl.AddService, Service: ipvsctl.Service{Key: foreign, Scheduler: "rr"}})
+		settle(3 * apply.DriftEvery)
+		status, err := n.director.Status(t.Context())
+		if err != nil || !slices.Contains(status.Foreign, foreign.String()) {
+			t.Errorf("foreign %v, %v, want the service shown", status.Foreign, err)
+		}
+	})
+}
+
+// When a kernel module is loaded again, its parameters have their defaults.
+func TestSysctlsAreKept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := running(t)
+		defer n.end()
+		want := slices.Clone(n.host.Sysctls)
+		n.host.Mu.Lock()
+		n.host.Sysctls = []netif.Sysctl{}
+		n.host.Mu.Unlock()
+		settle(apply.SweepEvery + time.Second)
+		n.host.Mu.Lock()
+		defer n.host.Mu.Unlock()
+		if len(want) == 0 || !slices.Equal(n.host.Sysctls, want) {
+			t.Errorf("kernel parameters %v, want %v", n.host.Sysctls, want)
+		}
+	})
+}

@@ -1,0 +1,33 @@
+package director
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/drill/history"
+	"github.com/haldir-lb/haldir/internal/drill/report"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
+)
+
+func TestStatusHasDrills(t *testing.T) {
+	d := &Director{Options: Options{RunDir: t.TempDir(), StateDir: t.TempDir()}}
+	say := func() (s api.Status) { d.addDrills(&s); return s }
+	if s := say(); s.Drill != nil || len(s.Problems)+len(s.Unknown) > 0 {
+		t.Errorf("the status of a node without drills is %+v", s)
+	}
+	failed := report.Report{ID: "1", From: time.Now(), Fault: report.Fault{Name: "interface"}, Result: report.Failed}
+	if err := history.Keep(d.StateDir, failed); err != nil {
+		t.Fatal(err)
+	}
+	if s := say(); len(s.Problems) != 1 || !strings.Contains(s.Problems[0], "haldir drill accept") {
+		t.Errorf("after a failure the problems are %q", s.Problems)
+	}
+	if err := statefile.Save(history.RecordPath(d.RunDir), api.DrillUnderway{Fault: "interface"}); err != nil {
+		t.Fatal(err)
+	}
+	if s := say(); s.Drill.Underway == nil || !strings.Contains(strings.Join(s.Problems, "\n"), "haldir drill restore") {
+		t.Errorf("after the death of its processes the problems are %q", s.Problems)
+	}
+}

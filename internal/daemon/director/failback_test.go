@@ -1,0 +1,128 @@
+package director
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+)
+
+// After a failover, a failback on either node returns the role to the preferred node. A second one changes nothing.
+func TestFailbackUndoesAFailover(t *testing.T) {
+	for _, from := range []string{"the node that gave", "the node that has"} {
+		t.Run(from, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				master, backup := masterAndBackup(t)
+				defer master.end()
+				defer backup.end()
+				if result, err := master.director.Failback(t.Context()); err != nil || result.Refused == "" {
+					t.Errorf("with each router on its preferred node: %+v, %v", result, err)
+				}
+				if result, err := master.director.Failover(t.Context(), api.FailoverRequest{}); err != nil || !result.Done {
+					t.Fatalf("failover: %+v, %v", result, err)
+				}
+				settle(10 * election)
+				if master.holds() {
+					t.Fatal("the better node took over again by itself")
+				}
+				asked := master
+				if from == "the node that has" {
+					asked = backup
+				}
+				result, err := asked.director.Failback(as(t.Context(), "alice"))
+				if err != nil || !result.Done || len(result.Handovers) != 1 || result.Handovers[0].Taken != (asked == master) {
+					t.Errorf("failback: %+v, %v", result, err)
+				}
+				settle(election)
+				if !master.holds() || backup.holds() {
+					t.Errorf("the addresses are with lvs1: %v, lvs2: %v", master.holds(), backup.holds())
+				}
+			})
+		})
+	}
+}
+
+// If the preferred node cannot serve, a failback on either node reports the reason.
+func TestFailbackReportsWhyPreferredNodeCannotServe(t *testing.T) {
+	for name, c := range map[string]struct {
+		hinder func(*node)
+		why    string
+	}{
+		"in maintenance": {func(n *node) {
+			if result, err := n.director.Maintenance(n.t.Context(), api.MaintenanceRequest{On: true}); err != nil || !result.Done {
+				n.t.Fatalf("maintenance: %+v, %v", result, err)
+			}
+		}, "maintenance"},
+		"without a link": {func(n *node) {
+			n.director.event(netif.Event{Kind: netif.LinkDown, Link: netif.Link{Name: "eth0"}})
+		}, "link down"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p := startPairOn(t, &applytest.Segment{})
+				defer p.end()
+				c.hinder(p.nodes["lvs1"])
+				settle(10 * time.Second)
+				for asked, want := range map[string]string{"lvs1": "this node cannot take it now: " + c.why, "lvs2": "lvs1 cannot take it now: " + c.why} {
+					result, err := p.nodes[asked].director.Failback(t.Context())
+					if err != nil || result.Done || len(result.Handovers) != 1 || !strings.HasPrefix(result.Handovers[0].Problem, want) {
+						t.Errorf("on %s: %+v, %v; want %q", asked, result, err, want)
+					}
+				}
+			})
+		})
+	}
+}
+
+// A tracker that lowers the priority decides who is master. A failback does not undo that.
+func TestFailbackHeedsTrackersWithAWeight(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		one, two := trackingPair(t, weighted(uplink, -60))
+		defer one.end()
+		defer two.end()
+		one.director.event(netif.Event{Kind: netif.LinkDown, Link: link("eth1")})
+		settle(2 * election)
+		for n, want := range map[*node]string{
+			one: "this node has priority 90 now instead of 150: interface eth1 down: -60",
+			two: "lvs1 has priority 90 now, and this node 100",
+		} {
+			result, err := n.director.Failback(t.Context())
+			if err != nil || result.Done || len(result.Handovers) != 1 || result.Handovers[0].Problem != want {
+				t.Errorf("%+v, %v; want %q", result, err, want)
+			}
+		}
+		if !two.holds() {
+			t.Error("lvs2 has given its role to a node of a lower priority")
+		}
+	})
+}
+
+// A handover does not wait for a node that has reported its maintenance.
+func TestFailoverTowardsANodeInMaintenanceIsRefusedAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startPairOn(t, &applytest.Segment{})
+		defer p.end()
+		if result, err := p.nodes["lvs2"].director.Maintenance(t.Context(), api.MaintenanceRequest{On: true}); err != nil || !result.Done {
+			t.Fatalf("maintenance: %+v, %v", result, err)
+		}
+		settle(2 * time.Second)
+		began, master := time.Now(), p.nodes["lvs1"]
+		_, since := master.role()
+		const want = "lvs2 cannot take it now: maintenance"
+		failover, err := master.director.Failover(t.Context(), api.FailoverRequest{})
+		if err != nil || failover.Done || len(failover.Handovers) != 1 || failover.Handovers[0].Problem != want {
+			t.Errorf("failover: %+v, %v; want %q", failover, err, want)
+		}
+		maintenance, err := master.director.Maintenance(t.Context(), api.MaintenanceRequest{On: true})
+		if err != nil || maintenance.Refused != errNeeded.Error() || len(maintenance.Handovers) != 1 || maintenance.Handovers[0].Problem != want {
+			t.Errorf("maintenance: %+v, %v; want %q", maintenance, err, want)
+		}
+		if _, now := master.role(); !now.Equal(since) || time.Since(began) > time.Second {
+			t.Errorf("it took %v, and lvs1 is master since %v, was since %v", time.Since(began), now, since)
+		}
+	})
+}

@@ -1,0 +1,317 @@
+package director
+
+import (
+	"context"
+	"errors"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// masterAndBackup returns lvs1 as master and lvs2 as backup, both running.
+func masterAndBackup(t *testing.T) (master, backup *node) {
+	_, master, backup = twins(t)
+	master.start()
+	backup.start()
+	settle(2 * election)
+	if !master.holds() || backup.holds() {
+		t.Fatal("lvs1 is not the only one with the address")
+	}
+	return master, backup
+}
+
+// as returns a context for requests of this user.
+func as(ctx context.Context, user string) context.Context {
+	return api.WithCaller(ctx, func() api.Caller { return api.Caller{User: user} })
+}
+
+// At any time, at least one node has the address. In the end only the peer has it, although this node has the higher priority
+// and preempts.
+func TestFailoverLosesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		master, backup := masterAndBackup(t)
+		defer master.end()
+		defer backup.end()
+		type answer struct {
+			result api.FailoverResult
+			err    error
+		}
+		answered := make(chan answer, 1)
+		go func() {
+			result, err := master.director.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
+			answered <- answer{result, err}
+		}()
+		var got answer
+		for waiting := true; waiting; {
+			settle(time.Millisecond)
+			if !master.holds() && !backup.holds() {
+				t.Fatal("no node has the address")
+			}
+			select {
+			case got = <-answered:
+				waiting = false
+				if master.holds() {
+					t.Error("the handover is reported as done while the address is still here")
+				}
+			default:
+			}
+		}
+		h := got.result.Handovers
+		if got.err != nil || !got.result.Done || len(h) != 1 || h[0].To != "192.0.2.2" || h[0].Priority != 100 || h[0].Problem != "" {
+			t.Errorf("result %+v, %v, want edge handed over to 192.0.2.2", got.result, got.err)
+		}
+		if got.result.By.User != "alice" {
+			t.Errorf("asked by %v, want alice", got.result.By)
+		}
+		// The successor waits for its skew time, with priority 100.
+		if took := h[0].Took.Duration(); took < 609*time.Millisecond || took > 720*time.Millisecond {
+			t.Errorf("it took %v, want the successor's skew time and the linger", took)
+		}
+		settle(time.Minute)
+		if master.holds() || !backup.holds() {
+			t.Error("the better node took its role back")
+		}
+
+		// A crash of a process must not bring the role back.
+		master.killSpeaker()
+		<-master.speakerEnded
+		master.startSpeaker()
+		settle(10 * time.Second)
+		master.killDirector()
+		master.startDirector()
+		settle(10 * time.Second)
+		if state, _ := master.role(); state != vrrp.Backup {
+			t.Errorf("lvs1 is %v after its processes crashed, want backup", state)
+		}
+
+		// Hand the role back.
+		if result, err := backup.director.Failover(t.Context(), api.FailoverRequest{Routers: []string{"edge"}}); err != nil || !result.Done {
+			t.Errorf("handing back: %+v, %v", result, err)
+		}
+		if !master.holds() || backup.holds() {
+			t.Error("the role was not handed back")
+		}
+	})
+}
+
+// The node keeps the address all the time.
+func TestFailoverWithoutSuccessorChangesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := running(t)
+		defer n.end()
+		result, err := n.director.Failover(t.Context(), api.FailoverRequest{})
+		if err != nil || result.Done || len(result.Handovers) != 1 ||
+			result.Handovers[0].Problem != "no other director took over within 4s: this node stays master" {
+			t.Errorf("result %+v, %v", result, err)
+		}
+		settle(10 * time.Second)
+		wantCalls(t, n.host, "a failover without a successor", "announce 192.0.2.100")
+		if state, _ := n.role(); state != vrrp.Master {
+			t.Errorf("lvs1 is %v, want master", state)
+		}
+	})
+}
+
+func TestFailoverRefusals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		master, backup := masterAndBackup(t)
+		defer master.end()
+		defer backup.end()
+		refused := func(n *node, want string, routers ...string) {
+			t.Helper()
+			result, err := n.director.Failover(t.Context(), api.FailoverRequest{Routers: routers})
+			if err != nil || result.Done || !strings.Contains(result.Refused, want) {
+				t.Errorf("result %+v, %v, want it refused: %s", result, err, want)
+			}
+		}
+		refused(backup, "master of no virtual router")
+		refused(backup, "not master of edge", "edge")
+		_, err := master.director.Failover(t.Context(), api.FailoverRequest{Routers: []string{"inner"}})
+		if !errors.Is(err, api.ErrInvalid) || !strings.Contains(err.Error(), `unknown virtual router "inner" (known: edge)`) {
+			t.Errorf("an unknown router: %v", err)
+		}
+		single := configtest.Pair("lvs1")
+		single.VRRP[0].Priorities.ByNode = map[string]uint8{"lvs1": 150}
+		master.reload(single)
+		refused(master, "the priority of edge lists only this node")
+		if state, _ := master.role(); state != vrrp.Master {
+			t.Errorf("lvs1 is %v, want master", state)
+		}
+	})
+}
+
+// In maintenance a node does not take over, even if its peer dies.
+func TestMaintenanceHoldsAcrossRestarts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		master, backup := masterAndBackup(t)
+		defer master.end()
+		defer backup.end()
+		result, err := master.director.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{On: true, Reason: "new kernel"})
+		if err != nil || !result.Done || result.Maintenance == nil || len(result.Handovers) != 1 {
+			t.Fatalf("result %+v, %v", result, err)
+		}
+		if master.holds() || !backup.holds() {
+			t.Error("the peer has not taken over")
+		}
+		inMaintenance := func(when string) {
+			t.Helper()
+			status, err := master.director.Status(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			m := status.Maintenance
+			if m == nil || m.By.User != "alice" || m.Reason != "new kernel" || !m.Since.Equal(result.Maintenance.Since) {
+				t.Errorf("%s: maintenance %+v, want the maintenance that alice started", when, m)
+			}
+			if r := status.Routers[0]; r.State != "init" || r.Ineligible != "maintenance" {
+				t.Errorf("%s: the router is %s, ineligible %q", when, r.State, r.Ineligible)
+			}
+		}
+		inMaintenance("at once")
+		if err := master.stopDirector(); err != nil {
+			t.Fatal(err)
+		}
+		master.killSpeaker()
+		<-master.speakerEnded
+		master.restarted = false
+		backup.killSpeaker()
+		backup.killDirector()
+		master.start()
+		settle(time.Minute)
+		inMaintenance("after a restart")
+		if master.holds() {
+			t.Error("it took over when the peer died")
+		}
+
+		result, err = master.director.Maintenance(t.Context(), api.MaintenanceRequest{})
+		if err != nil || !result.Done || result.Maintenance != nil || result.WasOff {
+			t.Errorf("off: %+v, %v", result, err)
+		}
+		if result, err = master.director.Maintenance(t.Context(), api.MaintenanceRequest{}); err != nil || !result.Done || !result.WasOff {
+			t.Errorf("off again: %+v, %v; want that there was none", result, err)
+		}
+		settle(election)
+		if !master.holds() {
+			t.Error("it does not take part again")
+		}
+		if _, err := os.Stat(maintenancePath(master.director.StateDir)); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("the file is still there: %v", err)
+		}
+	})
+}
+
+func TestMaintenanceIsRefusedWhereTheNodeIsNeeded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := running(t)
+		defer n.end()
+		result, err := n.director.Maintenance(t.Context(), api.MaintenanceRequest{On: true})
+		if err != nil || result.Done || result.Maintenance != nil || result.Refused != "this node is still needed" || len(result.Handovers) != 1 {
+			t.Errorf("result %+v, %v, want it refused", result, err)
+		}
+		if _, err := os.Stat(maintenancePath(n.director.StateDir)); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("the file is there: %v", err)
+		}
+		if !n.holds() {
+			t.Error("the address is gone")
+		}
+		result, err = n.director.Maintenance(t.Context(), api.MaintenanceRequest{On: true, Force: true})
+		if err != nil || !result.Done || n.holds() {
+			t.Errorf("by force: %+v, %v, the address is here: %v", result, err, n.holds())
+		}
+	})
+}
+
+// Without a file, the node would forget the maintenance at a reboot.
+func TestMaintenanceThatCannotBeSavedChangesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		master, backup := masterAndBackup(t)
+		defer master.end()
+		defer backup.end()
+		// A file instead of the folder has the same effect as a full disk.
+		if err := os.RemoveAll(master.director.StateDir); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(master.director.StateDir, nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		_, err := master.director.Maintenance(t.Context(), api.MaintenanceRequest{On: true})
+		if err == nil || !strings.HasPrefix(err.Error(), "nothing was changed: writing ") {
+			t.Errorf("err = %v", err)
+		}
+		settle(time.Second)
+		if state, _ := master.role(); state != vrrp.Master {
+			t.Errorf("lvs1 is %v, want master", state)
+		}
+	})
+}
+
+// An operator can also create an empty file, for example while haldir does not run. An unreadable file counts too.
+func TestMaintenanceFileByHand(t *testing.T) {
+	path := maintenancePath(t.TempDir())
+	if m, err := readMaintenance(path); m != nil || err != nil {
+		t.Errorf("without a file: %+v, %v", m, err)
+	}
+	if err := os.WriteFile(path, nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if m, err := readMaintenance(path); m == nil || m.Since.IsZero() || err != nil {
+		t.Errorf("an empty file: %+v, %v", m, err)
+	}
+	if err := os.WriteFile(path, []byte("{"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if m, err := readMaintenance(path); m == nil || err == nil {
+		t.Errorf("a file that is no JSON: %+v, %v", m, err)
+	}
+	for what, put := range map[string]func() error{
+		"a folder": func() error { return os.Mkdir(path, 0o755) },
+		"a pipe":   func() error { return syscall.Mkfifo(path, 0o600) },
+	} {
+		if err := errors.Join(os.Remove(path), put()); err != nil {
+			t.Fatal(err)
+		}
+		if m, _ := readMaintenance(path); m == nil {
+			t.Errorf("%s does not count as a file that is there", what)
+		}
+	}
+}
+
+func TestMaintenanceIsKnownBeforeTheFirstConfiguration(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := single(t)
+		if err := statefile.Save(maintenancePath(n.state), api.Maintenance{Reason: "x"}); err != nil {
+			t.Fatal(err)
+		}
+		n.start()
+		defer n.end()
+		settle(2 * election)
+		if n.holds() {
+			t.Error("it became master")
+		}
+	})
+}
+
+func TestInterruptedFailoverIsNotReportedAsDone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := running(t) // without a peer
+		defer n.end()
+		ctx, interrupt := context.WithTimeout(t.Context(), 400*time.Millisecond)
+		defer interrupt()
+		if result, err := n.director.Failover(as(ctx, "alice"), api.FailoverRequest{}); err == nil || result.Done {
+			t.Errorf("result %+v, %v, want an error", result, err)
+		}
+		settle(election)
+		lines, _ := n.events(0)
+		if log := strings.Join(lines, "\n"); !strings.Contains(log, "operator failover: interrupted") {
+			t.Errorf("events %q, want that the failover was interrupted", log)
+		}
+	})
+}

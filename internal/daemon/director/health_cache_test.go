@@ -1,0 +1,86 @@
+package director
+
+import (
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
+)
+
+// believer returns a director that has read the given health cache.
+func believer(t *testing.T, left healthCache) *Director {
+	t.Helper()
+	dir := t.TempDir()
+	if err := statefile.Save(healthCachePath(dir), left); err != nil {
+		t.Fatal(err)
+	}
+	d := New(Options{StateDir: dir, Log: quiet()})
+	d.health.verdicts[configtest.Web2] = healthcheck.Verdict{ID: configtest.Web2, Status: healthcheck.Up} // from the checker
+	d.loadHealth(true)
+	return d
+}
+
+func TestNodeStartsWithSavedVerdicts(t *testing.T) {
+	since := time.Now().Add(-time.Hour).Truncate(time.Second)
+	left := healthCache{At: time.Now().Add(-time.Minute), Health: map[string]healthcheck.Verdict{
+		configtest.Web1:                    {ID: configtest.Web1, Status: healthcheck.Down, Since: since, Reason: "timeout"},
+		configtest.Web2:                    {ID: configtest.Web2, Status: healthcheck.Down},
+		"odd":                              {Status: "sideways"},
+		"track tcp 127.0.0.1:80 #dabbcbfa": {Status: healthcheck.Up},
+	}}
+	d := believer(t, left)
+	if v := d.health.verdicts[configtest.Web1]; v.Status != healthcheck.Down || !v.Known || !v.Since.Equal(since) || v.Reason != "timeout" {
+		t.Errorf("verdict of %s: %+v, want down, marked as Known", configtest.Web1, v)
+	}
+	if v := d.health.verdicts[configtest.Web2]; v.Status != healthcheck.Up || v.Known {
+		t.Errorf("verdict of %s: %+v, want that of the checker", configtest.Web2, v)
+	}
+	if v, there := d.health.verdicts["odd"]; there {
+		t.Errorf("a status that is none is believed: %+v", v)
+	}
+	if v, there := d.health.verdicts["track tcp 127.0.0.1:80 #dabbcbfa"]; there {
+		t.Errorf("a tracker begins with %+v, want it unknown until its first check", v)
+	}
+	for name, at := range map[string]time.Time{"too old": time.Now().Add(-cacheLimit - time.Second), "from the future": time.Now().Add(time.Hour)} {
+		left.At = at
+		if v, there := believer(t, left).health.verdicts[configtest.Web1]; there {
+			t.Errorf("a verdict that is %s was loaded: %+v", name, v)
+		}
+	}
+}
+
+func TestDamagedHealthCacheIsIgnored(t *testing.T) {
+	d := New(Options{StateDir: t.TempDir(), Log: quiet()})
+	if err := statefile.Replace(healthCachePath(d.StateDir), []byte("{")); err != nil {
+		t.Fatal(err)
+	}
+	d.loadHealth(true)
+	if len(d.health.verdicts) != 0 {
+		t.Errorf("believed: %+v, want nothing", d.health.verdicts)
+	}
+}
+
+func TestVerdictsAreSaved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := running(t) // with web1 up
+		defer n.end()
+		n.judge(configtest.Web2, healthcheck.Down)
+		settle(2 * cacheEvery)
+		var kept healthCache
+		if err := statefile.Load(filepath.Join(n.state, "health.json"), &kept); err != nil {
+			t.Fatal(err)
+		}
+		if kept.Health[configtest.Web1].Status != healthcheck.Up || kept.Health[configtest.Web2].Status != healthcheck.Down || time.Since(kept.At) > 2*cacheEvery {
+			t.Errorf("written down: %+v", kept)
+		}
+		at := kept.At
+		settle(2 * cacheAgain)
+		if err := statefile.Load(filepath.Join(n.state, "health.json"), &kept); err != nil || !kept.At.After(at.Add(cacheAgain)) {
+			t.Errorf("written down at %s (%v), want again after a minute", kept.At, err)
+		}
+	})
+}

@@ -1,0 +1,481 @@
+package director
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/track"
+	"github.com/haldir-lb/haldir/vrrp"
+	"github.com/haldir-lb/haldir/vrrp/vrrptest"
+)
+
+// uplinked is the configuration of a pair with a second address on eth1, while the election is on eth0.
+func uplinked(node string, change func(*config.VRRP)) *config.Config {
+	c := configtest.Pair(node)
+	c.VRRP[0].Also = []config.ExtraAddress{{Prefix: netip.MustParsePrefix("198.51.100.100/24"), Interface: "eth1"}}
+	if change != nil {
+		change(&c.VRRP[0])
+	}
+	return c
+}
+
+// uplinkedPair starts two such nodes, and waits until lvs1 is master.
+func uplinkedPair(t *testing.T, change func(*config.VRRP)) *pairOfNodes {
+	p := &pairOfNodes{T: t, lan: vrrptest.NewLAN(), wire: newWire(), nodes: map[string]*node{}}
+	segment := new(applytest.Segment)
+	for i, name := range []string{"lvs1", "lvs2"} {
+		own := netip.AddrFrom4([4]byte{192, 0, 2, byte(i + 1)})
+		n := newNode(t, uplinked(name, change), p.lan.Host(name, "eth0", own), applytest.NewHost())
+		n.peers, n.host.Segment = end{p.wire, own}, segment
+		p.nodes[name] = n
+		p.start(name)
+		n.reportLinks()
+		settle(election)
+	}
+	settle(election)
+	p.wantMaster("at the start", "lvs1")
+	return p
+}
+
+// reportLinks reports all interfaces of a host to a new director.
+func (n *node) reportLinks() {
+	synctest.Wait() // the director has begun
+	for _, name := range []string{"eth0", "eth1"} {
+		n.director.event(netif.Event{Kind: netif.LinkUp, Link: link(name)})
+	}
+	n.director.event(netif.Event{Kind: netif.Synced})
+}
+
+// plug adds eth1 to a host, or removes it.
+func (n *node) plug(exists bool) {
+	kind := netif.LinkGone
+	if exists {
+		kind = netif.LinkNew
+	}
+	n.director.event(netif.Event{Kind: kind, Link: link("eth1")})
+}
+
+// refuse makes the kernel of a host refuse the address on eth1.
+func (n *node) refuse(err error) {
+	n.host.Mu.Lock()
+	defer n.host.Mu.Unlock()
+	n.host.NoAddress = func(a netif.Address) error {
+		if a.Interface == "eth1" {
+			return err
+		}
+		return nil
+	}
+}
+
+func (p *pairOfNodes) wantMaster(when, want string) {
+	p.Helper()
+	for name, n := range p.nodes {
+		state, _ := n.role()
+		if (state == vrrp.Master) != (name == want) {
+			p.Errorf("%s: %s is %v, want %s to be master", when, name, state, want)
+		}
+	}
+}
+
+// stay asserts that no role changes for a long time.
+func (p *pairOfNodes) stay(when string) {
+	p.Helper()
+	_, one := p.nodes["lvs1"].role()
+	_, two := p.nodes["lvs2"].role()
+	settle(3 * time.Minute)
+	for name, before := range map[string]time.Time{"lvs1": one, "lvs2": two} {
+		if state, since := p.nodes[name].role(); !since.Equal(before) {
+			p.Errorf("%s: %s has become %v", when, name, state)
+		}
+	}
+}
+
+func TestHostThatLacksSomethingGivesTheRoleUp(t *testing.T) {
+	for name, change := range map[string]func(*config.VRRP){
+		"with preemption":    nil,
+		"without preemption": func(v *config.VRRP) { v.Preempt = false },
+		"preempt delay":      func(v *config.VRRP) { v.PreemptDelay = time.Hour },
+		"owner": func(v *config.VRRP) {
+			v.Priorities.ByNode = map[string]uint8{"lvs1": 255, "lvs2": 100}
+			if v.Priority == 150 {
+				v.Priority = 255
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p := uplinkedPair(t, change)
+				defer p.end()
+				one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+				settle(time.Minute)
+				p.want("at the start", map[string]string{"lvs1": "OK: lvs1 serves", "lvs2": "OK: lvs1 serves"})
+				one.plug(false)
+				settle(3*time.Second + election)
+				p.wantMaster("without eth1 on lvs1", "lvs2")
+				settle(3 * time.Second)
+				standby := "Not redundant: lvs2 serves, but eth1 does not exist on lvs1."
+				p.want("without eth1 on lvs1", map[string]string{"lvs1": standby, "lvs2": standby})
+
+				two.plug(false)
+				p.stay("without eth1 on both")
+				nobody := "Nobody has 198.51.100.100: eth1 does not exist on lvs2."
+				p.want("without eth1 on both", map[string]string{"lvs1": nobody, "lvs2": nobody})
+
+				// The priorities survive the processes.
+				one.killDirector()
+				_ = one.endDirector()
+				one.startDirector()
+				settle(time.Second)
+				one.reportLinks()
+				one.plug(false)
+				p.stay("after the death of a director")
+
+				one.plug(true)
+				settle(time.Minute + election)
+				p.wantMaster("with eth1 on lvs1 again", "lvs1")
+			})
+		})
+	}
+}
+
+// Only an attempt shows that the kernel refuses an address. So the node does not try to become master
+// again by itself.
+func TestHostWhoseKernelRefusesAnAddressGivesTheRoleUpOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := uplinkedPair(t, nil)
+		defer p.end()
+		one := p.nodes["lvs1"]
+		one.refuse(errors.New("no room"))
+		one.host.Mu.Lock()
+		one.host.Present = one.host.Present[:1] // without the address on eth1
+		one.host.Mu.Unlock()
+		one.director.applier.Kick()
+		settle(3*time.Second + election)
+		p.wantMaster("after lvs1 cannot add the address", "lvs2")
+		p.stay("after lvs1 cannot add the address")
+		standby := "Not redundant: lvs2 serves, but cannot add 198.51.100.100/24: no room on lvs1."
+		p.want("after that", map[string]string{"lvs1": standby, "lvs2": standby})
+
+		one.refuse(nil)
+		p.stay("while lvs1 cannot know that it could add the address")
+		one.reload(uplinked("lvs1", nil))
+		settle(time.Minute + election)
+		p.wantMaster("after a reload", "lvs1")
+	})
+}
+
+// A master that cannot do its job gives the role up, unless the error passes. Other virtual routers stay.
+func TestMasterThatCannotDoItsJobGivesTheRoleUp(t *testing.T) {
+	errTest := applytest.ErrTest
+	reload := func(n *node, c *config.Config) { n.reload(c) }
+	mac := netif.NewVirtualLink("eth0", 51, false).Name
+	for _, test := range []struct {
+		name   string
+		change func(*config.Config)
+		fault  func(*applytest.Host, error)
+		err    error
+		lacks  string
+		// again makes the node try again. It is nil if a backup knows that it lacks nothing any more.
+		again func(*node, *config.Config)
+	}{
+		{"firewall marks", func(c *config.Config) {
+			s, vip := &c.Services[0], configtest.VIP.Prefix.Addr()
+			s.FWMark, s.Listen, s.Checks[0].Port = 7, []netip.AddrPort{netip.AddrPortFrom(vip, 0)}, 80
+			s.Marked = []config.Range{{From: vip, To: vip, FromPort: 80, ToPort: 89}}
+		}, func(h *applytest.Host, err error) { h.NoMarks = err }, errTest, "cannot mark packets for service web: refused by the test", reload},
+		{"a route", func(c *config.Config) {
+			c.VRRP[0].Routes = []config.Route{{Destination: netip.MustParsePrefix("198.51.100.0/24"), Interface: "eth1", Table: netif.MainTable}}
+		}, func(h *applytest.Host, err error) { h.NoRoutes = err }, errTest, "cannot add route 198.51.100.0/24 dev eth1: refused by the test",
+			func(n *node, _ *config.Config) {
+				n.director.event(netif.Event{Kind: netif.LinkUp, Link: link("eth1")})
+			}},
+		{"kernel parameters", nil, func(h *applytest.Host, err error) { h.Refuse = err }, &netif.SysctlError{Err: errTest}, "cannot set kernel parameters", nil},
+		{"the IPVS table", nil, func(h *applytest.Host, err error) { h.FakeTable.FailReads(err) }, syscall.EPERM, "haldir lacks the privilege to change the IPVS table", nil},
+		{"a virtual MAC address", func(c *config.Config) { c.VRRP[0].VMAC = true }, func(h *applytest.Host, err error) {
+			h.NoAddress = func(a netif.Address) error {
+				if a.Interface == mac {
+					return err
+				}
+				return nil
+			}
+			if err != nil {
+				h.Present = slices.DeleteFunc(h.Present, func(p netif.PresentAddress) bool { return p.Interface == mac })
+			}
+		}, netif.ErrNoInterface, mac + " does not exist", reload},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				configured := func(node string) *config.Config {
+					c := configtest.Pair(node)
+					inner := c.VRRP[0]
+					inner.Name, inner.RouterID, inner.Addresses = "inner", 52, []netip.Prefix{netip.MustParsePrefix("192.0.2.101/24")}
+					c.VRRP = append(c.VRRP, inner)
+					if test.change != nil {
+						test.change(c)
+					}
+					return c
+				}
+				p := startPairWith(t, func(n *node) { n.config = configured(n.config.Node) })
+				defer p.end()
+				for _, n := range p.nodes {
+					n.reportLinks()
+				}
+				settle(time.Minute)
+				p.wantMaster("at the start", "lvs1")
+				one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+				_, since := one.role()
+				fail := func(n *node, err error) {
+					n.host.Mu.Lock()
+					test.fault(n.host, err)
+					n.host.Mu.Unlock()
+					n.director.applier.LinkCameUp()
+					for i := 0; err != nil; i++ {
+						settle(100 * time.Millisecond)
+						if outcome := n.director.applier.Outcome(); outcome.Err() != nil {
+							break
+						} else if i > 150 {
+							t.Fatal("the applier does not notice the fault")
+						}
+					}
+				}
+
+				fail(one, test.err)
+				settle(1500 * time.Millisecond)
+				fail(one, nil)
+				settle(time.Minute)
+				if state, now := one.role(); state != vrrp.Master || !now.Equal(since) {
+					t.Errorf("after an error that passes, lvs1 is %v since %v, want master since %v", state, now, since)
+				}
+
+				fail(one, test.err)
+				settle(4*time.Second + election)
+				p.wantMaster("after an error that lasts", "lvs2")
+				p.stay("after an error that lasts")
+				standby := "Not redundant (edge): lvs2 serves, but " + test.lacks + " on lvs1."
+				p.want("after an error that lasts", map[string]string{"lvs1": standby, "lvs2": standby})
+				if state := one.stateOf("inner"); state != vrrp.Master {
+					t.Errorf("lvs1 is %v of the other virtual router, which lacks nothing", state)
+				}
+
+				fail(two, test.err)
+				settle(10 * time.Second)
+				p.stay("after the same error on both")
+				p.wantMaster("after the same error on both", "lvs2")
+				fail(two, nil)
+				settle(2 * time.Minute)
+
+				fail(one, nil)
+				if test.again != nil {
+					p.stay("while lvs1 cannot know that it works again")
+					test.again(one, configured("lvs1"))
+				}
+				settle(2*time.Minute + election)
+				p.wantMaster("when lvs1 lacks nothing", "lvs1")
+			})
+		})
+	}
+}
+
+// The kernel drops routes with their link. If the master tries to add them while it loses its role, this is no lack.
+func TestLinkThatReturnsLeavesNoLack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startPairWith(t, func(n *node) {
+			n.config.VRRP[0].Routes = []config.Route{{Destination: netip.MustParsePrefix("198.51.100.0/24"), Table: netif.MainTable}}
+		})
+		defer p.end()
+		one := p.nodes["lvs1"]
+		settle(time.Minute)
+		p.wantMaster("at the start", "lvs1")
+		drop := func(err error, kind netif.EventKind) {
+			one.host.Mu.Lock()
+			one.host.NoRoutes = err
+			one.host.Mu.Unlock()
+			one.director.applier.LinkCameUp()
+			settle(200 * time.Millisecond)
+			one.director.event(netif.Event{Kind: kind, Link: link("eth0")})
+		}
+		drop(applytest.ErrTest, netif.LinkDown)
+		settle(10 * time.Second)
+		p.wantMaster("without the link of lvs1", "lvs2")
+		drop(nil, netif.LinkUp)
+		settle(time.Minute + election)
+		p.wantMaster("with the link", "lvs1")
+	})
+}
+
+// At short intervals, one failed attempt may be an accident.
+func TestOneRefusedAddressMovesNoRole(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := uplinkedPair(t, func(v *config.VRRP) { v.Interval = 100 * time.Millisecond })
+		defer p.end()
+		one := p.nodes["lvs1"]
+		_, since := one.role()
+		one.refuse(errors.New("no room"))
+		one.host.Mu.Lock()
+		one.host.Present = one.host.Present[:1] // without the address on eth1
+		one.host.Mu.Unlock()
+		one.director.applier.Kick()
+		settle(500 * time.Millisecond)
+		one.refuse(nil)
+		settle(time.Minute)
+		if state, now := one.role(); state != vrrp.Master || !now.Equal(since) || len(one.addresses()) != 2 {
+			t.Errorf("lvs1 is %v since %v with %v, want master since %v with both addresses", state, now, one.addresses(), since)
+		}
+	})
+}
+
+// The messages to other directors keep the same priority and reason while an interface comes and goes.
+func TestMessagesDoNotFollowAFlappingInterface(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := uplinkedPair(t, nil)
+		defer p.end()
+		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		one.plug(false)
+		settle(3*time.Second + election)
+		for i := range 6 {
+			one.plug(i%2 == 0)
+			settle(2 * time.Second)
+			var told []peer.Router
+			testenv.Must(t, two.director.do(t.Context(), func() { told = two.director.peers.book.Peers(time.Now())[0].Routers }))
+			if len(told) != 1 || told[0].Priority != track.LastResort || told[0].Why != "eth1 does not exist" {
+				t.Errorf("after change %d, lvs1 reports %+v, want a last resort without eth1", i+1, told)
+			}
+		}
+	})
+}
+
+// A node takes the role back when its host lacks nothing any more, even if it was in maintenance in the meantime. It
+// does not matter whether the lack or the maintenance began first.
+func TestHostThatLackedSomethingReturnsAfterMaintenance(t *testing.T) {
+	for _, lackFirst := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			p := uplinkedPair(t, nil)
+			defer p.end()
+			one := p.nodes["lvs1"]
+			maintain := func(on bool) {
+				if result, err := one.director.Maintenance(t.Context(), api.MaintenanceRequest{On: on}); err != nil || !result.Done {
+					t.Fatalf("maintenance %v: %+v, %v", on, result, err)
+				}
+				settle(time.Minute)
+			}
+			if lackFirst {
+				one.plug(false)
+				settle(time.Minute)
+			}
+			maintain(true)
+			one.plug(false)
+			settle(time.Minute)
+			maintain(false)
+			p.wantMaster("after the maintenance, without eth1 on lvs1", "lvs2")
+			one.plug(true)
+			settle(time.Minute + election)
+			p.wantMaster("with eth1 on lvs1 again", "lvs1")
+		})
+	}
+}
+
+func TestSingleNodeServesInSpiteOfLacks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := alone(t, func(n *node) { n.config = uplinked("lvs1", nil) })
+		defer n.end()
+		n.reportLinks()
+		settle(election)
+		_, since := n.role()
+		n.plug(false)
+		settle(time.Minute)
+		if got := n.standing(); got.Priority != track.LastResort || got.Why != "eth1 does not exist" {
+			t.Errorf("without eth1: %+v", got)
+		}
+		n.plug(true)
+		settle(time.Minute)
+		if state, now := n.role(); state != vrrp.Master || !now.Equal(since) || n.standing().Priority != 150 {
+			t.Errorf("with eth1 again: %v since %v, %+v", state, now, n.standing())
+		}
+	})
+}
+
+// A backup knows which schedulers its kernel lacks.
+func TestBackupWithoutSchedulerCannotTakeOver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := uplinkedPair(t, nil)
+		defer p.end()
+		two := p.nodes["lvs2"]
+		two.killDirector()
+		_ = two.endDirector()
+		two.host.NoModules = map[string]bool{"ip_vs_wlc": true}
+		two.startDirector()
+		settle(time.Second)
+		two.reportLinks()
+		settle(15 * time.Second)
+		want := "Not redundant: lvs1 serves, but the kernel has no scheduler wlc for service web on lvs2."
+		p.want("without the scheduler on lvs2", map[string]string{"lvs1": want, "lvs2": want})
+	})
+}
+
+// Whatever the two hosts lack, and in whatever order, exactly one node is master in the end, and then no role moves any
+// more. If a node lacks nothing, the master is such a node.
+func TestRoleEndsWhereItWorks(t *testing.T) {
+	testenv.Long(t)
+	rapid.Check(t, func(r *rapid.T) {
+		preempt := rapid.Bool().Draw(r, "preempt")
+		type step struct {
+			node   string
+			exists bool
+			wait   time.Duration
+		}
+		steps := rapid.SliceOfN(rapid.Custom(func(r *rapid.T) step {
+			return step{
+				rapid.SampledFrom([]string{"lvs1", "lvs2"}).Draw(r, "node"), rapid.Bool().Draw(r, "exists"),
+				time.Duration(rapid.IntRange(0, 12000).Draw(r, "wait")) * time.Millisecond,
+			}
+		}), 1, 8).Draw(r, "steps")
+		var problems []string
+		synctest.Test(t, func(t *testing.T) {
+			p := uplinkedPair(t, func(v *config.VRRP) { v.Preempt = preempt })
+			defer p.end()
+			whole := map[string]bool{"lvs1": true, "lvs2": true}
+			for _, s := range steps {
+				p.nodes[s.node].plug(s.exists)
+				whole[s.node] = s.exists
+				settle(s.wait)
+			}
+			settle(2 * time.Minute)
+			var masters []string
+			before := map[string]time.Time{}
+			for name, n := range p.nodes {
+				state, since := n.role()
+				if before[name] = since; state == vrrp.Master {
+					masters = append(masters, name)
+				}
+			}
+			if len(masters) != 1 || !whole[masters[0]] && (whole["lvs1"] || whole["lvs2"]) {
+				problems = append(problems, fmt.Sprintf("masters %v, whole %v", masters, whole))
+			}
+			settle(3 * time.Minute)
+			for name, n := range p.nodes {
+				if _, since := n.role(); !since.Equal(before[name]) {
+					problems = append(problems, name+" still changes its role")
+				}
+			}
+		})
+		if len(problems) > 0 {
+			r.Fatalf("%s", strings.Join(problems, "; "))
+		}
+	})
+}

@@ -1,0 +1,282 @@
+package director
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+)
+
+const notWritten = "an earlier configuration returns"
+
+// noRoom prevents the replacement of a file in the run directory, like a full disk, until room is called.
+func (n *node) noRoom(name string) (room func()) {
+	n.t.Helper()
+	inTheWay := filepath.Join(n.runDir, name+".new")
+	if err := os.MkdirAll(filepath.Join(inTheWay, "with something"), 0o755); err != nil {
+		n.t.Fatal(err)
+	}
+	return func() {
+		n.t.Helper()
+		if err := os.RemoveAll(inTheWay); err != nil {
+			n.t.Fatal(err)
+		}
+	}
+}
+
+// crash edits the file and then replaces the director process.
+func (n *node) crash() {
+	n.t.Helper()
+	n.file(weighing(9), nil)
+	n.killDirector()
+	n.startDirector()
+	settle(20 * time.Second)
+}
+
+func TestUnsavedReloadIsAProblemUntilSaved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := running(t)
+		defer n.end()
+		room := n.noRoom("in-force")
+		n.file(weighing(7), nil)
+		if result := n.reconfigure(api.ReconfigureRequest{}); !result.Applied || !strings.Contains(result.Problem, notWritten) {
+			t.Errorf("%+v, want it applied, with a warning about the result of a crash", result)
+		}
+		settle(5 * time.Second)
+		if got := n.problems(); !strings.Contains(got, notWritten) {
+			t.Errorf("problems %q do not say what a crash leads to", got)
+		}
+		room()
+		settle(2 * time.Second)
+		if got := n.problems(); strings.Contains(got, notWritten) {
+			t.Errorf("problems %q, although there is room again", got)
+		}
+		n.crash()
+		n.wantWeight("after a crash", 7)
+	})
+}
+
+// A change that cannot be saved is lost in a crash.
+func TestCrashOnFullDiskReturnsToSavedConfiguration(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := running(t)
+		defer n.end()
+		n.noRoom("in-force")
+		n.file(weighing(7), nil)
+		n.reconfigure(api.ReconfigureRequest{Confirm: api.Of(time.Hour)})
+		n.crash()
+		n.wantWeight("after a crash", 1)
+		if got := n.problems(); !strings.Contains(got, fileDiffers) || strings.Contains(got, "undone at") {
+			t.Errorf("problems %q, want that an earlier configuration is in force, for good", got)
+		}
+	})
+}
+
+// A rollback needs no room, because the previous configuration is already saved.
+func TestRollbackOnFullDiskSurvivesCrash(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := running(t)
+		defer n.end()
+		n.file(weighing(7), nil)
+		n.reconfigure(api.ReconfigureRequest{Confirm: api.Of(time.Minute)})
+		n.noRoom("in-force")
+		n.reconfigure(api.ReconfigureRequest{Previous: true})
+		n.crash()
+		n.wantWeight("after a crash", 1)
+		if got := n.problems(); !strings.Contains(got, fileDiffers) || strings.Contains(got, "undone at") {
+			t.Errorf("problems %q, want that an earlier configuration is in force, for good", got)
+		}
+	})
+}
+
+// The texts differ in length, unlike those of the other tests.
+func TestRollbackAndConfirmationFitOnFullDisk(t *testing.T) {
+	text := func(s string) []config.Text { return []config.Text{{Name: "haldir.toml", Text: s}} }
+	now := time.Date(2026, 1, 2, 3, 4, 5, 6, time.UTC)
+	host := config.HostValues{Node: "lvs1", Templates: map[string]string{"{{ GetPrivateIP }}": "192.0.2.1"}}
+	earlier, pending := text("earlier"), lastConfig{text("a longer one"), host, rollback{previous: text("earlier"), Until: now}}
+	for _, next := range []lastConfig{
+		{earlier, host, rollback{previous: pending.running, RolledBack: now}},
+		{earlier, host, rollback{RolledBack: now}},
+		{pending.running, host, rollback{previous: earlier}},
+	} {
+		path := filepath.Join(t.TempDir(), "in-force")
+		if err := errors.Join(pending.save(path), os.MkdirAll(filepath.Join(path+".new", "with something"), 0o755), next.save(path)); err != nil {
+			t.Error(err)
+		}
+		next.RolledBack = next.RolledBack.Truncate(time.Second)
+		if got, err := readLastConfig(path); err != nil || !reflect.DeepEqual(got, next) {
+			t.Errorf("saved %+v, read %+v, %v", next, got, err)
+		}
+	}
+}
+
+// The host may have a new name, under which the configuration does not list it, and templates may
+// yield nothing for a while.
+func TestRestartedDirectorKeepsTheValuesOfTheHost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := running(t)
+		defer n.end()
+		n.director.config.HostValues = config.HostValues{Node: "lvs1", Templates: map[string]string{"{{ x }}": "eth0"}}
+		was := n.director.config.HostValues
+		if err := n.director.remember(); err != nil {
+			t.Fatal(err)
+		}
+		n.killDirector()
+		_ = n.endDirector()
+		n.startDirector()
+		settle(time.Second)
+		if !reflect.DeepEqual(n.loadedFor, was) {
+			t.Errorf("the next director reads the configuration for %+v, want %+v", n.loadedFor, was)
+		}
+	})
+}
+
+// An operator may be replacing the file of a password, or may have removed it. Only a reload reads it again.
+func TestRestartedDirectorKeepsSecrets(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		password := filepath.Join(t.TempDir(), "password")
+		withPassword := strings.Replace(fileWith(51, 1), "router_id", fmt.Sprintf("version = 2\nauthentication = { file = %q }\nrouter_id", password), 1)
+		n := alone(t, func(n *node) {
+			n.path = filepath.Join(t.TempDir(), "haldir.toml")
+			n.write(withPassword)
+			var err error
+			if n.memory, err = os.Create(filepath.Join(t.TempDir(), "memory")); err != nil {
+				t.Fatal(err)
+			}
+			if err = os.WriteFile(password, []byte("first"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		})
+		defer n.memory.Close()
+		defer n.end()
+		want := func(when, text string) {
+			t.Helper()
+			settle(20 * time.Second)
+			got := ""
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second) // the director may have ended
+			defer cancel()
+			if err := n.director.do(ctx, func() { got = n.director.routers()[0].Authentication }); err != nil || got != text {
+				t.Fatalf("%s: password %q, %v, want %q", when, got, err, text)
+			}
+		}
+		restart := func() {
+			n.killDirector()
+			_ = n.endDirector()
+			n.startDirector()
+		}
+		want("at the start", "first")
+		if err := os.WriteFile(password, []byte("2nd"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		restart()
+		want("after a crash", "first")
+		n.reconfigure(api.ReconfigureRequest{Confirm: api.Of(time.Minute)})
+		want("after a reload", "2nd")
+		restart()
+		want("after a crash, before the change is confirmed", "2nd")
+		settle(time.Minute)
+		want("after the time to confirm", "first")
+		if got := n.problems(); !strings.Contains(got, fileDiffers) {
+			t.Errorf("problems %q, want that the file differs", got)
+		}
+		n.reconfigure(api.ReconfigureRequest{})
+		want("after another reload", "2nd")
+		if err := os.Remove(password); err != nil {
+			t.Fatal(err)
+		}
+		restart()
+		want("after a crash without the file", "2nd")
+		if saved, err := os.ReadFile(n.director.lastConfigPath()); err != nil || bytes.Contains(saved, []byte("2nd")) {
+			t.Errorf("%v, saved is %s, want no password", err, saved)
+		}
+		n.write(fileWith(51, 1))
+		n.reconfigure(api.ReconfigureRequest{})
+		wantInMemory := func(when string, want bool) {
+			t.Helper()
+			if kept, err := os.ReadFile(n.memory.Name()); err != nil || bytes.Contains(kept, []byte("2nd")) != want {
+				t.Errorf("%s: %v, in memory is %s, want a password there: %v", when, err, kept, want)
+			}
+		}
+		wantInMemory("after a reload without the password", false)
+		if err := os.WriteFile(password, []byte("2nd"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		n.write(withPassword)
+		n.reconfigure(api.ReconfigureRequest{})
+		wantInMemory("after a reload with the password", true)
+		n.write(fileWith(51, 1))
+		n.director.Examine = func(context.Context) error { return nil }
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if result, err := n.director.Upgrade(ctx); err != nil || !strings.Contains(result.Refused, "haldir reload") {
+			t.Errorf("an upgrade, maybe to an earlier version: %+v, %v, want it refused before a reload", result, err)
+		}
+	})
+}
+
+// The files are those that haldir 0.2.0 leaves while a change waits to be confirmed.
+func TestUpgradeKeepsUnconfirmedChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := running(t)
+		defer n.end()
+		n.killDirector()
+		if err := errors.Join(os.Remove(filepath.Join(n.runDir, "in-force")), os.CopyFS(n.runDir, os.DirFS("testdata/earlier/unconfirmed"))); err != nil {
+			t.Fatal(err)
+		}
+		n.applied = map[string]*config.Config{"weight 1": weighing(1), "weight 7": weighing(7)}
+		for text, c := range n.applied {
+			c.Texts = []config.Text{{Name: "haldir.toml", Text: text}}
+		}
+		n.startDirector()
+		settle(20 * time.Second)
+		n.wantWeight("after the upgrade", 7)
+		if got := n.problems(); !strings.Contains(got, "undone at") {
+			t.Errorf("problems %q, want that the change waits to be confirmed", got)
+		}
+		for _, name := range []string{oldRollback, oldPrevious} {
+			if _, err := os.Stat(filepath.Join(n.runDir, name)); !errors.Is(err, fs.ErrNotExist) {
+				t.Errorf("%s is still there: %v", name, err)
+			}
+		}
+		// Older versions read the beginning of in-force, and ignore the rest.
+		old, _ := os.ReadFile("testdata/earlier/unconfirmed/in-force")
+		if now, err := os.ReadFile(filepath.Join(n.runDir, "in-force")); err != nil || !bytes.HasPrefix(now, old) || len(now) == len(old) {
+			t.Errorf("in-force is %q, %v, want it to begin with %q", now, err, old)
+		}
+		n.killDirector()
+		n.startDirector()
+		settle(10 * time.Minute)
+		n.wantWeight("after the time to confirm", 1)
+	})
+}
+
+// Version 0.2.0 renames in-force if it cannot save a change.
+func TestUpgradeOnFullDiskReturnsToSavedConfiguration(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := running(t)
+		defer n.end()
+		n.killDirector()
+		if err := os.Rename(filepath.Join(n.runDir, "in-force"), filepath.Join(n.runDir, "in-force.earlier")); err != nil {
+			t.Fatal(err)
+		}
+		n.file(weighing(7), nil)
+		n.startDirector()
+		settle(20 * time.Second)
+		n.wantWeight("after the upgrade", 1)
+		if got := n.problems(); !strings.Contains(got, fileDiffers) {
+			t.Errorf("problems %q, want that an earlier configuration is in force", got)
+		}
+	})
+}

@@ -1,0 +1,145 @@
+package director
+
+import (
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/util/secret"
+)
+
+func (n *node) maintain(request api.MaintenanceRequest) api.MaintenanceResult {
+	n.t.Helper()
+	result, err := n.director.Maintenance(as(n.t.Context(), "alice"), request)
+	if err != nil {
+		n.t.Error(err)
+	}
+	return result
+}
+
+// The other node decides, as if the command had been given there.
+func TestMaintenanceOfTheOtherNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startKeyed(t)
+		defer p.end()
+		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		if r := two.maintain(api.MaintenanceRequest{On: true, Node: "lvs1", Reason: "disk", For: api.Of(time.Hour)}); !r.Done || one.holds() || !two.holds() {
+			t.Errorf("the master: %+v; lvs1 holds the address: %v, lvs2: %v", r, one.holds(), two.holds())
+		}
+		if m := one.director.maintenance; m == nil || m.By.User != "alice on lvs2" || m.Reason != "disk" || time.Until(m.Until) < 59*time.Minute {
+			t.Errorf("the maintenance is %+v, want the one by alice", m)
+		}
+		if r := one.maintain(api.MaintenanceRequest{On: true, Node: "lvs2"}); r.Done || r.Refused != errNeeded.Error() || !two.holds() {
+			t.Errorf("the last node in the election: %+v, want it refused", r)
+		}
+		if r := two.maintain(api.MaintenanceRequest{Node: "lvs1"}); !r.Done || one.director.maintenance != nil {
+			t.Errorf("off: %+v, and the maintenance is %+v", r, one.director.maintenance)
+		}
+		settle(election)
+
+		p.kill("lvs2")
+		settle(election)
+		if r := one.maintain(api.MaintenanceRequest{On: true, Node: "lvs2"}); r.Later == "" {
+			t.Errorf("a node that is away: %+v, want it to follow later", r)
+		}
+		one.killDirector()
+		_ = one.endDirector()
+		one.startDirector()
+		settle(2 * shareEvery)
+		p.start("lvs2")
+		settle(2 * shareEvery)
+		if two.director.maintenance == nil || !one.holds() {
+			t.Errorf("after its return the maintenance is %+v, and lvs1 holds the address: %v", two.director.maintenance, one.holds())
+		}
+	})
+}
+
+// The nodes have different keys, so an order for the other node waits. The status shows it, and the opposite order
+// replaces it. A new key cancels it, but not the orders that have taken effect.
+func TestWaitingMaintenance(t *testing.T) {
+	other, third := secret.Key{ID: 2, Secret: "the key of one node"}, secret.Key{ID: 3, Secret: "a new key"}
+	for name, end := range map[string]func(p *pairOfNodes){
+		"replaced": func(p *pairOfNodes) {
+			if r := p.nodes["lvs2"].maintain(api.MaintenanceRequest{Node: "lvs1"}); r.Later == "" {
+				p.Errorf("off: %+v, want it to wait", r)
+			}
+			p.lines.setKeys("192.0.2.1", other)
+		},
+		"its key is replaced": func(p *pairOfNodes) { p.lines.setKeys("192.0.2.2", pairKey) },
+		"both have a new key after none": func(p *pairOfNodes) {
+			p.lines.setKeys("192.0.2.1")
+			p.lines.setKeys("192.0.2.2")
+			settle(2 * shareEvery)
+			p.lines.setKeys("192.0.2.1", third)
+			p.lines.setKeys("192.0.2.2", third)
+		},
+		"followed": func(p *pairOfNodes) { p.lines.setKeys("192.0.2.1", other) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p := startKeyed(t)
+				defer p.end()
+				one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+				two.order("disable", "192.0.2.12")
+				p.lines.setKeys("192.0.2.2", other)
+				settle(2 * shareEvery)
+				if r := two.maintain(api.MaintenanceRequest{On: true, Node: "lvs1"}); !strings.Contains(r.Later, "it has a different pair key") {
+					t.Errorf("with different keys: %+v, want it to wait", r)
+				}
+				settle(time.Minute)
+				for _, want := range []string{
+					"lvs1 will go into maintenance as soon as it can be reached: alice on lvs2 ordered that 1m",
+					"ago (haldir maintenance off lvs1 replaces that)",
+				} {
+					if got := two.problems(); !strings.Contains(got, want) {
+						t.Errorf("problems %q, want %q", got, want)
+					}
+				}
+				if events, _ := two.events(0); !strings.Contains(strings.Join(events, "\n"), "maintenance of lvs1: on as soon as it can be reached") {
+					t.Errorf("events %q do not show the order", events)
+				}
+				end(p)
+				settle(3*shareEvery + election)
+				if got := two.problems(); strings.Contains(got, "as soon as") || strings.Contains(got, "does not share") {
+					t.Errorf("in the end, the problems are %q", got)
+				}
+				if m := one.director.maintenance; (m != nil) != (name == "followed") {
+					t.Errorf("in the end, the maintenance is %+v", m)
+				}
+				for node, n := range p.nodes {
+					if got := n.overrides(); got != "disabled by alice on lvs2: a disk" {
+						t.Errorf("in the end, %s has the orders %q", node, got)
+					}
+				}
+			})
+		})
+	}
+}
+
+// Each operator wants the other node out of the election. Whatever the time between the two orders, one node stays.
+func TestCrossingMaintenancesLeaveOneNode(t *testing.T) {
+	for delay := time.Duration(0); delay <= 1200*time.Millisecond; delay += 300 * time.Millisecond {
+		synctest.Test(t, func(t *testing.T) {
+			p := startKeyed(t)
+			defer p.end()
+			var results [2]api.MaintenanceResult
+			var done sync.WaitGroup
+			for i, names := range [][2]string{{"lvs1", "lvs2"}, {"lvs2", "lvs1"}} {
+				done.Go(func() {
+					time.Sleep(time.Duration(i) * delay)
+					results[i] = p.nodes[names[0]].maintain(api.MaintenanceRequest{On: true, Node: names[1]})
+				})
+			}
+			done.Wait()
+			settle(2 * election)
+			one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+			if one.has(configtest.VIP.Prefix) == two.has(configtest.VIP.Prefix) || results[0].Done == results[1].Done {
+				t.Errorf("after %v: lvs1 holds the address: %v, lvs2: %v; results %+v", delay, one.holds(), two.holds(), results)
+			}
+		})
+	}
+}

@@ -1,0 +1,186 @@
+package director
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"os"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+)
+
+// If the director dies before it has decided on the request, the node stays in the election, also after a restart.
+func TestMaintenanceIsSavedOnlyAfterTheHandover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := running(t)
+		defer n.end()
+		ctx, hangUp := context.WithCancel(t.Context())
+		answered := make(chan struct{})
+		go func() {
+			defer close(answered)
+			if result, err := n.director.Maintenance(ctx, api.MaintenanceRequest{On: true}); err == nil {
+				t.Errorf("result %+v of a director that died", result)
+			}
+		}()
+		settle(300 * time.Millisecond)
+		if _, err := os.Stat(maintenancePath(n.state)); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("the file exists before another node took over: %v", err)
+		}
+		n.killDirector()
+		hangUp()
+		<-answered
+		n.startDirector()
+		settle(2 * election)
+		if !n.holds() || n.director.maintenance != nil {
+			t.Errorf("the node holds its address: %v, in maintenance: %+v", n.holds(), n.director.maintenance)
+		}
+	})
+}
+
+// After its link was down for a moment, a node is not master, but may still be needed.
+func TestMaintenanceIsRefusedAfterALinkWasDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := running(t)
+		defer n.end()
+		n.director.event(netif.Event{Kind: netif.LinkDown, Link: netif.Link{Name: "eth0"}})
+		settle(100 * time.Millisecond)
+		if n.holds() {
+			t.Fatal("it is master without a link")
+		}
+		time.AfterFunc(time.Second, func() {
+			n.director.event(netif.Event{Kind: netif.LinkUp, Link: netif.Link{Name: "eth0"}})
+		})
+		result, err := n.director.Maintenance(t.Context(), api.MaintenanceRequest{On: true})
+		if err != nil || result.Refused != errNeeded.Error() || !n.holds() {
+			t.Errorf("result %+v, %v, want it refused by a node that has its address (%v)", result, err, n.holds())
+		}
+	})
+}
+
+// Terminals show the reasons of operators, so these must be one line without escape codes.
+func TestReasonsOfOperatorsAreCleaned(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := running(t)
+		defer n.end()
+		const reason = "x\n2026-12-20 operator reload: applied\x1b[31m"
+		if _, err := n.director.Maintenance(t.Context(), api.MaintenanceRequest{On: true, Force: true, Reason: reason}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := n.director.Order(t.Context(), api.Order{Service: "web", Real: "192.0.2.11", Action: "disable", Reason: reason}); err != nil {
+			t.Fatal(err)
+		}
+		status, err := n.director.Status(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		lines, _ := n.events(0)
+		for _, shown := range append(lines, status.Maintenance.Reason, status.Services[0].Real[0].Overrides[0].Reason) {
+			if !safetext.IsLine(shown) {
+				t.Errorf("shown is %q", shown)
+			}
+		}
+	})
+}
+
+// The maintenance survives a crash of the director, and ends on time.
+func TestMaintenanceEndsByItself(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := running(t)
+		defer n.end()
+		result, err := n.director.Maintenance(t.Context(), api.MaintenanceRequest{On: true, Force: true, For: api.Of(time.Hour)})
+		if err != nil || !result.Done || time.Until(result.Maintenance.Until) < 59*time.Minute {
+			t.Fatalf("result %+v, %v", result, err)
+		}
+		settle(30 * time.Minute)
+		n.killDirector()
+		_ = n.endDirector()
+		n.startDirector()
+		settle(29 * time.Minute)
+		if n.holds() {
+			t.Error("it ended before its time")
+		}
+		settle(time.Minute + election)
+		if _, err := os.Stat(maintenancePath(n.state)); !n.holds() || !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("after an hour it holds its address: %v; the file: %v", n.holds(), err)
+		}
+	})
+}
+
+// Each node is master of one virtual router, and operators request the maintenance of both nodes almost
+// at the same time. Whatever the time between the requests, each address has a node afterwards.
+func TestMaintenanceOnBothNodesLeavesOneInTheElection(t *testing.T) {
+	for delay := time.Duration(0); delay <= 1500*time.Millisecond; delay += 75 * time.Millisecond {
+		synctest.Test(t, func(t *testing.T) {
+			one, two := activeActive(t)
+			defer one.end()
+			defer two.end()
+			var results [2]api.MaintenanceResult
+			var done sync.WaitGroup
+			for i, n := range []*node{one, two} {
+				done.Go(func() {
+					time.Sleep(time.Duration(i) * delay)
+					var err error
+					if results[i], err = n.director.Maintenance(t.Context(), api.MaintenanceRequest{On: true}); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+			done.Wait()
+			settle(2 * election)
+			for _, vip := range []netip.Prefix{configtest.VIP.Prefix, otherVIP} {
+				if !one.has(vip) && !two.has(vip) {
+					t.Errorf("second request after %v: no node has %v; results %+v", delay, vip, results)
+				}
+			}
+			for i, n := range []*node{one, two} {
+				_, err := os.Stat(maintenancePath(n.state))
+				if refused := results[i].Refused != ""; refused == results[i].Done || refused != errors.Is(err, os.ErrNotExist) {
+					t.Errorf("second request after %v: result %d is %+v; the file: %v", delay, i, results[i], err)
+				}
+			}
+		})
+	}
+}
+
+// A node can become master in the moment in which the maintenance begins.
+func TestMaintenanceOfAMasterWithoutSuccessorEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := running(t)
+		defer n.end()
+		result, err := n.director.enterMaintenance(t.Context(), &api.Maintenance{}, api.MaintenanceResult{}, false)
+		if err != nil || result.Done || result.Refused != errNeeded.Error() || len(result.Handovers) != 1 {
+			t.Errorf("result %+v, %v, want it refused because of edge", result, err)
+		}
+		settle(election)
+		if !n.holds() || n.director.maintenance != nil {
+			t.Errorf("the node holds its address: %v, in maintenance: %+v", n.holds(), n.director.maintenance)
+		}
+	})
+}
+
+var otherVIP = netip.MustParsePrefix("192.0.2.101/24")
+
+// activeActive returns lvs1 as master of "edge", and lvs2 of "back".
+func activeActive(t *testing.T) (one, two *node) {
+	_, one, two = twins(t)
+	for _, n := range []*node{one, two} {
+		back := n.config.VRRP[0]
+		back.Name, back.RouterID, back.Addresses = "back", 52, []netip.Prefix{otherVIP}
+		back.Priorities.ByNode = map[string]uint8{"lvs1": 100, "lvs2": 150}
+		back.Priority = back.Priorities.ByNode[n.config.Node]
+		n.config.VRRP = append(n.config.VRRP, back)
+		n.start()
+	}
+	settle(2 * election)
+	if !one.has(configtest.VIP.Prefix) || !two.has(otherVIP) {
+		t.Fatal("the nodes do not lead one virtual router each")
+	}
+	return one, two
+}

@@ -1,0 +1,317 @@
+package director
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/script"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// cloud sends one address to the node whose program has asked for it last.
+type cloud struct {
+	mu      sync.Mutex
+	owner   string
+	refuses int      // how many requests
+	bars    string   // a node whose requests it refuses
+	took    []string // the nodes that asked, in order
+	asked   int      // how often a node asked whether it still has the address
+}
+
+// answer runs a program of [vrrp.move].
+func (c *cloud) answer(command script.Command) script.Result {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	node := ""
+	for _, variable := range command.Env {
+		if name, is := strings.CutPrefix(variable, "HALDIR_NODE="); is {
+			node = name
+		}
+	}
+	switch {
+	case command.Args[0] == "/here":
+		c.asked++
+		if c.owner != node {
+			return script.Result{Exit: 1}
+		}
+		return script.Result{}
+	case command.Args[0] != "/take":
+		return script.Result{}
+	case c.refuses > 0, c.bars == node:
+		c.refuses--
+		c.took = append(c.took, node+" in vain")
+		return script.Result{Exit: 4, Output: []byte("429 Too Many Requests\ntrace")}
+	}
+	c.took, c.owner = append(c.took, node), node
+	return script.Result{}
+}
+
+// want compares the requests since the last call.
+func (c *cloud) want(t *testing.T, what string, took ...string) {
+	t.Helper()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !slices.Equal(c.took, took) {
+		t.Errorf("%s: requests %q, want %q", what, c.took, took)
+	}
+	c.took = nil
+}
+
+// has returns the node that has the address.
+func (c *cloud) has() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.owner
+}
+
+func (c *cloud) set(change func(*cloud)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	change(c)
+}
+
+// in lets a cloud move 203.0.113.10 to the master. The router has no addresses of its own.
+func (c *cloud) in(n *node) {
+	v := &n.config.VRRP[0]
+	v.Addresses, n.config.Services = nil, nil
+	v.Move = &config.Move{Take: []string{"/take"}, Here: []string{"/here"}, User: "nobody", Timeout: 10 * time.Second, Addresses: []netip.Addr{netip.MustParseAddr("203.0.113.10")}}
+	n.answer = c.answer
+}
+
+// verdicts returns the verdict of each node.
+func (p *pairOfNodes) verdicts() string {
+	all := make(map[string]string)
+	for name, n := range p.nodes {
+		s, err := n.director.Status(p.Context())
+		if err != nil {
+			p.Fatal(err)
+		}
+		all[name] = fmt.Sprint(s.Pair.Text, s.Pair.Served)
+	}
+	if all["lvs1"] != all["lvs2"] {
+		p.Errorf("the nodes differ: %q", all)
+	}
+	return all["lvs1"]
+}
+
+func TestCloudIsAskedUntilItSendsTheAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &cloud{refuses: 3}
+		p := startPairWith(t, func(n *node) {
+			c.in(n)
+			n.config.VRRP[0].Notify = hooked()
+		})
+		defer p.end()
+		// The election takes 3.4 s, and 12 s have passed.
+		c.want(t, "at first", "lvs1 in vain", "lvs1 in vain", "lvs1 in vain", "lvs1")
+		const well = "OK: lvs1 has the address, lvs2 can take over.true"
+		if got := p.verdicts(); got != well {
+			t.Errorf("verdict %q, want %q", got, well)
+		}
+		if got := p.nodes["lvs1"].programs(); !slices.Equal(got, []string{"/backup", "/any INSTANCE edge BACKUP 150", "/take", "/take", "/peer_lost", "/take", "/master", "/any INSTANCE edge MASTER 150", "/take"}) {
+			t.Errorf("programs %q, want that the hook waits, but not for ever", got)
+		}
+
+		// The cloud takes the address away, and does not give it back at first.
+		c.set(func(c *cloud) { c.owner, c.refuses = "", 100 })
+		settle(time.Minute)
+		settle(8 * time.Second)
+		if got := p.verdicts(); !strings.HasPrefix(got, "Nobody has 203.0.113.10: lvs1 could not take it (429 Too Many Requests), next try in ") || !strings.HasSuffix(got, "false") {
+			t.Errorf("verdict %q", got)
+		}
+		c.set(func(c *cloud) { c.refuses = 0 })
+		settle(time.Minute)
+		if got := p.verdicts(); got != well || c.has() != "lvs1" {
+			t.Errorf("verdict %q, address at %q", got, c.has())
+		}
+
+		// The next director neither forgets the address nor takes it again.
+		c.set(func(c *cloud) { c.took = nil })
+		n := p.nodes["lvs1"]
+		n.killDirector()
+		_ = n.endDirector()
+		n.startDirector()
+		settle(10 * time.Second)
+		c.want(t, "after a crash of the director")
+		if got := p.verdicts(); got != well {
+			t.Errorf("verdict after the crash: %q", got)
+		}
+
+		// A backup that becomes master takes the address at once, and a master that has returned takes it back.
+		p.kill("lvs1")
+		settle(election)
+		c.want(t, "after the death of the master", "lvs2")
+		p.start("lvs1")
+		settle(2 * election)
+		c.want(t, "after its return", "lvs1")
+	})
+}
+
+// A node without the right to move the address must not keep it from the other one.
+func TestAddressGoesToTheNodeThatTheCloudAccepts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &cloud{bars: "lvs1"}
+		p := startPairWith(t, c.in)
+		defer p.end()
+		settle(time.Minute)
+		for range 2 {
+			if got := p.verdicts(); c.has() != "lvs2" || got != "OK: lvs2 has the address, lvs1 can take over.true" {
+				t.Errorf("the address is at %q, verdict %q", c.has(), got)
+			}
+			settle(10 * time.Minute)
+		}
+	})
+}
+
+// Before [vrrp.move], hooks moved such addresses. They run only once.
+func TestFailedHookOfARouterWithoutAddressesIsNotWell(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &cloud{refuses: 1}
+		p := startPairWith(t, func(n *node) {
+			c.in(n)
+			v := &n.config.VRRP[0]
+			v.Move, v.Notify = nil, &config.Notify{On: map[string]config.NotifyHook{"master": {Command: []string{"/take"}}}, User: "nobody", Timeout: 10 * time.Second}
+		})
+		defer p.end()
+		const want = "Not served: lvs1 has edge, but the notification of its master failed (/take: exit status 4: 429 Too Many Requests) there.false"
+		if got := p.verdicts(); got != want {
+			t.Errorf("verdict %q, want %q", got, want)
+		}
+	})
+}
+
+func TestOwnerTakesTheAddressAgainAfterASplitBrain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &cloud{}
+		p := startPairWith(t, c.in)
+		defer p.end()
+		p.lan.Partition([]string{"lvs1"}, []string{"lvs2"})
+		settle(2 * election)
+		if c.has() != "lvs2" {
+			t.Fatalf("in the partition the address is at %q, want the second master", c.has())
+		}
+		p.lan.Heal()
+		settle(2 * election)
+		if c.has() != "lvs1" {
+			t.Errorf("after the partition the address is at %q, want lvs1", c.has())
+		}
+	})
+}
+
+// The old master stays master until its successor has the address. So clients of the cloud always reach a node that is ready.
+func TestHandoverWaitsForTheCloud(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &cloud{}
+		p := startPairWith(t, func(n *node) {
+			addresses := n.config.VRRP[0].Addresses
+			c.in(n)
+			n.config.VRRP[0].Addresses, n.config.VRRP[0].Move.Addresses = addresses, nil // a second private address
+			n.takes = time.Second
+		})
+		defer p.end()
+		// A node that preempts is master first. The old one keeps everything until the cloud has followed.
+		const preemption = "a failback"
+		for _, way := range []struct {
+			what, from, to string
+			begin          func(*node) error
+		}{
+			{"a failover", "lvs1", "lvs2", func(n *node) error {
+				result, err := n.director.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
+				if err == nil && !result.Done {
+					err = fmt.Errorf("%+v", result)
+				}
+				return err
+			}},
+			{preemption, "lvs2", "lvs1", func(*node) error { _, err := p.nodes["lvs1"].director.Failback(t.Context()); return err }},
+			{"a stop", "lvs1", "lvs2", func(n *node) error { return n.stopDirector() }},
+		} {
+			c.set(func(c *cloud) { c.took = nil })
+			c.set(func(c *cloud) { c.refuses = 2 })
+			from, to, done := p.nodes[way.from], p.nodes[way.to], make(chan error, 1)
+			go func() { done <- way.begin(from) }()
+			ended := false
+			for began := time.Now(); !ended || c.has() != way.to; {
+				settle(10 * time.Millisecond)
+				has := c.has()
+				owner := p.nodes[has]
+				if time.Since(began) > time.Minute {
+					t.Fatalf("%s has not ended", way.what)
+				}
+				if !owner.holds() {
+					t.Fatalf("%s: after %v the cloud sends clients to %s, which does not have the address", way.what, time.Since(began), has)
+				}
+				if state, _ := to.role(); state == vrrp.Master && has == way.from && way.what != preemption {
+					t.Fatalf("%s: after %v %s is master without the address", way.what, time.Since(began), way.to)
+				}
+				select {
+				case err := <-done:
+					if err != nil {
+						t.Errorf("%s: %v", way.what, err)
+					}
+					ended = true
+				default:
+				}
+			}
+			settle(time.Minute)
+			c.want(t, way.what, way.to+" in vain", way.to+" in vain", way.to)
+			if state, _ := to.role(); state != vrrp.Master || !to.holds() || from.holds() {
+				t.Errorf("%s: %s is %v, holds %v, the other one holds %v", way.what, way.to, state, to.holds(), from.holds())
+			}
+		}
+	})
+}
+
+func TestHandoverWithoutTheCloudIsAbandoned(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &cloud{}
+		p := startPairWith(t, c.in)
+		defer p.end()
+		c.want(t, "at first", "lvs1")
+		c.set(func(c *cloud) { c.refuses = 1000 })
+		result, err := p.nodes["lvs1"].director.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
+		const want = "lvs2 could not take 203.0.113.10 within 30s (429 Too Many Requests): this node stays master"
+		if err != nil || result.Done || len(result.Handovers) != 1 || result.Handovers[0].Problem != want {
+			t.Errorf("result %+v, %v", result, err)
+		}
+		settle(10 * time.Second)
+		if got := p.verdicts(); got != "OK: lvs1 has the address, lvs2 can take over.true" {
+			t.Errorf("verdict %q after the attempt", got)
+		}
+		c.want(t, "attempts", slices.Repeat([]string{"lvs2 in vain"}, 5)...)
+
+		// A successor that has taken the address and dies leaves it to the master.
+		c.set(func(c *cloud) { c.refuses, c.owner = 0, "lvs2" })
+		settle(2 * time.Minute)
+		if c.has() != "lvs1" {
+			t.Errorf("the address is at %q, want that the master has taken it back", c.has())
+		}
+	})
+}
+
+// Nodes of earlier versions do not take the address before a handover.
+func TestHandoverDoesNotWaitForAnEarlierVersion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &cloud{}
+		p := startPairWith(t, func(n *node) {
+			c.in(n)
+			n.streams = nil // they do not exchange their configurations either
+			if n.config.Node == "lvs2" {
+				n.config.VRRP[0].Move = nil
+			}
+		})
+		defer p.end()
+		began := time.Now()
+		result, err := p.nodes["lvs1"].director.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
+		if err != nil || !result.Done || time.Since(began) > 2*time.Second {
+			t.Errorf("after %v: %+v, %v", time.Since(began), result, err)
+		}
+	})
+}

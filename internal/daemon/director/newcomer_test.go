@@ -1,0 +1,106 @@
+package director
+
+import (
+	"bytes"
+	"net/netip"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/vrrp/vrrptest"
+)
+
+func (l *memoryLink) hear(t *testing.T, m peer.Message) {
+	t.Helper()
+	l.hearFrom(t, "192.0.2.2", m)
+}
+
+func (l *memoryLink) hearFrom(t *testing.T, from string, m peer.Message) {
+	t.Helper()
+	datagrams, err := peer.Encode(m)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, payload := range datagrams {
+		l.sink(peer.Datagram{From: netip.MustParseAddr(from), Interface: "eth0", Payload: payload})
+	}
+	settle(time.Millisecond)
+}
+
+func (l *memoryLink) sends() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.times
+}
+
+// A new director may become master within three short intervals. By then it must know which directors have the IPVS entries.
+func TestNewDirectorGetsImmediateReply(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := configtest.Pair("lvs1")
+		six := netip.MustParseAddr("2001:db8::1")
+		c.Services[0].Real[0].Address = six
+		host := applytest.NewHost()
+		host.Present = []netif.PresentAddress{{Address: netif.Address{Interface: "eth0", Prefix: netip.PrefixFrom(six, 64)}}}
+		n := newNode(t, c, vrrptest.NewLAN().Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1")), host)
+		defer n.end()
+		link := &memoryLink{}
+		n.peers = link
+		n.start()
+		settle(time.Millisecond)
+		if got := link.sends(); got != 1 {
+			t.Fatalf("it sent its state %d times at its start, want once", got)
+		}
+		other := peer.Message{Node: "lvs2", Run: "first", Seq: 1}
+		for _, step := range []struct {
+			what  string
+			say   func()
+			sends int // so far
+		}{
+			{"a newcomer", func() {}, 2},
+			{"one that is known", func() { other.Seq++ }, 2},
+			{"another run of it", func() { other.Run, other.Seq = "second", 1 }, 3},
+			{"an address of its own", func() { other.Seq, other.Serves = 2, []netip.Addr{netip.MustParseAddr("2001:db8::2")} }, 4},
+			{"the same address", func() { other.Seq++ }, 4},
+		} {
+			step.say()
+			before, sent := link.sends(), link.sent[0]
+			link.hear(t, other)
+			got := link.sends()
+			if got != step.sends {
+				t.Errorf("%s: it has sent its state %d times, want %d", step.what, got, step.sends)
+			}
+			if got > before && bytes.Equal(link.sent[0], sent) {
+				t.Errorf("%s: it repeats its previous state", step.what)
+			}
+		}
+
+		// The messages must have the serving addresses of both IP families.
+		book := peer.NewBook("another")
+		for _, payload := range link.sent {
+			book.Hear(time.Now(), peer.Datagram{Payload: payload})
+		}
+		if got := book.Peers(time.Now()); len(got) != 1 || len(got[0].Serves) != 1 || got[0].Serves[0] != six {
+			t.Errorf("it sent %+v, want the server address %s", got, six)
+		}
+	})
+}
+
+func TestOtherDirectorsIncludeTheirServerAddresses(t *testing.T) {
+	d := New(Options{})
+	d.config = configtest.Pair("lvs1")
+	p := d.peers
+	six := netip.MustParseAddr("2001:db8::2")
+	datagrams, err := peer.Encode(peer.Message{Node: "lvs2", Run: "x", Seq: 1, Serves: []netip.Addr{six}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.book.Hear(noon, peer.Datagram{From: netip.MustParseAddr("192.0.2.2"), Payload: datagrams[0]})
+	got := d.otherDirectors(noon)
+	if len(got) != 2 || got[0] != netip.MustParseAddr("192.0.2.2") || got[1] != six {
+		t.Errorf("directors %v, want where it was heard from, and %s", got, six)
+	}
+}

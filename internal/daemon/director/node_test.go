@@ -1,0 +1,525 @@
+package director
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/arp"
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
+	"github.com/haldir-lb/haldir/internal/daemon/checker"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/speaker"
+	"github.com/haldir-lb/haldir/internal/linux/firewall"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/util/script"
+	"github.com/haldir-lb/haldir/internal/util/secret"
+	"github.com/haldir-lb/haldir/ipvsctl"
+	"github.com/haldir-lb/haldir/vrrp"
+	"github.com/haldir-lb/haldir/vrrp/vrrptest"
+)
+
+// mortalLink is a link for one process. The process can die, and the link stays open.
+type mortalLink struct {
+	supervisor.Link
+	in   chan supervisor.Message
+	dead <-chan struct{}
+}
+
+func mortal(link supervisor.Link, dead <-chan struct{}) *mortalLink {
+	m := &mortalLink{Link: link, in: make(chan supervisor.Message, cap(link.Receive())), dead: dead}
+	go func() {
+		for {
+			select {
+			case message, ok := <-link.Receive():
+				if !ok {
+					close(m.in)
+					return
+				}
+				select {
+				case m.in <- message:
+				case <-dead:
+					return
+				}
+			case <-dead:
+				return
+			}
+		}
+	}()
+	return m
+}
+
+func (m *mortalLink) Receive() <-chan supervisor.Message { return m.in }
+
+func (m *mortalLink) Send(kind, key string, body any) error {
+	select {
+	case <-m.dead:
+		return supervisor.ErrClosed
+	default:
+		return m.Link.Send(kind, key, body)
+	}
+}
+
+// mortalHost is a host for one director. A dead director cannot change it any more.
+type mortalHost struct {
+	*applytest.Host
+	dead <-chan struct{}
+}
+
+func (h *mortalHost) alive() bool {
+	select {
+	case <-h.dead:
+		return false
+	default:
+		return true
+	}
+}
+
+func (h *mortalHost) ChangeAddresses(ctx context.Context, desired []netif.Address, with map[netif.Address]netif.Attributes) (netif.AddressChange, error) {
+	if !h.alive() {
+		return nil, applytest.ErrTest
+	}
+	return h.Host.ChangeAddresses(ctx, desired, with)
+}
+
+func (h *mortalHost) PrepareLinks(ctx context.Context, desired []netif.VirtualLink) (netif.VirtualLinkResult, error) {
+	if !h.alive() {
+		return netif.VirtualLinkResult{}, applytest.ErrTest
+	}
+	return h.Host.PrepareLinks(ctx, desired)
+}
+
+func (h *mortalHost) RaiseLinks(ctx context.Context, desired []netif.VirtualLink) (netif.VirtualLinkResult, error) {
+	if !h.alive() {
+		return netif.VirtualLinkResult{}, applytest.ErrTest
+	}
+	return h.Host.RaiseLinks(ctx, desired)
+}
+
+// IPVS returns the IPVS table of the host. If the director is dead, reading it fails.
+func (h *mortalHost) IPVS() apply.IPVS {
+	if !h.alive() {
+		none := applytest.NewHost()
+		none.FakeTable.FailReads(applytest.ErrTest)
+		return none.IPVS()
+	}
+	return h.Host.IPVS()
+}
+
+func (h *mortalHost) SetSysctls(desired []netif.Sysctl) error {
+	if !h.alive() {
+		return applytest.ErrTest
+	}
+	return h.Host.SetSysctls(desired)
+}
+
+func (h *mortalHost) Announce(targets map[arp.Target]arp.Schedule, again bool) {
+	if h.alive() {
+		h.Host.Announce(targets, again)
+	}
+}
+
+func (h *mortalHost) RestoreSysctls() error {
+	if !h.alive() {
+		return applytest.ErrTest
+	}
+	return h.Host.RestoreSysctls()
+}
+
+// mortalPeers is one director's link to the others. A dead director sends nothing.
+type mortalPeers struct {
+	peer.Link
+	dead <-chan struct{}
+}
+
+func (l mortalPeers) Send(paths []peer.Path, datagrams [][]byte) {
+	select {
+	case <-l.dead:
+	default:
+		l.Link.Send(paths, datagrams)
+	}
+}
+
+func (l mortalPeers) SendBeacon(b peer.Beacon, ifname string, to netip.Addr) {
+	select {
+	case <-l.dead:
+	default:
+		l.Link.SendBeacon(b, ifname, to)
+	}
+}
+
+// node runs the processes of one node in a synctest bubble.
+type node struct {
+	t          testing.TB
+	host       *applytest.Host
+	peers      peer.Link    // nil is none
+	streams    peer.Streams // nil is none
+	keys       func() ([]secret.Key, error)
+	adverts    func() ([]secret.Key, error) // the keys that sign adverts
+	pulse      *supervisor.Pulse            // nil without heartbeats
+	memory     *os.File                     // of the supervisor; nil without one
+	network    vrrp.Network
+	credential bool // systemd passes the keys
+	runDir     string
+	state      string // the state folder
+	unitDir    string // the folder of systemd; empty without
+
+	mu        sync.Mutex
+	path      string            // of a real file that replaces config; may be empty
+	config    *config.Config    // content of the file
+	wrong     error             // or the error in the file
+	disk      chan struct{}     // reading the file hangs until this is closed; nil if the disk works
+	stuck     int               // how many times the file was read from that disk
+	loadedFor config.HostValues // in the last call of loadTexts
+	// applied maps texts to the configurations that were loaded from them.
+	applied   map[string]*config.Config
+	restarted bool
+
+	toSpeaker, atSpeaker       supervisor.Link
+	toChecker, atChecker       supervisor.Link
+	toSupervisor, atSupervisor supervisor.Link
+
+	director     *Director
+	orphaned     chan struct{} // closed when the supervisor dies
+	listen       func(string) (net.Listener, error)
+	killDirector func()
+	stopDirector func() error
+	endDirector  func() error // waits until it has ended
+	killSpeaker  func()
+	speakerEnded chan struct{}
+	targets      chan checker.Targets // received by the checker
+	history      map[string][]healthcheck.Record
+	cleanups     []func()
+	log          *slog.Logger // nil discards the log
+
+	ran   []string      // the started programs with their arguments; guarded by mu
+	takes time.Duration // duration of each program; guarded by mu
+	// answer returns the result of a program that has started. It may be nil, and must not block.
+	answer func(script.Command) script.Result
+	// waiting is true while the host drops its refusals, so that clients wait for units.
+	waiting atomic.Bool
+}
+
+// run simulates a program that runs for n.takes.
+func (n *node) run(ctx context.Context, c script.Command) (script.Result, error) {
+	if err := ctx.Err(); err != nil {
+		return script.Result{}, err
+	}
+	n.mu.Lock()
+	n.ran = append(n.ran, strings.Join(c.Args, " "))
+	takes := n.takes
+	n.mu.Unlock()
+	select {
+	case <-time.After(takes):
+		if n.answer != nil {
+			return n.answer(c), nil
+		}
+		return script.Result{}, nil
+	case <-ctx.Done():
+		return script.Result{}, ctx.Err()
+	}
+}
+
+// programs returns the programs that were started since the last call.
+func (n *node) programs() []string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	ran := n.ran
+	n.ran = nil
+	return ran
+}
+
+func newNode(t testing.TB, c *config.Config, network vrrp.Network, host *applytest.Host) *node {
+	n := &node{t: t, host: host, network: network, runDir: t.TempDir(), state: t.TempDir(), config: c, targets: make(chan checker.Targets, 16),
+		orphaned: make(chan struct{}), listen: listenToNobody}
+	n.toSpeaker, n.atSpeaker = supervisor.Pipe()
+	n.toChecker, n.atChecker = supervisor.Pipe()
+	n.toSupervisor, n.atSupervisor = supervisor.Pipe()
+	go n.check()
+	return n
+}
+
+// check simulates a checker. It sends only the verdicts of the test.
+func (n *node) check() {
+	for m := range n.atChecker.Receive() {
+		switch m.Kind {
+		case supervisor.KindHello:
+			_ = n.atChecker.Send(checker.KindVerdicts, "", checker.Verdicts{})
+		case checker.KindHistoryRequest:
+			var request checker.HistoryRequest
+			if m.Decode(&request) == nil && n.history != nil {
+				_ = n.atChecker.Send(checker.KindHistory, "", checker.History{ID: request.ID, Records: n.history})
+			}
+		case checker.KindTargets:
+			var t checker.Targets
+			if m.Decode(&t) == nil {
+				n.targets <- t
+			}
+		}
+	}
+}
+
+// single returns lvs1 without a peer. It is not started.
+func single(t testing.TB) *node {
+	return newNode(t, configtest.Pair("lvs1"), vrrptest.NewLAN().Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1")), applytest.NewHost())
+}
+
+// twins returns lvs1 and lvs2 on one LAN. They are not started.
+func twins(t testing.TB) (lan *vrrptest.LAN, one, two *node) {
+	lan = vrrptest.NewLAN()
+	one = newNode(t, configtest.Pair("lvs1"), lan.Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1")), applytest.NewHost())
+	two = newNode(t, configtest.Pair("lvs2"), lan.Host("lvs2", "eth0", netip.MustParseAddr("192.0.2.2")), applytest.NewHost())
+	one.host.Segment = &applytest.Segment{}
+	two.host.Segment = one.host.Segment
+	return lan, one, two
+}
+
+func (n *node) start() {
+	n.startSpeaker()
+	n.startDirector()
+}
+
+func (n *node) judge(id string, status healthcheck.Status) {
+	n.t.Helper()
+	v := healthcheck.Verdict{ID: id, Status: status, Since: time.Now(), Checked: time.Now()}
+	if err := n.atChecker.Send(checker.KindVerdict, id, v); err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+func (n *node) startSpeaker() {
+	dead := make(chan struct{})
+	ctx, cancel := context.WithCancel(context.Background())
+	ended := make(chan struct{})
+	n.speakerEnded = ended
+	killed := &silentNetwork{Network: n.network, dead: dead}
+	go func() {
+		defer close(ended)
+		_ = speaker.Run(ctx, mortal(n.atSpeaker, dead), killed, false, nil, n.pulse, quiet())
+	}()
+	var once sync.Once
+	n.killSpeaker = func() { once.Do(func() { close(dead); cancel() }) }
+	n.cleanups = append(n.cleanups, n.killSpeaker, func() { <-ended })
+}
+
+func (n *node) startDirector() {
+	defer func() { n.restarted = true }()
+	dead := make(chan struct{})
+	ctx, cancel := context.WithCancel(context.Background())
+	n.director = New(Options{
+		Path:            cmp.Or(n.path, "haldir.toml"),
+		Load:            n.load,
+		LoadTexts:       n.loadTexts,
+		Restarted:       n.restarted,
+		RunDir:          n.runDir,
+		StateDir:        n.state,
+		UnitDir:         n.unitDir,
+		Supervisor:      mortal(n.toSupervisor, dead),
+		Speaker:         mortal(n.toSpeaker, dead),
+		Checker:         mortal(n.toChecker, dead),
+		Pulse:           n.pulse,
+		Memory:          n.memory,
+		Host:            &mortalHost{n.host, dead},
+		Peers:           n.peers,
+		Streams:         n.streams,
+		Keys:            n.keys,
+		KeyIsCredential: n.credential,
+		AdvertKeys:      n.adverts,
+		Listen:          n.listen,
+		RunProgram:      n.run,
+		DropRefusals: func(addresses []netip.Addr) error {
+			n.waiting.Store(len(addresses) > 0)
+			return nil
+		},
+		Post: func(context.Context, string, []byte) error { return applytest.ErrTest },
+		HowToOpen: func(_ context.Context, paths ...firewall.Path) (string, error) {
+			return fmt.Sprint("open ", paths), nil
+		},
+		Ready:     func() {},
+		Reloading: func() {},
+		Log:       cmp.Or(n.log, quiet()),
+	})
+	if n.peers != nil {
+		n.director.Peers = mortalPeers{n.peers, dead}
+	}
+	d := n.director
+	ended := make(chan error, 1)
+	go func() { ended <- d.Run(ctx, n.orphaned, make(chan os.Signal)) }()
+	var once sync.Once
+	n.killDirector = func() {
+		once.Do(func() {
+			close(dead)
+			now, end := context.WithCancel(ctx)
+			end()
+			if d.notifications.Notifier != nil {
+				d.notifications.Close(now) // a dead director runs no hooks
+			}
+			cancel()
+		})
+	}
+	var result error
+	var wait sync.Once
+	join := func() error {
+		wait.Do(func() { result = <-ended })
+		return result
+	}
+	n.stopDirector = func() error { cancel(); return join() }
+	n.endDirector = join
+	n.cleanups = append(n.cleanups, n.killDirector, func() { _ = join() })
+}
+
+// stopped returns a director that does not run. Its default host is empty.
+func stopped(t testing.TB, c *config.Config, o Options) *Director {
+	t.Helper()
+	o.RunDir, o.StateDir, o.Log = t.TempDir(), t.TempDir(), quiet()
+	if o.Host == nil {
+		o.Host = applytest.NewHost()
+	}
+	d := New(o)
+	d.config, d.probes = c, desired.NewProbes(c)
+	d.applier = apply.New(o.Host, d.RunDir, d.Log, d.happened, nil)
+	return d
+}
+
+func (n *node) load(_ *config.Config, files []config.Text) (*config.Config, error) {
+	n.mu.Lock()
+	if disk := n.disk; disk != nil {
+		n.stuck++
+		n.mu.Unlock()
+		<-disk
+		n.mu.Lock()
+	}
+	defer n.mu.Unlock()
+	if n.wrong != nil {
+		return nil, n.wrong
+	}
+	if n.path != "" {
+		if files == nil {
+			return config.Load(n.path, config.Options{Node: n.config.Node})
+		}
+		placed, err := config.Placed(n.path, files)
+		if err != nil {
+			return nil, err
+		}
+		return config.LoadTexts(placed, config.Options{Node: n.config.Node})
+	}
+	text := fmt.Sprintf("%p", n.config)
+	n.config.Texts = []config.Text{{Name: "haldir.toml", Text: text}}
+	if n.applied == nil {
+		n.applied = make(map[string]*config.Config)
+	}
+	n.applied[text] = n.config
+	return n.config, nil
+}
+
+func (n *node) file(c *config.Config, wrong error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.config, n.wrong = c, wrong
+}
+
+// loadTexts returns the configuration that was loaded from these texts before.
+func (n *node) loadTexts(texts []config.Text, known config.HostValues) (*config.Config, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.loadedFor = known
+	if n.path != "" {
+		return config.LoadTexts(texts, config.Options{Node: n.config.Node, Known: known})
+	}
+	if c := n.applied[texts[0].Text]; c != nil {
+		return c, nil
+	}
+	return nil, errors.New("the texts are those of another node")
+}
+
+// end stops all goroutines, which synctest requires.
+func (n *node) end() {
+	for _, f := range n.cleanups {
+		f()
+	}
+	for _, l := range []supervisor.Link{n.toSpeaker, n.atSpeaker, n.toChecker, n.atChecker, n.toSupervisor, n.atSupervisor} {
+		_ = l.Close()
+	}
+}
+
+// silentNetwork sends nothing after the death of its process.
+type silentNetwork struct {
+	vrrp.Network
+	dead <-chan struct{}
+}
+
+type silentPort struct {
+	vrrp.Port
+	dead <-chan struct{}
+}
+
+func (s *silentNetwork) Open(ifname string) (vrrp.Port, error) {
+	port, err := s.Network.Open(ifname)
+	if err != nil {
+		return nil, err
+	}
+	return &silentPort{port, s.dead}, nil
+}
+
+func (s *silentPort) Send(source netip.Addr, messages [][]byte) (int, error) {
+	select {
+	case <-s.dead:
+		return len(messages), nil
+	default:
+		return s.Port.Send(source, messages)
+	}
+}
+
+// silentListener is a socket without clients.
+type silentListener struct {
+	closing sync.Once
+	closed  chan struct{}
+}
+
+func listenToNobody(string) (net.Listener, error) {
+	return &silentListener{closed: make(chan struct{})}, nil
+}
+
+func (l *silentListener) Accept() (net.Conn, error) {
+	<-l.closed
+	return nil, net.ErrClosed
+}
+
+func (l *silentListener) Close() error {
+	l.closing.Do(func() { close(l.closed) })
+	return nil
+}
+
+func (l *silentListener) Addr() net.Addr { return &net.UnixAddr{} }
+
+func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
+
+// wantCalls compares the changes to a host since the last call.
+func wantCalls(t *testing.T, h *applytest.Host, when string, want ...string) {
+	t.Helper()
+	if got := h.Did(); !slices.Equal(got, want) {
+		t.Errorf("%s:\n got %q\nwant %q", when, got, want)
+	}
+}
+
+// setTable changes the IPVS table of a host, like haldir.
+func setTable(h *applytest.Host, desired ipvsctl.Table) (ipvsctl.Result, error) {
+	return ipvsctl.NewReconciler(h.IPVS()).Reconcile(context.Background(), desired, nil)
+}

@@ -1,0 +1,405 @@
+package director
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/notify"
+	"github.com/haldir-lb/haldir/internal/daemon/speaker"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/util/script"
+	"github.com/haldir-lb/haldir/vrrp"
+	"github.com/haldir-lb/haldir/vrrp/vrrptest"
+)
+
+func hooked() *config.Notify {
+	n := &config.Notify{On: map[string]config.NotifyHook{}, User: "nobody", Timeout: 10 * time.Second}
+	for _, state := range config.NotifyStates() {
+		n.On[state] = config.NotifyHook{Command: []string{"/" + state}}
+	}
+	return n
+}
+
+func notifying(c *config.Config) *config.Config {
+	c.VRRP[0].Notify = hooked()
+	return c
+}
+
+func (n *node) wantPrograms(when string, want ...string) {
+	n.t.Helper()
+	if got := n.programs(); !slices.Equal(got, want) {
+		n.t.Errorf("%s: %q, want %q", when, got, want)
+	}
+}
+
+func TestHookStateOfRole(t *testing.T) {
+	for _, test := range []struct {
+		role desired.Role
+		want notify.State // empty if hooks are not notified
+	}{
+		{desired.Role{}, ""},
+		{desired.Role{State: vrrp.Master, Reason: vrrp.ReasonMasterDown}, notify.Master},
+		{desired.Role{State: vrrp.Backup, Reason: vrrp.ReasonStart}, notify.Backup},
+		{desired.Role{State: vrrp.Init, Reason: vrrp.ReasonStart}, ""},
+		{desired.Role{State: vrrp.Init, Reason: vrrp.ReasonWaiting}, ""},
+		{desired.Role{State: vrrp.Init, Reason: vrrp.ReasonLinkDown}, notify.Fault},
+		{desired.Role{State: vrrp.Init, Reason: vrrp.ReasonTracker}, notify.Fault},
+		{desired.Role{State: vrrp.Leaving, Reason: vrrp.ReasonTracker}, notify.Fault},
+		{desired.Role{State: vrrp.Init, Reason: vrrp.ReasonSuccessor}, ""},
+		{desired.Role{State: vrrp.Init, Reason: vrrp.ReasonHandoverTimeout}, ""},
+		{desired.Role{State: vrrp.Leaving, Reason: vrrp.ReasonShutdown}, notify.Stop},
+		{desired.Role{State: vrrp.Leaving, Reason: vrrp.ReasonMaintenance}, notify.Stop},
+		{desired.Role{State: vrrp.Leaving, Reason: vrrp.ReasonHandover}, ""},
+		{desired.Role{State: vrrp.Init, Reason: vrrp.ReasonRemoved}, notify.Stop},
+	} {
+		if got := hookState(test.role); got != test.want {
+			t.Errorf("%v (%s): %q, want %q", test.role.State, test.role.Reason, got, test.want)
+		}
+	}
+}
+
+func TestHooksFollowConfiguration(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	c.VRRP[0].Notify = &config.Notify{User: "ops", Timeout: time.Minute, On: map[string]config.NotifyHook{
+		"master": {Command: []string{"/page"}, URL: "https://one.example.org/x"},
+		"any":    {URL: "https://two.example.org/y"},
+		"stop":   {Command: []string{"/stop", "now"}},
+	}}
+	one := notify.Hook{Command: []string{"/page"}, URL: "https://one.example.org/x", User: "ops", Timeout: time.Minute}
+	two := notify.Hook{URL: "https://two.example.org/y", Words: true, User: "ops", Timeout: time.Minute}
+	stop := notify.Hook{Command: []string{"/stop", "now"}, User: "ops", Timeout: time.Minute}
+	want := map[notify.Subject]notify.Hooks{
+		{Name: "edge"}: {notify.Master: {one, two}, notify.Backup: {two}, notify.Fault: {two}, notify.Stop: {stop, two}},
+	}
+	if diff := cmp.Diff(want, notifyHooks(c)); diff != "" {
+		t.Errorf("-want +got:\n%s", diff)
+	}
+	c.VRRP[0].Priority = 0
+	if got := notifyHooks(c); len(got) != 0 {
+		t.Errorf("a node that has no part in the router has hooks: %v", got)
+	}
+}
+
+func TestStateOfAGroup(t *testing.T) {
+	master, backup := desired.Role{State: vrrp.Master}, desired.Role{State: vrrp.Backup}
+	fault := desired.Role{State: vrrp.Init, Reason: vrrp.ReasonLinkDown}
+	for _, test := range []struct {
+		members []desired.Role
+		want    notify.State
+	}{
+		{nil, ""},
+		{[]desired.Role{master}, notify.Master},
+		{[]desired.Role{master, master}, notify.Master},
+		{[]desired.Role{backup, backup}, notify.Backup},
+		{[]desired.Role{master, backup}, ""}, // the second one will follow
+		{[]desired.Role{fault, master}, notify.Fault},
+		{[]desired.Role{backup, {State: vrrp.Init, Reason: vrrp.ReasonSuccessor}}, ""},
+		{[]desired.Role{{State: vrrp.Leaving, Reason: vrrp.ReasonShutdown}, master}, notify.Stop},
+	} {
+		if got := groupState(test.members); got != test.want {
+			t.Errorf("%+v: %q, want %q", test.members, got, test.want)
+		}
+	}
+}
+
+// Hooks run at the end of a takeover, when the addresses and the IPVS table are in place.
+func TestHooksRunInOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := alone(t, func(n *node) { n.config = notifying(trackedBy("lvs1", scripted)) })
+		defer n.end()
+		settle(time.Second)
+		n.wantPrograms("before the first check")
+		n.judge(scripted.Target(), healthcheck.Up)
+		settle(10 * time.Millisecond)
+		n.wantPrograms("as a backup", "/backup", "/any INSTANCE edge BACKUP 150")
+		settle(election)
+		if !n.holds() {
+			t.Fatal("not master")
+		}
+		n.wantPrograms("as a master", "/master", "/any INSTANCE edge MASTER 150")
+		n.judge(scripted.Target(), healthcheck.Down)
+		settle(10 * time.Millisecond)
+		n.wantPrograms("at once when the tracker fails", "/fault", "/any INSTANCE edge FAULT 150")
+		settle(2 * election)
+		n.wantPrograms("at the end of the handover")
+		n.judge(scripted.Target(), healthcheck.Up)
+		settle(election)
+		n.wantPrograms("with the tracker up", "/backup", "/any INSTANCE edge BACKUP 150", "/master", "/any INSTANCE edge MASTER 150")
+	})
+}
+
+// Stop hooks run while the addresses still exist, and the stop waits for them.
+func TestStopHooksRunBeforeExit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := alone(t, func(n *node) { n.config, n.takes = notifying(configtest.Pair("lvs1")), 6*time.Second })
+		defer n.end()
+		settle(6 * election)
+		n.programs()
+		begun := time.Now()
+		stopped := make(chan error)
+		go func() { stopped <- n.stopDirector() }()
+		settle(10 * time.Millisecond)
+		n.wantPrograms("at the beginning of the stop", "/stop")
+		if !n.holds() {
+			t.Error("the address went before the program ran")
+		}
+		if err := <-stopped; err != nil {
+			t.Errorf("the stop: %v", err)
+		}
+		n.wantPrograms("until the end", "/any INSTANCE edge STOP 150")
+		// No node takes over, so the handover ends after four seconds. The programs take twelve.
+		if took := time.Since(begun); took < 12*time.Second || took > 15*time.Second {
+			t.Errorf("the stop took %v", took)
+		}
+	})
+}
+
+// beginFailover starts a handover without waiting for its end.
+func (n *node) beginFailover() {
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		_, _ = n.director.Failover(ctx, api.FailoverRequest{})
+	}()
+	n.cleanups = append(n.cleanups, func() { cancel(); <-done })
+}
+
+// A virtual router that is not in the election, or is handed over, has no transition at a stop.
+func TestStopIsAlwaysTheLastState(t *testing.T) {
+	for name, before := range map[string]func(*node){
+		"in fault": func(n *node) {
+			n.judge(scripted.Target(), healthcheck.Down)
+			settle(2 * election)
+			n.wantPrograms("with the tracker down", "/fault", "/any INSTANCE edge FAULT 150")
+		},
+		"in a handover": func(n *node) {
+			n.beginFailover()
+			settle(100 * time.Millisecond)
+			if n.stateOf("edge") != vrrp.Leaving {
+				n.t.Fatal("the handover has not begun")
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := alone(t, func(n *node) { n.config = notifying(trackedBy("lvs1", scripted)) })
+				defer n.end()
+				n.judge(scripted.Target(), healthcheck.Up)
+				settle(2 * election)
+				n.programs()
+				before(n)
+				if err := n.stopDirector(); err != nil {
+					t.Errorf("the stop: %v", err)
+				}
+				n.wantPrograms("at the stop", "/stop", "/any INSTANCE edge STOP 150")
+			})
+		})
+	}
+}
+
+func TestFaultAtTheStartIsReported(t *testing.T) {
+	for name, fail := range map[string]func(*node){
+		"tracker down": func(n *node) { n.judge(scripted.Target(), healthcheck.Down) },
+		"link down":    func(n *node) { n.network.(*vrrptest.Host).SetExists(false) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			n := alone(t, func(n *node) {
+				n.config = notifying(trackedBy("lvs1", scripted))
+				fail(n)
+			})
+			defer n.end()
+			settle(time.Second)
+			n.wantPrograms(name, "/fault", "/any INSTANCE edge FAULT 150")
+			if s, err := n.director.Status(t.Context()); err != nil || s.Routers[0].Reason != name {
+				t.Errorf("the status has the reason %q, %v; want %q", s.Routers[0].Reason, err, name)
+			}
+		})
+	}
+}
+
+// If a tracker fails during a handover, the hooks report only the fault when the handover ends.
+func TestFaultDuringHandoverIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := alone(t, func(n *node) { n.config = notifying(trackedBy("lvs1", scripted)) })
+		defer n.end()
+		n.judge(scripted.Target(), healthcheck.Up)
+		settle(2 * election)
+		n.programs()
+		n.beginFailover()
+		settle(100 * time.Millisecond)
+		n.judge(scripted.Target(), healthcheck.Down)
+		settle(2 * election)
+		n.wantPrograms("with the tracker down", "/fault", "/any INSTANCE edge FAULT 150")
+	})
+}
+
+// Later events of the master must not replace the reason of the takeover.
+func TestTakeoverKeepsItsReason(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := stopped(t, notifying(configtest.Pair("lvs1")), Options{})
+		reason := ""
+		d.notifications.Notifier = notify.New(notify.Options{Path: filepath.Join(t.TempDir(), "told"), Log: d.Log, Run: func(_ context.Context, c script.Command) (script.Result, error) {
+			for _, v := range c.Env {
+				if value, found := strings.CutPrefix(v, "HALDIR_REASON="); found {
+					reason = value
+				}
+			}
+			return script.Result{}, nil
+		}})
+		d.notifications.Set(notifyHooks(d.config))
+		link := make(queued, 2)
+		d.Speaker = link
+		link.transition(t, vrrp.Master)
+		first := <-link
+		body, err := json.Marshal(vrrp.Transition{Router: "edge", From: vrrp.Master, To: vrrp.Master, Reason: vrrp.ReasonRival, At: time.Now()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		link <- supervisor.Message{Kind: speaker.KindTransition, Body: body}
+
+		d.handleSpeakerMessages(first)
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		d.notifications.Close(ctx)
+		if reason != string(vrrp.ReasonMasterDown) {
+			t.Errorf("the hook got the reason %q, want %q", reason, vrrp.ReasonMasterDown)
+		}
+	})
+}
+
+func TestMissingLinkAtTheStartIsReported(t *testing.T) {
+	d := New(Options{Log: slog.New(slog.DiscardHandler)})
+	d.config = notifying(configtest.Pair("lvs1"))
+	d.Speaker = make(queued, 1)
+	var ran []string
+	d.notifications.Notifier = notify.New(notify.Options{Path: filepath.Join(t.TempDir(), "told"), Log: d.Log, Run: func(_ context.Context, c script.Command) (script.Result, error) {
+		ran = append(ran, c.Args[0])
+		return script.Result{}, nil
+	}})
+	d.notifications.Set(notifyHooks(d.config))
+	d.recordLink("eth0", false)
+	d.notifications.Close(t.Context())
+	if !slices.Equal(ran, []string{"/fault", "/any"}) {
+		t.Errorf("ran %q", ran)
+	}
+}
+
+// A slow hook delays neither a takeover nor an advert.
+func TestSlowProgramDelaysNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := alone(t, func(n *node) { n.config, n.takes = notifying(configtest.Pair("lvs1")), time.Hour })
+		defer n.end()
+		settle(election)
+		if !n.holds() {
+			t.Error("not master while a program runs")
+		}
+		n.director.event(netif.Event{Kind: netif.LinkUp, Link: link("eth0")})
+		n.director.event(netif.Event{Kind: netif.LinkDown, Link: link("eth0")})
+		settle(time.Second)
+		if n.holds() {
+			t.Error("the address is still there without a link")
+		}
+	})
+}
+
+// After a crash the next director repeats no notifications, and delivers the missing ones.
+func TestNotificationsOutliveTheDirector(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := alone(t, func(n *node) { n.config = notifying(configtest.Pair("lvs1")) })
+		defer n.end()
+		settle(2 * election)
+		n.programs()
+		n.killDirector()
+		n.startDirector()
+		settle(2 * election)
+		n.wantPrograms("the same state under a new director")
+		n.mu.Lock()
+		n.takes = time.Hour
+		n.mu.Unlock()
+		n.director.event(netif.Event{Kind: netif.LinkUp, Link: link("eth0")})
+		n.director.event(netif.Event{Kind: netif.LinkDown, Link: link("eth0")})
+		settle(time.Second)
+		n.wantPrograms("before its death", "/fault")
+		n.killDirector()
+		n.startDirector()
+		settle(time.Second)
+		n.wantPrograms("after its death", "/fault")
+	})
+}
+
+func TestReloadNotifiesNewHooksAndReportsRemovedRouters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := alone(t, nil)
+		defer n.end()
+		settle(election)
+		n.file(notifying(configtest.Pair("lvs1")), nil)
+		if _, err := n.director.Reload(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		settle(10 * time.Millisecond)
+		n.wantPrograms("newly told", "/master", "/any INSTANCE edge MASTER 150")
+		next := configtest.Pair("lvs1")
+		next.VRRP[0].Name, next.Services[0].VRRP = "renamed", "renamed"
+		n.file(next, nil)
+		if _, err := n.director.Reload(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		settle(10 * time.Millisecond)
+		n.wantPrograms("gone", "/stop", "/any INSTANCE edge STOP 0")
+	})
+}
+
+func TestGroupIsReportedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, one, two := groupPair(t, scripted)
+		defer one.end()
+		defer two.end()
+		next := grouped("lvs1", scripted)
+		next.SyncGroups[0].Notify = hooked()
+		one.file(next, nil)
+		if _, err := one.director.Reload(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		settle(10 * time.Millisecond)
+		one.wantPrograms("as masters", "/master", "/any GROUP both MASTER 0")
+		one.judge(scripted.Target(), healthcheck.Down)
+		settle(2 * time.Second)
+		one.wantPrograms("with a tracker down", "/fault", "/any GROUP both FAULT 0")
+		one.judge(scripted.Target(), healthcheck.Up)
+		settle(2 * election)
+		one.wantPrograms("and up", "/backup", "/any GROUP both BACKUP 0", "/master", "/any GROUP both MASTER 0")
+	})
+}
+
+// Hooks see the virtual routers of both address families as one.
+func TestBothFamiliesAreReportedAsOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := alone(t, func(n *node) {
+			n.config = notifying(configtest.Pair("lvs1"))
+			n.config.VRRP[0].Addresses = append(n.config.VRRP[0].Addresses, netip.MustParsePrefix("2001:db8::100/64"))
+			lan := vrrptest.NewLAN()
+			n.network = lan.Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("fe80::1"))
+		})
+		defer n.end()
+		settle(2 * election)
+		n.wantPrograms("from the start to mastership", "/backup", "/any INSTANCE edge BACKUP 150", "/master", "/any INSTANCE edge MASTER 150")
+	})
+}

@@ -1,0 +1,400 @@
+package director
+
+import (
+	"context"
+	"net/netip"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/util/secret"
+	"github.com/haldir-lb/haldir/vrrp/vrrptest"
+)
+
+// wire carries the messages between two directors. It can be cut, also in one direction.
+type wire struct {
+	mu    sync.Mutex
+	cut   bool
+	mute  netip.Addr // the messages of this director are lost
+	sinks map[netip.Addr]func(peer.Datagram)
+	// recorded has all datagrams, if it is not nil.
+	recorded *[]peer.Datagram
+}
+
+func newWire() *wire { return &wire{sinks: make(map[netip.Addr]func(peer.Datagram))} }
+
+func (w *wire) setCut(cut bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.cut = cut
+}
+
+func (w *wire) setMute(address string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mute = netip.MustParseAddr(address)
+}
+
+// end is one director's end of a wire.
+type end struct {
+	*wire
+	own netip.Addr
+}
+
+// SendBeacon does nothing, because a wire has no gateway.
+func (end) SendBeacon(peer.Beacon, string, netip.Addr) {}
+
+func (e end) Send(_ []peer.Path, datagrams [][]byte) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, payload := range datagrams {
+		if e.recorded != nil {
+			*e.recorded = append(*e.recorded, peer.Datagram{From: e.own, Interface: "eth0", Payload: payload})
+		}
+	}
+	for to, sink := range e.sinks {
+		for _, payload := range datagrams {
+			if to != e.own && !e.cut && e.own != e.mute {
+				sink(peer.Datagram{From: e.own, Interface: "eth0", Payload: payload})
+			}
+		}
+	}
+}
+
+func (e end) Run(ctx context.Context, sink func(peer.Datagram)) error {
+	e.mu.Lock()
+	e.sinks[e.own] = sink
+	e.mu.Unlock()
+	<-ctx.Done()
+	e.mu.Lock()
+	delete(e.sinks, e.own)
+	e.mu.Unlock()
+	return nil
+}
+
+// pairOfNodes is two directors on one segment, both running.
+type pairOfNodes struct {
+	*testing.T
+	lan   *vrrptest.LAN
+	wire  *wire
+	lines *lines
+	nodes map[string]*node
+}
+
+func startPair(t *testing.T) *pairOfNodes { return startPairWith(t, nil) }
+
+// startPairOn starts a pair that also receives announcements, on a segment.
+func startPairOn(t *testing.T, segment *applytest.Segment) *pairOfNodes {
+	return startPairWith(t, func(n *node) {
+		if segment != nil {
+			n.host.Segment = segment
+		}
+	})
+}
+
+// startPairWith starts a pair after it has called prepare for each node, which may be nil.
+func startPairWith(t *testing.T, prepare func(*node)) *pairOfNodes {
+	p := &pairOfNodes{T: t, lan: vrrptest.NewLAN(), wire: newWire(), lines: newLines(), nodes: map[string]*node{}}
+	for name, address := range map[string]string{"lvs1": "192.0.2.1", "lvs2": "192.0.2.2"} {
+		own := netip.MustParseAddr(address)
+		n := newNode(t, configtest.Pair(name), p.lan.Host(name, "eth0", own), applytest.NewHost())
+		n.peers = end{p.wire, own}
+		n.streams, n.keys = line{p.lines, own}, func() ([]secret.Key, error) { return p.lines.keysOf(own) }
+		if prepare != nil {
+			prepare(n)
+		}
+		p.nodes[name] = n
+		p.start(name)
+	}
+	settle(3 * election)
+	return p
+}
+
+func (p *pairOfNodes) start(name string) { p.nodes[name].start() }
+
+func (p *pairOfNodes) end() {
+	for _, n := range p.nodes {
+		n.end()
+	}
+}
+
+func (p *pairOfNodes) kill(name string) {
+	n := p.nodes[name]
+	n.killSpeaker()
+	n.killDirector()
+	_ = n.endDirector()
+}
+
+// want waits for the longest time that a pair verdict may take, and compares the verdicts of the nodes.
+func (p *pairOfNodes) want(after string, verdicts map[string]string) {
+	p.Helper()
+	for name, want := range verdicts {
+		for _, id := range []string{configtest.Web1, configtest.Web2} {
+			p.nodes[name].judge(id, healthcheck.Up) // a checker repeats its verdicts
+		}
+		synctest.Wait()
+		s, err := p.nodes[name].director.Status(p.Context())
+		if err != nil {
+			p.Fatal(err)
+		}
+		if !strings.HasPrefix(s.Pair.Text, want) {
+			p.Errorf("%s, %s says %q, want %q (%s)", after, name, s.Pair.Lines, want, s.Problems)
+		}
+		well, unknown := strings.HasPrefix(want, "OK"), strings.HasPrefix(want, "Unknown")
+		if well != s.Pair.Well() || (well || unknown) != (len(s.Problems) == 0) {
+			p.Errorf("%s, on %s: state %s, problems %q", after, name, s.Pair.State, s.Problems)
+		}
+	}
+}
+
+// TestBothNodesJudgeThePair goes through the possible states of a pair. Within three intervals, both nodes must report the verdict
+// of an observer who sees everything.
+func TestBothNodesJudgeThePair(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const three = 3*time.Second + 100*time.Millisecond
+		p := startPair(t)
+		defer p.end()
+		well := map[string]string{"lvs1": "OK: lvs1 serves, lvs2 can take over.", "lvs2": "OK: lvs1 serves, lvs2 can take over."}
+		p.want("after the start", well)
+
+		p.kill("lvs2")
+		settle(three)
+		p.want("after the death of the standby", map[string]string{"lvs1": "Not redundant: lvs1 serves, but lvs2 has been silent for"})
+		p.start("lvs2")
+		settle(three)
+		p.want("after its return", well)
+
+		if _, err := p.nodes["lvs2"].director.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{On: true, Reason: "new kernel"}); err != nil {
+			t.Fatal(err)
+		}
+		settle(three)
+		p.want("with the standby in maintenance", map[string]string{
+			"lvs1": "Not redundant: lvs1 serves, but lvs2 is in maintenance (new kernel).", "lvs2": "Not redundant: lvs1 serves, but lvs2 is in maintenance (new kernel).",
+		})
+		if _, err := p.nodes["lvs2"].director.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{}); err != nil {
+			t.Fatal(err)
+		}
+		settle(three)
+		p.want("after the maintenance", well)
+
+		// lvs1 learns its successor at once, and becomes master again after the maintenance.
+		if _, err := p.nodes["lvs1"].director.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{On: true, Force: true}); err != nil {
+			t.Fatal(err)
+		}
+		p.want("right after the handover", map[string]string{"lvs1": "Not redundant: lvs2 serves, but lvs1 is in maintenance."})
+		if _, err := p.nodes["lvs1"].director.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{}); err != nil {
+			t.Fatal(err)
+		}
+		settle(election + three)
+		p.want("after the maintenance of the better node", well)
+
+		p.wire.setCut(true)
+		settle(three)
+		p.want("without messages", map[string]string{
+			"lvs1": "Not redundant: lvs1 serves, but lvs2 has been silent for", "lvs2": "OK: lvs1 serves, lvs2 can take over.",
+		})
+		p.wire.setCut(false)
+		settle(three)
+
+		p.lan.Partition([]string{"lvs1"}, []string{"lvs2"})
+		p.wire.setCut(true)
+		settle(election + three)
+		p.want("in a partition", map[string]string{"lvs1": "Not redundant: lvs1 serves, but lvs2 has been silent", "lvs2": "Not redundant: lvs2 serves, but lvs1 has been silent"})
+		p.lan.Heal()
+		p.wire.setCut(false)
+		settle(2 * three)
+		p.want("after the partition", well)
+
+		// The process still exists, but does nothing.
+		frozen := p.nodes["lvs2"]
+		frozen.killDirector()
+		_ = frozen.endDirector()
+		settle(three + time.Second)
+		p.want("with a frozen director", map[string]string{"lvs1": "Not redundant: lvs1 serves, but lvs2 has been silent for"})
+		frozen.startDirector()
+		settle(three)
+		p.want("after that", well)
+
+		answers := func(status healthcheck.Status) {
+			for _, n := range p.nodes {
+				n.judge("dr 192.0.2.100:80 to 192.0.2.11:80", status)
+				n.judge("dr 192.0.2.100:80 to 192.0.2.12:80", status)
+			}
+			settle(three)
+		}
+		answers(healthcheck.Down)
+		nobodyAnswers := "Not served: too few real servers of web answer clients."
+		p.want("without the address on the real servers", map[string]string{"lvs1": nobodyAnswers, "lvs2": nobodyAnswers})
+		answers(healthcheck.Up)
+		p.want("with it", well)
+
+		for _, name := range []string{"lvs2", "lvs1"} {
+			if _, err := p.nodes[name].director.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{On: true, Force: true}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		settle(three)
+		nobody := "Nobody has 192.0.2.100: lvs1 is in maintenance, lvs2 is in maintenance."
+		p.want("with both in maintenance", map[string]string{"lvs1": nobody, "lvs2": nobody})
+	})
+}
+
+// Right after the end of a node, the other one reports what it knows: an orderly stop, or only the silence.
+func TestVerdictRightAfterTheEndOfANode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startPairWith(t, func(n *node) { n.config.VRRP[0].Interval = 100 * time.Millisecond })
+		defer p.end()
+		wants := func(name, text, remedy string) {
+			t.Helper()
+			settle(500 * time.Millisecond)
+			s, err := p.nodes[name].director.Status(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			if !strings.HasPrefix(s.Pair.Text, text) || !strings.HasPrefix(s.Pair.Remedy, remedy) {
+				t.Errorf("%s reports %q, remedy %q; want %q, %q", name, s.Pair.Text, s.Pair.Remedy, text, remedy)
+			}
+		}
+		for _, names := range [][2]string{{"lvs1", "lvs2"}, {"lvs2", "lvs1"}} {
+			stopped, other := p.nodes[names[0]], names[1]
+			ended := make(chan error, 1)
+			go func() { ended <- stopped.stopDirector() }()
+			wants(other, "Not redundant: "+other+" serves, but haldir was stopped on "+names[0]+" ", "start haldir on "+names[0])
+			settle(10 * time.Second)
+			wants(other, "Not redundant: "+other+" serves, but haldir was stopped on "+names[0]+" ", "start haldir on "+names[0])
+			if err := <-ended; err != nil {
+				t.Fatal(err)
+			}
+			stopped.killSpeaker()
+			p.start(names[0])
+			settle(10 * time.Second)
+		}
+		dead := p.nodes["lvs1"]
+		dead.killSpeaker()
+		dead.killDirector()
+		wants("lvs2", "Not redundant: lvs2 serves, but lvs1 has been silent for 4", "start lvs1, or haldir there")
+	})
+}
+
+// If only one node has an address in its configuration, the address cannot move. After a handover no
+// node holds it.
+func TestAnAddressThatIsConfiguredOnOneNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startPair(t)
+		defer p.end()
+		more := configtest.Pair("lvs1")
+		more.VRRP[0].Addresses = append(more.VRRP[0].Addresses, netip.MustParsePrefix("192.0.2.103/24"))
+		p.nodes["lvs1"].reload(more)
+		settle(4 * time.Second)
+		p.want("after a reload of only the master", map[string]string{
+			"lvs1": "Not redundant: lvs1 serves, but 192.0.2.103 is not configured on lvs2.", "lvs2": "Not redundant: lvs1 serves, but 192.0.2.103 is not configured on lvs2.",
+		})
+		result, err := p.nodes["lvs1"].director.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
+		if err != nil || result.Done || len(result.Handovers) != 1 || result.Handovers[0].Problem != "lvs2 cannot take it now: 192.0.2.103 is not configured there" {
+			t.Errorf("a handover on request: %+v, %v", result, err)
+		}
+		if _, err := p.nodes["lvs1"].director.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{On: true, Force: true}); err != nil {
+			t.Fatal(err)
+		}
+		settle(4 * time.Second)
+		p.want("after a handover", map[string]string{"lvs1": "Nobody has 192.0.2.103: it is not configured on lvs2."})
+	})
+}
+
+// Hooks run when no other node can take over any more, and when one can again.
+func TestLostPeerRunsHooks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startPair(t)
+		defer p.end()
+		master := p.nodes["lvs1"]
+		master.reload(notifying(configtest.Pair("lvs1")))
+		settle(time.Minute)
+		master.wantPrograms("with a healthy pair", "/master", "/any INSTANCE edge MASTER 150")
+		p.kill("lvs2")
+		settle(time.Minute)
+		master.wantPrograms("after the death of the standby", "/peer_lost")
+		p.start("lvs2")
+		settle(time.Minute)
+		master.wantPrograms("after its return", "/peer_back")
+	})
+}
+
+// Both nodes report how long both were master, even if they could not exchange any packets, or if an operator requested a handover in
+// the meantime.
+func TestBothNodesReportLengthOfSplitBrain(t *testing.T) {
+	for _, passes := range []string{"nothing", "ARP"} {
+		for _, asked := range []string{"none", "lvs1", "lvs2"} {
+			t.Run(passes+" passes, failover on "+asked, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { bothWereMaster(t, passes == "ARP", asked) })
+			})
+		}
+	}
+}
+
+func bothWereMaster(t *testing.T, arp bool, asked string) {
+	var segment *applytest.Segment
+	if arp {
+		segment = &applytest.Segment{}
+	}
+	p := startPairOn(t, segment)
+	defer p.end()
+	p.lan.Partition([]string{"lvs1"}, []string{"lvs2"})
+	p.wire.setCut(true)
+	settle(10 * time.Second) // lvs2 becomes master within 3.6 s
+	_, began := p.nodes["lvs2"].role()
+	if n := p.nodes[asked]; n != nil {
+		if result, err := n.director.Failover(t.Context(), api.FailoverRequest{}); err != nil || result.Done {
+			t.Fatalf("failover without a successor: %+v, %v", result, err)
+		}
+	}
+	settle(10 * time.Second)
+	p.lan.Heal()
+	p.wire.setCut(false)
+	settle(10 * time.Second)
+	_, ended := p.nodes["lvs2"].role()
+	for name, n := range p.nodes {
+		var told []time.Duration
+		for _, line := range n.splitBrainEvents() {
+			if _, text, found := strings.Cut(line, "it lasted "); found {
+				text, _, _ = strings.Cut(strings.TrimSuffix(text, ")"), ",")
+				lasted, _ := time.ParseDuration(text)
+				told = append(told, lasted)
+			}
+		}
+		// The new master probes for a second one two intervals after its takeover.
+		if both := ended.Sub(began); len(told) != 1 || told[0] < both-2100*time.Millisecond || told[0] > both+100*time.Millisecond {
+			t.Errorf("%s reports %v (%q), want one split brain of about %v", name, told, n.splitBrainEvents(), both)
+		}
+	}
+}
+
+// If UDP is filtered, or the other node runs keepalived, its state is unknown. The verdict reports
+// that, but not as a problem, because the other node may be healthy. A backup still knows the master
+// from its adverts.
+func TestWithoutMessagesTheOtherNodeIsUnknown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startPair(t)
+		defer p.end()
+		p.kill("lvs1")
+		p.wire.setCut(true)
+		p.start("lvs1")
+		settle(3 * election)
+		unheard := map[string]string{"lvs1": "Unknown whether another node can take over: lvs1 serves, but lvs2 has not been heard", "lvs2": "OK: lvs1 serves, lvs2 can take over."}
+		p.want("behind a filter", unheard)
+		p.wire.mu.Lock()
+		sink := p.wire.sinks[netip.MustParseAddr("192.0.2.1")]
+		p.wire.mu.Unlock()
+		for _, payload := range []string{"", "\x00", "{}", `{"version":99,"node":"lvs2"}`, strings.Repeat("[", 1400)} {
+			sink(peer.Datagram{From: netip.MustParseAddr("192.0.2.2"), Interface: "eth0", Payload: []byte(payload)})
+		}
+		settle(time.Second)
+		p.want("with messages that no node understands", unheard)
+	})
+}

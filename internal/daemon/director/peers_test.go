@@ -1,0 +1,183 @@
+package director
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net/netip"
+	"reflect"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// memoryLink stores the last message and counts all.
+type memoryLink struct {
+	mu      sync.Mutex
+	times   int
+	paths   []peer.Path
+	sent    [][]byte
+	sink    func(peer.Datagram)
+	beacons []string
+}
+
+func (l *memoryLink) SendBeacon(b peer.Beacon, ifname string, to netip.Addr) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.beacons = append(l.beacons, fmt.Sprint(b, " on ", ifname, " to ", to))
+}
+
+func (l *memoryLink) Send(paths []peer.Path, datagrams [][]byte) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.paths, l.sent = paths, datagrams
+	l.times++
+}
+
+func (l *memoryLink) Run(ctx context.Context, sink func(peer.Datagram)) error {
+	l.mu.Lock()
+	l.sink = sink
+	l.mu.Unlock()
+	<-ctx.Done()
+	return nil
+}
+
+func TestADirectorTellsWhatItHasJudgesAndHeard(t *testing.T) {
+	link := &memoryLink{}
+	d := stopped(t, configtest.Pair("lvs1"), Options{Release: "v1", Peers: link})
+	d.roles.of["edge"] = desired.Role{State: vrrp.Master}
+	d.health.verdicts[configtest.Web1] = healthcheck.Verdict{Status: healthcheck.Up}
+	d.health.verdicts[configtest.Web2] = healthcheck.Verdict{Status: healthcheck.Down, Reason: "timeout"}
+	d.roles.claims[configtest.VIP.Prefix.Addr()] = status.Claim{MAC: "02:00:00:00:00:09", At: noon.Add(-5 * time.Second)}
+	d.sendToPeers(noon)
+
+	book := peer.NewBook("another")
+	for _, datagram := range link.sent {
+		book.Hear(noon, peer.Datagram{Payload: datagram})
+	}
+	heard := book.Peers(noon)
+	if len(heard) != 1 {
+		t.Fatalf("heard %+v", heard)
+	}
+	m := heard[0].Message
+	if m.Node != "lvs1" || m.Config != configtest.Pair("lvs1").Digest() || m.Release != "v1" || m.Targets != 2 {
+		t.Errorf("message %+v, want lvs1's with its configuration", m)
+	}
+	if len(m.Routers) != 1 || m.Routers[0].State != "master" {
+		t.Errorf("routers %+v, want edge as master", m.Routers)
+	}
+	if want := (peer.NotUp{ID: configtest.Web2, Status: "down", Reason: "timeout"}); len(m.NotUp) != 1 || m.NotUp[0] != want {
+		t.Errorf("not up %+v, want only %+v", m.NotUp, want)
+	}
+	if want := (peer.Heard{Address: configtest.VIP.Prefix.Addr(), MAC: "02:00:00:00:00:09", Ago: 5000}); len(m.Heard) != 1 || m.Heard[0] != want {
+		t.Errorf("heard %+v, want only %+v", m.Heard, want)
+	}
+	if len(link.paths) != 1 || link.paths[0].Interface != "eth0" || link.paths[0].Peers != nil {
+		t.Errorf("paths %+v, want multicast on eth0", link.paths)
+	}
+}
+
+// Without changes, the director repeats only one page of its message, and sometimes the whole message for peers that lost a page.
+func TestWhatHasNotChangedIsToldSeldom(t *testing.T) {
+	link := &memoryLink{}
+	d := stopped(t, configtest.Pair("lvs1"), Options{Peers: link})
+	d.roles.of["edge"] = desired.Role{State: vrrp.Master, Since: noon.Add(-time.Hour)}
+	for i := range 100 { // more than fit into one page
+		address := netip.AddrFrom4([4]byte{192, 0, 2, byte(i)})
+		d.roles.claims[address] = status.Claim{MAC: "02:00:00:00:00:09", At: noon.Add(-time.Minute)}
+	}
+	now := noon
+	told := func(all bool) {
+		t.Helper()
+		before := link.sent
+		d.sendToPeers(now)
+		if again := len(link.sent) == 1 && bytes.Equal(link.sent[0], before[0]); again == all || all && len(link.sent) < 2 {
+			t.Errorf("after %v, %d datagrams are sent, want all: %v", now.Sub(noon), len(link.sent), all)
+		}
+		now = now.Add(time.Second)
+	}
+	// The time until the next full message grows. After a change it is three seconds again.
+	for _, seconds := range []int{3, 5, 10, 20, 20, 20} {
+		told(true)
+		for range seconds - 1 {
+			told(false)
+		}
+	}
+	for range 2 {
+		d.roles.of["edge"] = desired.Role{State: vrrp.Backup, Since: now}
+		told(true)
+		told(false)
+		told(false)
+	}
+	told(true)
+}
+
+// A flood of messages must not hold up the loop.
+func TestAFloodOfMessagesIsLostNotQueued(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPeers()
+		for range 10 * cap(p.received) {
+			p.receive(peer.Datagram{})
+		}
+		if len(p.received) != cap(p.received) {
+			t.Errorf("%d wait, want %d", len(p.received), cap(p.received))
+		}
+	})
+}
+
+// Directors prefer IPv4 for their messages.
+func TestPeerPathsOfFamilies(t *testing.T) {
+	c := configtest.DualStack("lvs1")
+	if got := peerPaths(c); len(got) != 1 || got[0].IPv6 {
+		t.Errorf("paths %+v, want one over IPv4", got)
+	}
+	c.VRRP[0].Addresses = c.VRRP[0].Addresses[1:]
+	if got, want := peerPaths(c), []peer.Path{{Interface: "eth0", IPv6: true}}; !reflect.DeepEqual(got, want) {
+		t.Errorf("paths %+v, want %+v", got, want)
+	}
+}
+
+// Each director has its own 127.0.0.1. The real server of another director with this address is a different one, and must not affect the
+// local one.
+func TestTheLoopbackAddressIsNoServerOfAnotherDirector(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		here := netip.MustParseAddr("127.0.0.1")
+		n := alone(t, func(n *node) {
+			n.config = configtest.Pair("lvs1")
+			n.config.Services[0].Real[0].Address = here
+			for _, prefix := range []string{"127.0.0.1/8", "192.0.2.12/24"} {
+				n.host.Present = append(n.host.Present, netif.PresentAddress{Address: netif.Address{Interface: "x", Prefix: netip.MustParsePrefix(prefix)}})
+			}
+		})
+		defer n.end()
+		settle(election)
+		serves := func() (all []netip.Addr) {
+			if err := n.director.do(t.Context(), func() { all = n.director.serves() }); err != nil {
+				t.Fatal(err)
+			}
+			return all
+		}
+		if got := serves(); len(got) != 1 || got[0] != netip.MustParseAddr("192.0.2.12") {
+			t.Errorf("its message to the others has the servers %v, want only its real address", got)
+		}
+		n.host.Mu.Lock()
+		n.host.Present = nil
+		n.host.Mu.Unlock()
+		settle(2 * apply.SweepEvery)
+		if got := serves(); len(got) != 0 {
+			t.Errorf("without its addresses its message to the others has the servers %v, want none", got)
+		}
+	})
+}
+
+var noon = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)

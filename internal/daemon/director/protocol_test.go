@@ -1,0 +1,121 @@
+package director
+
+import (
+	"encoding"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/daemon/checker"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/speaker"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/ipvsctl"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+var update = flag.Bool("update", false, "write testdata/protocol.txt anew")
+
+// During an upgrade, processes of two versions exchange messages, and the new version reads the files in the run directory.
+func TestProtocolBetweenProcessesStaysCompatible(t *testing.T) {
+	now := map[string]bool{fmt.Sprintf("protocol %d", supervisor.Protocol): true}
+	for _, message := range []any{
+		supervisor.Hello{}, supervisor.Children{},
+		speaker.Configure{}, speaker.Link{}, speaker.Handover{}, speaker.Standing{}, speaker.StatusRequest{}, speaker.State{}, vrrp.Transition{},
+		checker.Targets{}, checker.Verdicts{}, checker.HistoryRequest{}, checker.History{}, healthcheck.Verdict{}, healthcheck.Digest{},
+		supervisor.Ready{}, supervisor.ExecState{}, apply.CleanupPlan{}, apply.RecordedServices{}, desired.RemovedDest{}, desired.Override{}, ipvsctl.SyncDaemon{},
+	} {
+		typ := reflect.TypeOf(message)
+		addFields(typ.String(), typ, now)
+	}
+	addNames(t, now)
+	const file = "testdata/protocol.txt"
+	if *update {
+		text := strings.Join(slices.Sorted(maps.Keys(now)), "\n") + "\n"
+		if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	before, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(before)) {
+		line = strings.TrimSpace(line)
+		if !now[line] {
+			t.Errorf("%s: is no more. Where a released program has it, raise supervisor.Protocol; then write the file anew with -update", line)
+		}
+		delete(now, line)
+	}
+	for line := range now {
+		t.Errorf("%s: is new. Write the file anew with -update, so that it is missed when it goes", line)
+	}
+}
+
+// spoken matches other parts of the protocol: kinds of messages, environment variables, the order of the inherited links, and flags.
+var spoken = regexp.MustCompile(`(?m)\b(Kind\w+|\w+Variable)\s+= "[^"]+"|^\t(Speaker|Director|Checker):\s+\{[\w, ]+\}|"--[a-z-]+"`)
+
+// addNames adds a line for each match in the source.
+func addNames(t *testing.T, all map[string]bool) {
+	for _, pattern := range []string{"../../supervisor/*.go", "../speaker/*.go", "../checker/*.go", "../../../cmd/haldir/run.go", "../../../cmd/haldir/successor.go"} {
+		files, err := filepath.Glob(pattern)
+		if err != nil || len(files) == 0 {
+			t.Fatalf("no source at %s (%v)", pattern, err)
+		}
+		for _, file := range files {
+			text, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, name := range spoken.FindAllString(string(text), -1) {
+				if !strings.HasSuffix(file, "_test.go") {
+					all[filepath.Base(filepath.Dir(file))+" "+strings.Join(strings.Fields(name), " ")] = true
+				}
+			}
+		}
+	}
+}
+
+// addFields adds a line for each field in the JSON of a type.
+func addFields(path string, typ reflect.Type, all map[string]bool) {
+	texts := []reflect.Type{reflect.TypeFor[json.Marshaler](), reflect.TypeFor[encoding.TextMarshaler]()}
+	switch {
+	case slices.ContainsFunc(texts, typ.Implements):
+		all[path+" "+typ.String()] = true
+		return
+	case typ.Kind() == reflect.Pointer:
+		addFields(path, typ.Elem(), all)
+		return
+	case typ.Kind() == reflect.Slice || typ.Kind() == reflect.Array:
+		addFields(path+"[]", typ.Elem(), all)
+		return
+	case typ.Kind() == reflect.Map:
+		addFields(path+"{}", typ.Elem(), all)
+		return
+	case typ.Kind() != reflect.Struct:
+		all[path+" "+typ.Kind().String()] = true
+		return
+	}
+	for field := range typ.Fields() {
+		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+		switch {
+		case name == "-" || !field.IsExported() && !field.Anonymous:
+		case field.Anonymous && name == "":
+			addFields(path, field.Type, all)
+		case name == "":
+			addFields(path+"."+field.Name, field.Type, all)
+		default:
+			addFields(path+"."+name, field.Type, all)
+		}
+	}
+}

@@ -1,0 +1,112 @@
+package director
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/vrrp"
+	"github.com/haldir-lb/haldir/vrrp/vrrptest"
+)
+
+// bubblePulse returns a Pulse that uses the fake time of a bubble.
+func bubblePulse() *supervisor.Pulse {
+	start := time.Now().Add(-time.Hour)
+	return supervisor.NewPulse(func() time.Duration { return time.Since(start) })
+}
+
+// A working director never misses a heartbeat. If its applier hangs, the node soon stops taking over, and the supervisor finally replaces
+// the director.
+func TestDirectorSendsHeartbeats(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pulse := bubblePulse()
+		n := alone(t, func(n *node) { n.pulse = pulse })
+		defer n.end()
+		settle(election)
+		late := func() (director, applier bool) {
+			settle(time.Second)
+			return pulse.Late(supervisor.Director) > 0, pulse.Late(supervisor.Applier) > 0
+		}
+		for range 100 {
+			if director, applier := late(); director || applier {
+				t.Fatalf("late: director %v, applier %v, while they work", director, applier)
+			}
+		}
+		release := make(chan struct{})
+		defer close(release)
+		n.host.Hang(release)
+		n.director.applier.Kick()
+		time.Sleep(desired.ReleaseBound)
+		if director, applier := late(); director || !applier {
+			t.Errorf("late: director %v, applier %v, want the applier, which is at the same thing for seconds", director, applier)
+		}
+		time.Sleep(stuckAfter)
+		if director, _ := late(); !director {
+			t.Error("a director whose applier is stuck is not replaced")
+		}
+	})
+}
+
+// After a suspension, a node must first learn that another node is master, and must not announce anything before.
+func TestNothingIsAnnouncedBeforeTheRoleIsKnown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var network *vrrptest.Host
+		n := alone(t, func(n *node) { network = n.network.(*vrrptest.Host) })
+		defer n.end()
+		settle(2 * election)
+		if !n.holds() {
+			t.Fatal("it is not master")
+		}
+		network.Sleep(time.Minute)
+		n.director.Sure(t.Context(), time.Minute)
+		if state, _ := n.role(); state != vrrp.Backup {
+			t.Errorf("it is sure to announce, and %v", state)
+		}
+		if outcome := n.director.applier.Outcome(); outcome.Generation < n.director.generation {
+			t.Error("it is sure to announce, and the host has not followed the role")
+		}
+	})
+}
+
+// A handover fails if the successor does not add the address.
+func TestFailoverToAHalfDeadNodeIsNoSuccess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		master, backup := masterAndBackup(t)
+		defer master.end()
+		defer backup.end()
+		backup.killDirector()
+		result, err := master.director.Failover(t.Context(), api.FailoverRequest{})
+		if err != nil || result.Done || !strings.Contains(result.Handovers[0].Problem, "no host answers for 192.0.2.100") {
+			t.Errorf("result %+v, %v, want the problem that no node has the address", result, err)
+		}
+	})
+}
+
+// A second master has diverted clients. When it disappears, the remaining master must announce the addresses at once.
+func TestAddressesOfASecondMasterThatDisappearsAreAnnouncedAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lan, master, backup := onOneWire(t, time.Second)
+		defer master.end()
+		defer backup.end()
+		lan.Partition([]string{"lvs1"}, []string{"lvs2"})
+		settle(2 * election)
+		if second, _ := backup.splitBrain(); second == nil {
+			t.Fatal("no node noticed the second master")
+		}
+		settle(10 * time.Second) // until all announcements of the takeover are over
+		backup.host.Did()
+		change, err := master.host.ChangeAddresses(t.Context(), nil, nil)
+		if err = errors.Join(err, change.Remove(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+		master.killSpeaker()
+		master.killDirector()
+		settle(2*splitBrainQueryEvery + maxQueryTimeout)
+		wantCalls(t, backup.host, "after the other one's end", "announce 192.0.2.100")
+	})
+}

@@ -1,0 +1,193 @@
+package director
+
+import (
+	"maps"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/arp"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// twoNodes returns lvs2 as master, and lvs1 with a higher priority, which is not started yet.
+func twoNodes(t *testing.T) (better, worse *node) {
+	_, better, worse = twins(t)
+	worse.start()
+	settle(election)
+	if !worse.holds() {
+		t.Fatal("lvs2 is not master")
+	}
+	return better, worse
+}
+
+// A master that loses its role keeps the address until the new one has announced it.
+func TestAddressStaysUntilAnnounced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		better, worse := twoNodes(t)
+		defer better.end()
+		defer worse.end()
+		better.start()
+		var both time.Duration
+		for began := time.Now(); worse.holds(); settle(time.Millisecond) {
+			if better.holds() {
+				both += time.Millisecond
+			}
+			if time.Since(began) > 2*election {
+				t.Fatal("lvs2 keeps the address")
+			}
+		}
+		if !better.holds() {
+			t.Error("lvs2 let go before lvs1 had the address")
+		}
+		if both < applytest.QuickAgain || both > applytest.QuickAgain+2*time.Millisecond {
+			t.Errorf("both had the address for %v, want it until the second announcement, after %v", both, applytest.QuickAgain)
+		}
+	})
+}
+
+// After a stall, a master releases the address at once if it received the announcement of the new one, and otherwise after a query.
+func TestStalledMasterReleasesAddress(t *testing.T) {
+	for name, test := range map[string]struct {
+		deaf   bool
+		within time.Duration
+	}{
+		"heard the announcement": {false, 0},
+		"slept through it":       {true, desired.Linger},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			better, worse := twoNodes(t)
+			defer better.end()
+			defer worse.end()
+			better.start()
+			settle(2 * election)
+			better.killSpeaker()
+			setDied(t, time.Now())
+			settle(election + time.Second)
+			if !better.holds() || !worse.holds() {
+				t.Fatalf("%s: the address is held: %v, %v, want on both", name, better.holds(), worse.holds())
+			}
+			if test.deaf {
+				if err := better.director.do(t.Context(), func() { clear(better.director.roles.claims) }); err != nil {
+					t.Fatal(err)
+				}
+			}
+			better.startSpeaker()
+			settle(test.within + time.Millisecond)
+			if state, _ := better.role(); state != vrrp.Backup || better.holds() {
+				t.Errorf("%s: lvs1 is %v and has the address: %v, want a backup without it", name, state, better.holds())
+			}
+		})
+	}
+}
+
+// The address stays for ReleaseBound at most. A reply to one neighbour is not an announcement, because all others still send to the old
+// master.
+func TestAddressGoesWithoutAnnouncement(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		better, worse := twoNodes(t)
+		better.host.Segment = &applytest.Segment{} // without other stations
+		defer better.end()
+		defer worse.end()
+		better.start()
+		var gave time.Time
+		for worse.holds() {
+			worse.host.Segment.Announce(better.host, arp.Claim{Address: configtest.VIP.Prefix.Addr()})
+			settle(time.Millisecond)
+			if state, since := worse.role(); state == vrrp.Backup && gave.IsZero() {
+				gave = since
+			}
+			if !gave.IsZero() && time.Since(gave) > desired.ReleaseBound+10*time.Millisecond {
+				t.Fatalf("lvs2 gave way %v ago and still has the address", time.Since(gave))
+			}
+		}
+		if kept := time.Since(gave); kept < desired.ReleaseBound {
+			t.Errorf("lvs2 let go after %v without an announcement, want %v", kept, desired.ReleaseBound)
+		}
+	})
+}
+
+// If a backup hears the master immediately after its own takeover, the host never gets the address.
+func TestMomentaryMasterHasNoAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		better, worse := twoNodes(t)
+		defer better.end()
+		defer worse.end()
+		better.start()
+		settle(2 * election)
+		worse.host.Did()
+		if err := worse.director.do(t.Context(), func() {
+			d := worse.director
+			for _, v := range []vrrp.Transition{
+				{Router: "edge", From: vrrp.Backup, To: vrrp.Master, Reason: vrrp.ReasonMasterDown},
+				{Router: "edge", From: vrrp.Master, To: vrrp.Backup, Reason: vrrp.ReasonHigherPriority},
+			} {
+				v.At = time.Now()
+				d.recordTransition(v)
+			}
+			d.applyTransitions()
+		}); err != nil {
+			t.Fatal(err)
+		}
+		settle(time.Second)
+		wantCalls(t, worse.host, "after an instant as master")
+	})
+}
+
+// The interface of an address may differ from that of the adverts.
+func TestClaimsAreReceivedOnTheInterfaceOfTheAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := alone(t, func(n *node) {
+			n.config.VRRP[0].Attributes = []config.ExtraAddress{{Prefix: configtest.VIP.Prefix, Interface: "eth1"}}
+		})
+		defer n.end()
+		settle(3 * election)
+		n.host.Mu.Lock()
+		defer n.host.Mu.Unlock()
+		if want := map[string]bool{"eth0": true, "eth1": true}; !maps.Equal(n.host.HeardOn, want) {
+			t.Errorf("claims are heard on %v, want %v", n.host.HeardOn, want)
+		}
+		if want := map[string]bool{"eth1": true}; !maps.Equal(n.host.AskedOn, want) {
+			t.Errorf("the address is asked for on %v, want %v", n.host.AskedOn, want)
+		}
+	})
+}
+
+// A director that stops waits only for the announcement of the new master.
+func TestStopEndsWithTheRelease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		master, backup := twoNodes(t)
+		master.host.Segment = &applytest.Segment{} // where it receives no announcement
+		defer master.end()
+		defer backup.end()
+		master.start()
+		settle(2 * election)
+		ended := make(chan error, 1)
+		go func() { ended <- master.stopDirector() }()
+		for master.holds() {
+			settle(time.Millisecond)
+		}
+		released := time.Now()
+		if err := <-ended; err != nil {
+			t.Fatal(err)
+		}
+		if late := time.Since(released); late > 10*time.Millisecond {
+			t.Errorf("the director ended %v after it had released the addresses", late)
+		}
+	})
+}
+
+// Other events about a router without a role, such as the end of a split brain, change nothing.
+func TestOnlyTheSpeakerCreatesRoles(t *testing.T) {
+	d := New(Options{})
+	d.config = configtest.Pair("lvs1")
+	for _, e := range []desired.RoleEvent{{Reannounce: true}, {Announced: time.Now()}, {}} {
+		if d.roles.change("edge", e, time.Now()); d.roles.stale || len(d.roles.of) != 0 {
+			t.Errorf("after %+v the roles are %+v, want none", e, d.roles.of)
+		}
+	}
+}

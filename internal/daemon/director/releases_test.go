@@ -1,0 +1,216 @@
+package director
+
+import (
+	"bytes"
+	"encoding/json"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/daemon/checker"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/notify"
+	"github.com/haldir-lb/haldir/internal/daemon/speaker"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/ipvsctl"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// testdata/releases has recordings of a real pair with IPVS, which got orders, handed over, was upgraded, lost a link,
+// went into maintenance and stopped:
+//
+//	run, state       the folders of lvs1 during the maintenance
+//	status.json      its status before that
+//	processes.jsonl  messages between the processes of a node, which a new process gets during an upgrade
+//	supervisor.json  what the supervisor passes to the new program at the end of an upgrade
+//	directors.jsonl  datagrams between the directors
+//
+// testdata/earlier has files of 0.1.0 for the configuration of these tests, and in unconfirmed those of 0.2.0.
+
+// reader checks that this version loses nothing of some JSON.
+type reader func(testing.TB, []byte)
+
+func recording(t *testing.T, path ...string) []byte {
+	t.Helper()
+	data, err := os.ReadFile(filepath.Join(path...))
+	testenv.Must(t, err)
+	return data
+}
+
+func TestFilesOfEarlierReleasesAreReadWhole(t *testing.T) {
+	readers := map[string]reader{
+		"connection-sync.json": testenv.ReadsWhole[[]ipvsctl.SyncDaemon],
+		"leaving.json":         testenv.ReadsWhole[[]desired.RemovedDest],
+		"notify.json":          testenv.ReadsWhole[map[string]notify.State],
+		"services.json":        testenv.ReadsWhole[apply.RecordedServices],
+		"timeouts.json":        testenv.ReadsWhole[ipvsctl.HeldTimeouts],
+		"will.json":            testenv.ReadsWhole[apply.CleanupPlan],
+		"health.json":          testenv.ReadsWhole[healthCache],
+		"maintenance.json":     testenv.ReadsWhole[api.Maintenance],
+		"overrides.json":       testenv.ReadsWhole[desired.Overrides],
+	}
+	readAll := func(t *testing.T, folder string) {
+		run, _ := filepath.Glob(filepath.Join(folder, "run", "*.json"))
+		state, _ := filepath.Glob(filepath.Join(folder, "state", "*.json"))
+		for _, path := range slices.Concat(run, state) {
+			readers[filepath.Base(path)](t, recording(t, path))
+		}
+		for event := range bytes.Lines(recording(t, journal.Path(filepath.Join(folder, "state")))) {
+			testenv.ReadsWhole[journal.Event](t, event)
+		}
+		last, err := readLastConfig(filepath.Join(folder, "run", "in-force"))
+		_, text, _ := strings.Cut(string(recording(t, folder, "run", "in-force")), "\n")
+		if err != nil || len(last.running) != 1 || last.running[0].Text != text {
+			t.Errorf("the running configuration is %v, %v, want %q", last.running, err, text)
+		}
+	}
+	testenv.Recordings(t, readAll)
+	readAll(t, "testdata/earlier")
+}
+
+func TestStatusKeepsTheFieldsOfEarlierReleases(t *testing.T) {
+	testenv.Recordings(t, func(t *testing.T, folder string) {
+		testenv.ReadsWhole[api.Status](t, recording(t, folder, "status.json"))
+	})
+}
+
+// An upgrade replaces one process after the other, so processes of both versions talk to each other.
+func TestProcessesOfEarlierReleasesAreUnderstood(t *testing.T) {
+	withoutBody := func(testing.TB, []byte) {}
+	readers := map[string]reader{
+		supervisor.KindHello:       testenv.ReadsWhole[supervisor.Hello],
+		supervisor.KindChildren:    testenv.ReadsWhole[supervisor.Children],
+		supervisor.KindReady:       testenv.ReadsWhole[supervisor.Ready],
+		supervisor.KindUpgrade:     withoutBody,
+		speaker.KindState:          testenv.ReadsWhole[speaker.State],
+		speaker.KindStatus:         testenv.ReadsWhole[speaker.State],
+		speaker.KindStatusRequest:  testenv.ReadsWhole[speaker.StatusRequest],
+		speaker.KindConfigure:      testenv.ReadsWhole[speaker.Configure],
+		speaker.KindLink:           testenv.ReadsWhole[speaker.Link],
+		speaker.KindHandover:       testenv.ReadsWhole[speaker.Handover],
+		speaker.KindReclaim:        testenv.ReadsWhole[speaker.Handover],
+		speaker.KindStanding:       testenv.ReadsWhole[speaker.Standing],
+		speaker.KindTransition:     testenv.ReadsWhole[vrrp.Transition],
+		speaker.KindForeseen:       testenv.ReadsWhole[vrrp.Transition],
+		speaker.KindShutdown:       withoutBody,
+		speaker.KindStopped:        withoutBody,
+		checker.KindTargets:        testenv.ReadsWhole[checker.Targets],
+		checker.KindVerdict:        testenv.ReadsWhole[healthcheck.Verdict],
+		checker.KindVerdicts:       testenv.ReadsWhole[checker.Verdicts],
+		checker.KindDigest:         testenv.ReadsWhole[healthcheck.Digest],
+		checker.KindHistoryRequest: testenv.ReadsWhole[checker.HistoryRequest],
+		checker.KindHistory:        testenv.ReadsWhole[checker.History],
+	}
+	testenv.Recordings(t, func(t *testing.T, folder string) {
+		for line := range bytes.Lines(recording(t, folder, "processes.jsonl")) {
+			var m supervisor.Message
+			testenv.Must(t, json.Unmarshal(line, &m))
+			if read, known := readers[m.Kind]; known {
+				read(t, m.Body)
+			} else {
+				t.Errorf("this version has no messages of the kind %q", m.Kind)
+			}
+		}
+		testenv.ReadsWhole[supervisor.ExecState](t, recording(t, folder, "supervisor.json"))
+	})
+}
+
+// In a pair of two versions, each node understands the other, and both have the same names for the same file and its
+// checks. Otherwise they would report different configurations.
+func TestDirectorsOfEarlierReleasesAreUnderstood(t *testing.T) {
+	testenv.Recordings(t, func(t *testing.T, folder string) {
+		last, err := readLastConfig(filepath.Join(folder, "run", "in-force"))
+		testenv.Must(t, err)
+		c, err := config.LoadTexts(last.running, config.Options{Node: "lvs1"})
+		testenv.Must(t, err)
+		probes, now := desired.NewProbes(c), time.Now()
+		for datagram := range bytes.Lines(recording(t, folder, "directors.jsonl")) {
+			book := peer.NewBook("this run")
+			if !book.Hear(now, peer.Datagram{From: netip.MustParseAddr("192.0.2.2"), Interface: "eth0", Payload: datagram}) {
+				t.Fatalf("refused: %s", datagram)
+			}
+			m := book.Peers(now)[0].Message
+			ours, err := peer.Encode(m)
+			testenv.Must(t, err)
+			testenv.Contains(t, ours[0], datagram)
+			if m.Config != c.Digest() {
+				t.Errorf("the digest of the configuration is %s, want %s", c.Digest(), m.Config)
+			}
+			for _, check := range m.NotUp {
+				if !probes.Has(check.ID) {
+					t.Errorf("this version has no check %q", check.ID)
+				}
+			}
+		}
+	})
+}
+
+// The node stays in maintenance, and keeps its orders and events.
+func TestNodeUsesFilesOfEarlierVersion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := single(t)
+		defer n.end()
+		for from, to := range map[string]string{"run": n.runDir, "state": n.state} {
+			if err := os.CopyFS(to, os.DirFS(filepath.Join("testdata/earlier", from))); err != nil {
+				t.Fatal(err)
+			}
+		}
+		n.start()
+		settle(10 * time.Second)
+		status, err := n.director.Status(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if status.Maintenance == nil || status.Maintenance.Reason != "new kernel" {
+			t.Errorf("maintenance is %+v", status.Maintenance)
+		}
+		if real := status.Services[0].Real[0]; len(real.Overrides) != 1 || real.Overrides[0].Reason != "new disk" {
+			t.Errorf("the first real server is %+v, want it drained", real)
+		}
+		if lines, _ := n.events(0); !slices.Contains(lines, "transition edge: backup to master (master silent)") {
+			t.Errorf("events %q", lines)
+		}
+		if text := strings.Join(status.Problems, "\n"); strings.Contains(text, n.runDir) || strings.Contains(text, n.state) {
+			t.Errorf("problems with files: %s", text)
+		}
+	})
+}
+
+// Not even root can read or write this state directory. The node runs, reports the problem, and refuses
+// orders that it could not save.
+func TestUnusableStateDirectoryIsAProblem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := single(t)
+		defer n.end()
+		n.state = filepath.Join(n.state, "loop")
+		if err := os.Symlink(n.state, n.state); err != nil {
+			t.Fatal(err)
+		}
+		n.start()
+		settle(10 * time.Second)
+		status, err := n.director.Status(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if text := strings.Join(status.Problems, "\n"); !strings.Contains(text, overridesOf(n)) || !strings.Contains(text, "events are kept only in memory") {
+			t.Errorf("problems %s", text)
+		}
+		if result, err := n.director.Maintenance(t.Context(), api.MaintenanceRequest{On: true, Force: true}); err == nil && result.Done {
+			t.Errorf("the maintenance was not saved, but the result is %+v", result)
+		}
+	})
+}
+
+func overridesOf(n *node) string { return filepath.Join(n.state, "overrides.json") }

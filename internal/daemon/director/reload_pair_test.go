@@ -1,0 +1,588 @@
+package director
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+)
+
+// fileWith returns a configuration like that of configtest.Pair.
+func fileWith(routerID, weight int) string {
+	return fmt.Sprintf(`
+[[vrrp]]
+name = "edge"
+interface = "eth0"
+router_id = %d
+priority = { lvs1 = 150, lvs2 = 100 }
+addresses = ["192.0.2.100/24"]
+
+[[service]]
+name = "web"
+listen = ["192.0.2.100:80"]
+check = { type = "tcp" }
+
+[[service.real]]
+address = "192.0.2.11"
+weight = %d
+[[service.real]]
+address = "192.0.2.12"
+`, routerID, weight)
+}
+
+// startWithFiles starts a pair with the same key and the same real file on both nodes.
+func startWithFiles(t *testing.T) *pairOfNodes {
+	segment := &applytest.Segment{}
+	p := startPairWith(t, func(n *node) {
+		n.host.Segment = segment
+		n.path = filepath.Join(t.TempDir(), "haldir.toml")
+		n.adverts = n.keys
+		n.write(fileWith(51, 1))
+	})
+	p.lines.setKeys("192.0.2.1", pairKey)
+	p.lines.setKeys("192.0.2.2", pairKey)
+	for _, n := range p.nodes {
+		n.judge(configtest.Web1, healthcheck.Up)
+		n.judge(configtest.Web2, healthcheck.Up)
+	}
+	settle(2 * shareEvery)
+	return p
+}
+
+func (n *node) write(text string) {
+	n.t.Helper()
+	if err := os.WriteFile(n.path, []byte(text), 0o600); err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+// weights returns the weight of the first real server in the running configuration and in the file.
+func (n *node) weights() string {
+	n.t.Helper()
+	var running *config.Config
+	if err := n.director.do(n.t.Context(), func() { running = n.director.config }); err != nil {
+		n.t.Fatal(err)
+	}
+	file, err := config.Load(n.path, config.Options{Node: running.Node})
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	return fmt.Sprint(running.Services[0].Real[0].Weight, file.Services[0].Real[0].Weight)
+}
+
+func (p *pairOfNodes) wantWeights(when, one, two string) {
+	p.Helper()
+	if a, b := p.nodes["lvs1"].weights(), p.nodes["lvs2"].weights(); a != one || b != two {
+		p.Errorf("%s: running and in the file is %s on lvs1, %s on lvs2; want %s and %s", when, a, b, one, two)
+	}
+}
+
+func (p *pairOfNodes) confirm(name string) {
+	p.Helper()
+	result, err := p.nodes[name].director.Confirm(as(p.Context(), "alice"))
+	if err != nil || slices.ContainsFunc(result.Others, func(o api.Partnership) bool { return o.Problem != "" }) {
+		p.Errorf("confirm: %+v, %v", result, err)
+	}
+}
+
+func nodesOf(r api.ReloadResult) (names []string) {
+	for _, n := range r.Nodes {
+		names = append(names, n.Node)
+	}
+	return names
+}
+
+func TestReloadOfBothNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startWithFiles(t)
+		defer p.end()
+		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		one.write(fileWith(51, 7))
+		check := one.reconfigure(api.ReconfigureRequest{Pair: true, DryRun: true})
+		want := []string{`service "web": real server 192.0.2.11: weight: 1 -> 7`}
+		if !slices.Equal(nodesOf(check), []string{"lvs2", "lvs1"}) || !slices.Equal(check.Nodes[0].Changes, want) || !slices.Equal(check.Nodes[1].Changes, want) {
+			t.Fatalf("dry run: %+v, want the backup first, then the master, with %s", check, want)
+		}
+		p.wantWeights("after a dry run", "1 7", "1 1")
+
+		result := one.reconfigure(api.ReconfigureRequest{Pair: true})
+		if !result.Applied || !slices.Equal(nodesOf(result), nodesOf(check)) || result.Nodes[0].Until == nil || result.Nodes[1].Until == nil {
+			t.Errorf("reload: %+v, want it applied in the same order until it is confirmed", result)
+		}
+		p.wantWeights("before it is confirmed", "7 7", "7 1")
+		settle(10 * time.Millisecond)
+		if got := one.problems() + two.problems(); strings.Contains(got, "different configuration") {
+			t.Errorf("problems %q right after the reload, but both run the same", got)
+		}
+		if again := two.reconfigure(api.ReconfigureRequest{Pair: true}); again.Applied {
+			t.Errorf("a second change was applied before the first was confirmed: %+v", again)
+		}
+		p.wantWeights("after a refused change of the other node", "7 7", "7 1")
+		settle(pairConfirm + time.Second)
+		p.wantWeights("without a confirmation", "1 7", "1 1")
+		if got := two.problems(); strings.Contains(got, "different configuration") || strings.Contains(got, fileDiffers) {
+			t.Errorf("problems %q, but both run the same again, which is that of the file", got)
+		}
+
+		one.reconfigure(api.ReconfigureRequest{Pair: true})
+		if back := one.reconfigure(api.ReconfigureRequest{Previous: true}); !slices.Equal(back.Others, []api.Partnership{{Node: "lvs2"}}) {
+			t.Errorf("rollback: %+v, want it on lvs2 as well", back)
+		}
+		p.wantWeights("after a rollback", "1 7", "1 1")
+
+		one.reconfigure(api.ReconfigureRequest{Pair: true})
+		p.confirm("lvs2")
+		settle(pairConfirm + time.Second)
+		p.wantWeights("confirmed on the other node", "7 7", "7 7")
+
+		// A change of one node stays there, and both show what is different.
+		two.write(fileWith(51, 9))
+		two.reconfigure(api.ReconfigureRequest{})
+		settle(3 * shareEvery)
+		p.wantWeights("after a change of one node", "7 7", "9 9")
+		if got := one.problems(); !strings.Contains(got, `lvs2 differs from this node: service "web": real server 192.0.2.11: weight: 7 -> 9`) {
+			t.Errorf("problems %q do not show the difference", got)
+		}
+	})
+}
+
+// A node that crashed after its half of a reload starts with its old files, and gets the new ones once they are confirmed.
+// So does a node that was away all the time.
+func TestNodeThatReturnsGetsTheConfiguration(t *testing.T) {
+	for _, dies := range []string{"before", "after its half"} {
+		t.Run(dies, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p := startWithFiles(t)
+				defer p.end()
+				one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+				reboot := func() {
+					p.kill("lvs2")
+					two.restarted = false
+					settle(election)
+				}
+				if dies == "before" {
+					reboot()
+				}
+				one.write(fileWith(51, 7))
+				result := one.reconfigure(api.ReconfigureRequest{Pair: true})
+				if later := result.Nodes[len(result.Nodes)-1].Later; !result.Applied || (dies == "before") != (later != "") {
+					t.Errorf("reload: %+v", result)
+				}
+				if dies != "before" {
+					reboot()
+				}
+				p.confirm("lvs1")
+				// The disk of the other node is full when it returns.
+				obstacle := filepath.Join(two.path+".new", "in the way")
+				if err := os.MkdirAll(obstacle, 0o700); err != nil {
+					t.Fatal(err)
+				}
+				p.start("lvs2")
+				settle(2 * shareEvery)
+				p.wantWeights("after its return", "7 7", "7 1")
+				if got := two.problems(); !strings.Contains(got, "a restart returns to the previous configuration") {
+					t.Errorf("problems %q do not say that the files are old", got)
+				}
+				if err := os.RemoveAll(filepath.Dir(obstacle)); err != nil {
+					t.Fatal(err)
+				}
+				settle(2 * shareEvery)
+				p.wantWeights("with room on the disk", "7 7", "7 7")
+			})
+		})
+	}
+}
+
+// An operator has given a node a different configuration while it was away. It does not get that of the other node.
+func TestNodeThatReturnsKeepsItsOwnConfiguration(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startWithFiles(t)
+		defer p.end()
+		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		p.kill("lvs2")
+		two.restarted = false
+		settle(election)
+		one.write(fileWith(51, 7))
+		one.reconfigure(api.ReconfigureRequest{Pair: true})
+		p.confirm("lvs1")
+		two.write(fileWith(51, 9))
+		p.start("lvs2")
+		settle(retryFollow + 2*shareEvery)
+		p.wantWeights("after its return", "7 7", "9 9")
+		if got := one.problems(); !strings.Contains(got, "weight: 7 -> 9") {
+			t.Errorf("problems %q do not show the difference", got)
+		}
+	})
+}
+
+// A node returns while a change waits to be confirmed. It gets the change right after the confirmation.
+func TestNodeThatReturnsBeforeTheConfirmation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startWithFiles(t)
+		defer p.end()
+		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		p.kill("lvs2")
+		two.restarted = false
+		settle(election)
+		one.write(fileWith(51, 7))
+		one.reconfigure(api.ReconfigureRequest{Pair: true})
+		p.start("lvs2")
+		settle(2 * shareEvery)
+		for name, n := range p.nodes {
+			if status, err := n.director.Status(t.Context()); err != nil || !strings.HasPrefix(status.Pair.Remedy, "run haldir confirm") {
+				t.Errorf("%s: %+v, %v, want the remedy to confirm the change", name, status.Pair, err)
+			}
+		}
+		if result, err := two.director.Confirm(as(t.Context(), "alice")); err != nil || result.Follows != "lvs1" {
+			t.Errorf("confirm: %+v, %v, want this node to follow lvs1", result, err)
+		}
+		settle(time.Second)
+		p.wantWeights("right after the confirmation", "7 7", "7 7")
+	})
+}
+
+// A node that has missed a change cannot apply it at first.
+func TestMissedChangeIsTriedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startWithFiles(t)
+		defer p.end()
+		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		p.kill("lvs2")
+		two.restarted = false
+		settle(election)
+		one.write(fileWith(51, 7))
+		one.reconfigure(api.ReconfigureRequest{Pair: true})
+		p.start("lvs2")
+		settle(2 * shareEvery)
+		two.file(two.config, errors.New("the kernel does not answer"))
+		p.confirm("lvs1")
+		settle(2*retryFollow + shareEvery)
+		p.wantWeights("while it cannot apply the change", "7 7", "1 1")
+		refused := 0
+		events, _ := two.events(0)
+		for _, e := range events {
+			if strings.Contains(e, "refused") {
+				refused++
+			}
+		}
+		if refused != 1 {
+			t.Errorf("%d of the events %q are refusals, want one", refused, events)
+		}
+		two.file(two.config, nil)
+		settle(retryFollow + 2*shareEvery)
+		p.wantWeights("later", "7 7", "7 7")
+	})
+}
+
+// A node reloads while it waits for the answer of another one. That answer has no files, because both configurations
+// were the same when it was made. The node must still report the difference.
+func TestReloadDuringAnExchange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startWithFiles(t)
+		defer p.end()
+		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		var answer api.Exchange
+		if err := two.director.do(t.Context(), func() { answer = two.director.shared(time.Now()) }); err != nil {
+			t.Fatal(err)
+		}
+		one.write(fileWith(51, 7))
+		one.reconfigure(api.ReconfigureRequest{})
+		if err := one.director.learnConfig(t.Context(), answer); err != nil {
+			t.Error(err)
+		}
+		settle(2 * shareEvery)
+		if got := one.problems(); !strings.Contains(got, "weight: 7 -> 1") {
+			t.Errorf("problems %q do not show the difference", got)
+		}
+	})
+}
+
+func TestReloadIsRefusedOnBothNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startWithFiles(t)
+		defer p.end()
+		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		refused := func(when, want string) {
+			t.Helper()
+			result := one.reconfigure(api.ReconfigureRequest{Pair: true})
+			if result.Applied || !strings.Contains(strings.Join(result.Errors, "\n"), want) {
+				t.Errorf("%s: %+v, want it refused: %s", when, result, want)
+			}
+		}
+		one.write(fileWith(51, 7))
+		two.file(two.config, errors.New("eth1 does not exist"))
+		refused("a file that the other node refuses", "lvs2: eth1 does not exist")
+		two.file(two.config, nil)
+		p.wantWeights("after that", "1 7", "1 1")
+
+		one.write(strings.Replace(fileWith(51, 7), "router_id", "hmac = \"enforce\"\nrouter_id", 1))
+		refused("signed adverts at once", `reload all nodes with hmac = "receive", then`)
+		one.write(fileWith(52, 7))
+		refused("another router_id", `virtual router "edge" would have two masters`)
+		if errs := one.reconfigure(api.ReconfigureRequest{}).Errors; len(errs) != 1 || !strings.Contains(errs[0], `haldir.toml:2:1: vrrp "edge": lvs1 and lvs2 would both be master`) {
+			t.Errorf("another router_id only on this node: %q, want the place and the cause", errs)
+		}
+		p.wantWeights("after that", "1 7", "1 1")
+		two.maintain(api.MaintenanceRequest{On: true})
+		if result := one.reconfigure(api.ReconfigureRequest{Pair: true}); !result.Applied {
+			t.Errorf("another router_id with one node in maintenance: %+v", result)
+		}
+		p.confirm("lvs1")
+		two.maintain(api.MaintenanceRequest{})
+		settle(3 * election) // lvs1 takes the address back
+		if !one.holds() || two.holds() {
+			t.Errorf("afterwards lvs1 holds the address: %v, lvs2: %v", one.holds(), two.holds())
+		}
+	})
+}
+
+// An operator has edited the file of the other node, but not loaded it yet.
+func TestReloadOfBothNodesKeepsOtherEdits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startWithFiles(t)
+		defer p.end()
+		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		one.write(fileWith(51, 7))
+		two.write(fileWith(51, 9))
+		result := one.reconfigure(api.ReconfigureRequest{Pair: true})
+		want := "lvs2: " + two.path + " has changes that are not loaded, and that would be lost (remedy: run haldir reload on lvs2, or copy the file of lvs1 there)"
+		if result.Applied || !slices.Equal(result.Errors, []string{want}) {
+			t.Errorf("reload: %+v, want it refused: %s", result, want)
+		}
+		p.wantWeights("after that", "1 7", "1 9")
+
+		two.reconfigure(api.ReconfigureRequest{})
+		if result := one.reconfigure(api.ReconfigureRequest{Pair: true}); !result.Applied {
+			t.Errorf("with the edit loaded: %+v", result)
+		}
+		two.write(fileWith(51, 8)) // edited before the confirmation
+		p.confirm("lvs1")
+		p.wantWeights("after the confirmation", "7 7", "7 8")
+		if got := two.problems(); !strings.Contains(got, "has changes that are not loaded") {
+			t.Errorf("problems %q do not say why the files are not installed", got)
+		}
+		two.write(fileWith(51, 7)) // as on the other node
+		settle(2 * shareEvery)
+		if got := two.problems(); strings.Contains(got, "not loaded") {
+			t.Errorf("problems %q, but the file is that of the other node", got)
+		}
+	})
+}
+
+// Operators on both nodes apply different files at the same moment. In the end, both nodes run the same configuration.
+func TestCrossingReloadsLeaveOneConfiguration(t *testing.T) {
+	for delay := time.Duration(0); delay <= 20*time.Millisecond; delay += 5 * time.Millisecond {
+		synctest.Test(t, func(t *testing.T) {
+			p := startWithFiles(t)
+			defer p.end()
+			var done sync.WaitGroup
+			for i, name := range []string{"lvs1", "lvs2"} {
+				done.Go(func() {
+					time.Sleep(time.Duration(i) * delay)
+					p.nodes[name].write(fileWith(51, 7+i))
+					_, _ = p.nodes[name].director.Reconfigure(as(t.Context(), "alice"), api.ReconfigureRequest{Pair: true})
+				})
+			}
+			done.Wait()
+			running := func() (all []uint32) {
+				for _, name := range []string{"lvs1", "lvs2"} {
+					n := p.nodes[name]
+					if err := n.director.do(t.Context(), func() { all = append(all, n.director.config.Services[0].Real[0].Weight) }); err != nil {
+						t.Fatal(err)
+					}
+				}
+				return all
+			}
+			if got := running(); got[0] != got[1] {
+				t.Errorf("after %v, the weights are %v, want the same on both", delay, got)
+			}
+			settle(pairConfirm + time.Second)
+			if got := running(); !slices.Equal(got, []uint32{1, 1}) {
+				t.Errorf("after %v, without a confirmation, the weights are %v, want the previous ones", delay, got)
+			}
+		})
+	}
+}
+
+// The node whose operator applies the change dies after the other node has it.
+func TestOtherNodeReturnsIfTheFirstOneDies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startWithFiles(t)
+		defer p.end()
+		two := p.nodes["lvs2"]
+		change := &api.Change{From: "lvs1", Files: []config.Text{{Name: "haldir.toml", Text: fileWith(51, 7)}}}
+		request := api.ReconfigureRequest{Confirm: api.Of(pairConfirm), Change: change}
+		if result, err := two.director.Apply(as(t.Context(), "alice on lvs1"), request); err != nil || !result.Applied {
+			t.Fatalf("the half of lvs2: %+v, %v", result, err)
+		}
+		p.kill("lvs1")
+		settle(election)
+		if got := two.weights(); got != "7 1" || !two.holds() {
+			t.Errorf("running and in the file is %s, and it holds the address: %v", got, two.holds())
+		}
+		settle(pairConfirm)
+		if got := two.weights(); got != "1 1" || !two.holds() {
+			t.Errorf("later, running and in the file is %s, and it holds the address: %v", got, two.holds())
+		}
+	})
+}
+
+// The connection breaks after the other node has applied the change, so this node does not learn that.
+func TestReloadIsUndoneIfAnAnswerIsLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startWithFiles(t)
+		defer p.end()
+		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		lost := func(ctx context.Context, request api.ReconfigureRequest) (api.ReloadResult, error) {
+			result, err := two.director.Apply(ctx, request)
+			if err == nil && !request.Previous {
+				err = errors.New("connection reset")
+			}
+			return result, err
+		}
+		change := &api.Change{From: "lvs1", Files: []config.Text{{Name: "haldir.toml", Text: fileWith(51, 7)}}}
+		wrong := applyAll(as(t.Context(), "alice"), []pairStep{{api.NodeReload{Node: "lvs2"}, lost}, {api.NodeReload{Node: "lvs1"}, one.director.Apply}},
+			api.ReconfigureRequest{Confirm: api.Of(pairConfirm), Change: change})
+		if !slices.Equal(wrong, []string{"lvs2: connection reset"}) {
+			t.Errorf("the reasons are %q", wrong)
+		}
+		p.wantWeights("after that", "1 1", "1 1")
+	})
+}
+
+// The disk of a node is full when an operator confirms the change, on whichever node.
+func TestConfirmationNamesANodeThatCannotStoreTheChange(t *testing.T) {
+	for _, on := range []string{"lvs1", "lvs2"} {
+		synctest.Test(t, func(t *testing.T) {
+			p := startWithFiles(t)
+			defer p.end()
+			one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+			one.write(fileWith(51, 7))
+			one.reconfigure(api.ReconfigureRequest{Pair: true})
+			obstacle := filepath.Join(two.path+".new", "in the way")
+			if err := os.MkdirAll(obstacle, 0o700); err != nil {
+				t.Fatal(err)
+			}
+			result, err := p.nodes[on].director.Confirm(as(t.Context(), "alice"))
+			if err != nil || len(result.Unstored) != 1 || result.Unstored[0].Node != "lvs2" ||
+				!strings.Contains(result.Unstored[0].Problem, "a restart returns to the previous configuration, because the files of lvs1 cannot be installed") {
+				t.Errorf("confirmed on %s: %+v, %v; want the problem of lvs2", on, result, err)
+			}
+			p.wantWeights("after the confirmation", "7 7", "7 1")
+			if err := os.Rename(filepath.Dir(obstacle), filepath.Join(t.TempDir(), "away")); err != nil { // at once, because the node tries again
+				t.Fatal(err)
+			}
+			settle(2 * shareEvery)
+			p.wantWeights("with room on the disk", "7 7", "7 7")
+		})
+	}
+}
+
+// The other node has crashed a moment ago, and packets to it get lost.
+func TestConfirmationDoesNotWaitForACrashedNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startWithFiles(t)
+		defer p.end()
+		one := p.nodes["lvs1"]
+		one.write(fileWith(51, 7))
+		one.reconfigure(api.ReconfigureRequest{Pair: true})
+		p.lines.mu.Lock()
+		p.lines.cut = true
+		p.lines.mu.Unlock()
+		began := time.Now()
+		result, err := one.director.Confirm(as(t.Context(), "alice"))
+		if took := time.Since(began); err != nil || len(result.Others) != 1 || result.Others[0].Problem == "" || took > keepBound {
+			t.Errorf("%+v, %v after %v, want it confirmed here, and the problem of lvs2", result, err, took)
+		}
+	})
+}
+
+func TestRollbackOfAConfirmedChangeMakesNoSecondMaster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startWithFiles(t)
+		defer p.end()
+		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		two.maintain(api.MaintenanceRequest{On: true})
+		settle(shareEvery)
+		one.write(fileWith(52, 1))
+		one.reconfigure(api.ReconfigureRequest{Pair: true})
+		p.confirm("lvs1")
+		two.maintain(api.MaintenanceRequest{})
+		settle(3 * election)
+		if result := one.reconfigure(api.ReconfigureRequest{Previous: true}); result.Applied || !strings.Contains(strings.Join(result.Errors, "\n"), "would both be master") {
+			t.Errorf("rollback: %+v", result)
+		}
+	})
+}
+
+// Only lvs2 has the new router_id, so both are master. A reload of the pair ends that.
+func TestReloadOfBothNodesEndsASplitBrain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startWithFiles(t)
+		defer p.end()
+		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		two.maintain(api.MaintenanceRequest{On: true})
+		two.write(fileWith(52, 1))
+		two.reconfigure(api.ReconfigureRequest{})
+		two.maintain(api.MaintenanceRequest{})
+		settle(3 * election)
+		one.write(fileWith(52, 1))
+		if result := one.reconfigure(api.ReconfigureRequest{Pair: true}); !result.Applied {
+			t.Errorf("reload: %+v", result)
+		}
+		settle(3 * election)
+		if !one.holds() || two.holds() {
+			t.Errorf("afterwards lvs1 holds the address: %v, lvs2: %v", one.holds(), two.holds())
+		}
+	})
+}
+
+func TestReloadOfBothNodesRefusesAValueThatDiffersInItsFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startWithFiles(t)
+		defer p.end()
+		one, file := p.nodes["lvs1"], filepath.Join(t.TempDir(), "weight")
+		one.write(strings.Replace(fileWith(51, 7), "weight = 7", fmt.Sprintf("weight = { file = %q }", file), 1))
+		weigh := func(weight string) {
+			if err := os.WriteFile(file, []byte(weight), 0o600); err != nil {
+				t.Error(err)
+			}
+		}
+		weigh("7")
+		p.nodes["lvs2"].director.Reloading = func() { weigh("8") } // both nodes read the same path
+		result := one.reconfigure(api.ReconfigureRequest{Pair: true})
+		if want := "lvs2: a value differs from that on lvs1, and is not copied: it is in file " + file; result.Applied || len(result.Errors) != 1 || !strings.HasPrefix(result.Errors[0], want) {
+			t.Errorf("%+v, want the error %q", result, want)
+		}
+	})
+}
+
+// The backup listens for an address only after its reload, so the master announces it again.
+func TestNewAddressIsAnnouncedAfterTheReloadOfTheBackup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startWithFiles(t)
+		defer p.end()
+		for _, name := range []string{"lvs1", "lvs2"} {
+			p.nodes[name].write(strings.Replace(fileWith(51, 1), `/24"`, `/24", "192.0.2.101/24"`, 1))
+			p.nodes[name].reconfigure(api.ReconfigureRequest{})
+			settle(10 * time.Second)
+		}
+		s, err := p.nodes["lvs1"].director.Status(t.Context())
+		if err != nil || !slices.ContainsFunc(s.Directors[0].Heard, func(h api.AnnouncementEar) bool { return h.Address == "192.0.2.101" }) {
+			t.Errorf("the backup has heard %+v, %v", s.Directors, err)
+		}
+	})
+}

@@ -1,0 +1,194 @@
+package director
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+func withoutAnything() *config.Config {
+	c := configtest.Pair("lvs1")
+	c.VRRP, c.Services = nil, nil
+	return c
+}
+
+// forwards reports whether a node has the address and its service.
+func (n *node) forwards() bool {
+	live, _ := n.host.Table(n.t.Context())
+	return n.holds() && len(live) == 1 && len(live[0].Dests) == 1
+}
+
+func (n *node) addresses() []netif.Address {
+	all, _ := n.host.Addresses(n.t.Context())
+	var out []netif.Address
+	for _, p := range all {
+		out = append(out, p.Address)
+	}
+	return out
+}
+
+// pairOf returns lvs1 as master and lvs2 as backup, with one healthy server.
+func pairOf(t *testing.T) (one, two *node) {
+	_, one, two = twins(t)
+	one.start()
+	two.start()
+	settle(time.Second)
+	one.judge(configtest.Web1, "up")
+	two.judge(configtest.Web1, "up")
+	settle(2 * election)
+	return one, two
+}
+
+// The services are removed at the end of the handover, not at the reload.
+func TestRemovedRouterForwardsUntilItsSuccessorDoes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		one, two := pairOf(t)
+		defer one.end()
+		defer two.end()
+		one.reload(withoutAnything())
+		for began := time.Now(); one.holds() || !two.forwards(); settle(time.Millisecond) {
+			if !one.forwards() && !two.forwards() {
+				t.Fatalf("%v after the reload no node forwards", time.Since(began))
+			}
+			if time.Since(began) > 2*election {
+				t.Fatal("lvs1 keeps the address")
+			}
+		}
+		settle(2 * time.Second)
+		if live, _ := one.host.Table(t.Context()); len(live) != 0 {
+			t.Errorf("services left: %v", live)
+		}
+		var told []string
+		for len(one.targets) > 0 {
+			told = nil
+			for _, target := range (<-one.targets).Targets {
+				told = append(told, target.ID)
+			}
+		}
+		if len(told) != 0 {
+			t.Errorf("the checker still has the targets %q", told)
+		}
+	})
+}
+
+// moved returns configtest.Pair with its virtual router on a different interface.
+func moved() *config.Config {
+	c := configtest.Pair("lvs1")
+	c.VRRP[0].Interface = "eth1"
+	return c
+}
+
+// On the new interface, the node is not master yet.
+func TestMovedRouterHandsOverWhereItWas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := alone(t, func(n *node) { n.network = manyPorts{n.network} })
+		defer n.end()
+		settle(2 * election)
+		n.reload(moved())
+		there := netif.Address{Interface: "eth1", Prefix: configtest.VIP.Prefix}
+		for began := time.Now(); n.stateOf("edge") != vrrp.Init && n.stateOf("edge") != vrrp.Backup; settle(10 * time.Millisecond) {
+			if got := n.addresses(); !slices.Equal(got, []netif.Address{configtest.VIP}) {
+				t.Fatalf("%v after the reload, state %v: addresses %v, want %v", time.Since(began), n.stateOf("edge"), got, configtest.VIP)
+			}
+		}
+		settle(time.Second)
+		if got := n.addresses(); len(got) != 0 {
+			t.Errorf("as a backup: addresses %v, want none", got)
+		}
+		settle(2 * election)
+		if got := n.addresses(); !slices.Equal(got, []netif.Address{there}) {
+			t.Errorf("in the end: addresses %v, want %v", got, there)
+		}
+	})
+}
+
+// The router is removed, and added again with a different address before its handover has ended.
+func TestRouterAddedAgainDropsItsPreviousState(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := running(t)
+		defer n.end()
+		n.reload(withoutAnything())
+		next := withoutAnything()
+		next.VRRP = configtest.Pair("lvs1").VRRP
+		other := netip.MustParsePrefix("192.0.2.101/24")
+		next.VRRP[0].Addresses = []netip.Prefix{other}
+		n.reload(next)
+		settle(4 * election)
+		want := []netif.Address{{Interface: "eth0", Prefix: other}}
+		if got := n.addresses(); !slices.Equal(got, want) {
+			t.Errorf("addresses %v, want %v", got, want)
+		}
+	})
+}
+
+// The new speaker does not know the removed router, so it never reports the end of its handover.
+func TestSpeakerThatDiesWhileARemovedRouterLeaves(t *testing.T) {
+	unlisted := configtest.Pair("lvs1")
+	unlisted.VRRP[0].Priority = 0
+	for name, next := range map[string]*config.Config{"removed": withoutAnything(), "not of this node": unlisted} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := running(t)
+				defer n.end()
+				n.reload(next)
+				settle(100 * time.Millisecond)
+				n.killSpeaker()
+				setDied(t, time.Now())
+				settle(10 * time.Millisecond)
+				n.startSpeaker()
+				settle(2 * election)
+				if n.holds() {
+					t.Error("the address is still there")
+				}
+			})
+		})
+	}
+}
+
+func TestSpeakerThatDiesWhileAMovedRouterLeaves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := alone(t, func(n *node) { n.network = manyPorts{n.network} })
+		defer n.end()
+		settle(2 * election)
+		n.reload(moved())
+		settle(100 * time.Millisecond)
+		n.killSpeaker()
+		setDied(t, time.Now())
+		settle(10 * time.Millisecond)
+		n.startSpeaker()
+		settle(4 * election)
+		if got := n.stateOf("edge"); got != vrrp.Master {
+			t.Errorf("the router is %v, want master where it is now", got)
+		}
+	})
+}
+
+// A reload that removes the IPv6 addresses makes only their virtual router hand over. Until then, its addresses and services stay.
+func TestReloadWithoutIPv6MovesOnlyIPv6(t *testing.T) {
+	old, next := configtest.DualStack("lvs1"), configtest.Pair("lvs1")
+	next.Services[0].Real = old.Services[0].Real[:1]
+	d, master := New(Options{}), desired.Role{State: vrrp.Master, Decided: true}
+	d.roles.of = map[string]desired.Role{"edge": master, configtest.DualName: master}
+	d.roles.keepRemoved(old, next)
+	d.config = next
+	if len(d.roles.removed) != 1 || d.roles.removed[0].router.Name != configtest.DualName {
+		t.Fatalf("leavers %+v, want edge/ipv6", d.roles.removed)
+	}
+	got := desired.Compute(desired.Inputs{Config: d.roles.effective(d.config), Roles: d.roles.of})
+	if len(got.Addresses) != 3 || len(got.Table) != 2 {
+		t.Errorf("addresses %v, table %v, want all as before", got.Addresses, got.Table)
+	}
+	d.roles.of[configtest.DualName] = desired.Role{State: vrrp.Init, Reason: vrrp.ReasonSuccessor, Decided: true}
+	got = desired.Compute(desired.Inputs{Config: d.roles.effective(d.config), Roles: d.roles.of})
+	if len(got.Addresses) != 1 || len(got.Table) != 1 {
+		t.Errorf("addresses %v, table %v, want only IPv4", got.Addresses, got.Table)
+	}
+}

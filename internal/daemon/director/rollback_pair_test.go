@@ -1,0 +1,121 @@
+package director
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+)
+
+// An operator has reloaded the change on one node first, so only the other one changes. Both return if it is not confirmed.
+func TestNodeThatHadTheChangeReturnsToo(t *testing.T) {
+	for _, had := range []string{"lvs1", "lvs2"} {
+		for _, by := range []string{"lvs1", "lvs2", "the clock"} {
+			t.Run(had+" had it, undone by "+by, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					p := startWithFiles(t)
+					defer p.end()
+					p.nodes[had].write(fileWith(51, 7) + "# a comment of this node\n")
+					p.nodes[had].reconfigure(api.ReconfigureRequest{})
+					if had == "lvs1" {
+						p.nodes["lvs2"].write(fileWith(51, 7))
+					}
+					result := p.nodes["lvs2"].reconfigure(api.ReconfigureRequest{Pair: true})
+					if !result.Applied || result.Nodes[0].Until == nil || result.Nodes[1].Until == nil {
+						t.Errorf("reload: %+v, want it to wait for a confirmation on both", result)
+					}
+					if n := p.nodes[by]; n == nil {
+						settle(pairConfirm + time.Second)
+					} else if back := n.reconfigure(api.ReconfigureRequest{Previous: true}); len(back.Changes) == 0 || len(back.Others) != 1 || back.Others[0].Problem != "" {
+						t.Errorf("rollback: %+v, want it on both", back)
+					}
+					for name, n := range p.nodes {
+						if got := n.weights(); !strings.HasPrefix(got, "1 ") {
+							t.Errorf("running and in the file of %s is %s, want the previous configuration", name, got)
+						}
+					}
+				})
+			})
+		}
+	}
+}
+
+// The node that had the change keeps its own file when the change is confirmed, and accepts the next one.
+func TestNodeThatHadTheChangeKeepsItsFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startWithFiles(t)
+		defer p.end()
+		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		own := fileWith(51, 7) + "# a comment of this node\n"
+		two.write(own)
+		two.reconfigure(api.ReconfigureRequest{})
+		for i, weight := range []int{7, 8} {
+			one.write(fileWith(51, weight))
+			if result := one.reconfigure(api.ReconfigureRequest{Pair: true}); !result.Applied {
+				t.Errorf("weight %d: %+v", weight, result)
+			}
+			p.confirm("lvs1")
+			if text, err := os.ReadFile(two.path); err != nil || (string(text) == own) != (i == 0) {
+				t.Errorf("weight %d: the file of lvs2 is %q, %v", weight, text, err)
+			}
+		}
+		settle(pairConfirm + time.Second)
+		p.wantWeights("in the end", "8 8", "8 8")
+	})
+}
+
+// The node on which a change was applied restarts before the confirmation, with the files of the change.
+func TestRollbackAfterARestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startWithFiles(t)
+		defer p.end()
+		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		one.write(fileWith(51, 7))
+		one.reconfigure(api.ReconfigureRequest{Pair: true, Confirm: api.Of(time.Hour)})
+		p.kill("lvs1")
+		one.restarted = false
+		p.start("lvs1")
+		settle(election + 2*shareEvery)
+		if back := one.reconfigure(api.ReconfigureRequest{Previous: true}); !slices.Equal(back.Others, []api.Partnership{{Node: "lvs2"}}) || len(back.Changes) > 0 {
+			t.Errorf("rollback: %+v, want it only on lvs2", back)
+		}
+		if got := two.weights(); got != "1 1" {
+			t.Errorf("running and in the file of lvs2 is %s, want the previous configuration", got)
+		}
+	})
+}
+
+// After an unconfirmed change, the status names the way to apply the file on both nodes, until the file is corrected.
+func TestCorrectedFileIsNoProblem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startWithFiles(t)
+		defer p.end()
+		one := p.nodes["lvs1"]
+		one.write(fileWith(51, 7))
+		one.reconfigure(api.ReconfigureRequest{Pair: true})
+		settle(pairConfirm + 3*time.Second)
+		if got := one.problems(); !strings.Contains(got, fileDiffers) || !strings.Contains(got, "haldir reload --pair applies the file on both nodes") {
+			t.Errorf("problems %q, want how to apply the file", got)
+		}
+		disk := make(chan struct{})
+		one.mu.Lock()
+		one.disk = disk
+		one.mu.Unlock()
+		one.write(fileWith(51, 1) + "# corrected\n")
+		settle(time.Minute)
+		one.mu.Lock()
+		if one.disk = nil; one.stuck != 1 {
+			t.Errorf("the file was read %d times from a disk that hangs, want once", one.stuck)
+		}
+		one.mu.Unlock()
+		close(disk)
+		settle(3 * time.Second)
+		if got := one.problems(); strings.Contains(got, fileDiffers) {
+			t.Errorf("problems %q, but the file is corrected", got)
+		}
+	})
+}

@@ -1,0 +1,249 @@
+package director
+
+import (
+	"errors"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+)
+
+// weighing returns the pair's configuration with a weight for the first real server.
+func weighing(weight uint32) *config.Config {
+	c := configtest.Pair("lvs1")
+	c.Services[0].Real[0].Weight = weight
+	return c
+}
+
+// wantWeight checks the weight of the first real server in the kernel.
+func (n *node) wantWeight(when string, want uint32) {
+	n.t.Helper()
+	live, _ := n.host.Table(n.t.Context())
+	if len(live) != 1 || len(live[0].Dests) == 0 || live[0].Dests[0].Weight != want {
+		n.t.Errorf("%s: table %v, want weight %d", when, live, want)
+	}
+}
+
+func (n *node) reconfigure(request api.ReconfigureRequest) api.ReloadResult {
+	n.t.Helper()
+	result, err := n.director.Reconfigure(n.t.Context(), request)
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	return result
+}
+
+func (n *node) problems() string {
+	n.t.Helper()
+	status, err := n.director.Status(n.t.Context())
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	return strings.Join(status.Problems, "\n")
+}
+
+func TestChangeIsDueAfterItsTime(t *testing.T) {
+	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	confirm := api.ReconfigureRequest{Confirm: api.Of(time.Minute)}
+	var r rollback
+	if r.changed(now, confirm, nil); reached(r.Until, now.Add(time.Hour)) {
+		t.Errorf("a reload that changed nothing is undone: %+v", r)
+	}
+	r.changed(now, confirm, &config.Config{})
+	until := now.Add(time.Minute)
+	if reached(r.Until, until.Add(-1)) || !reached(r.Until, until) {
+		t.Errorf("%+v, want it undone after a minute", r)
+	}
+}
+
+const fileDiffers = "a previous configuration has been running"
+
+func TestRollbackRestoresPreviousConfiguration(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := running(t)
+		defer n.end()
+		back := api.ReconfigureRequest{Previous: true}
+		if _, err := n.director.Reconfigure(t.Context(), back); !errors.Is(err, api.ErrInvalid) {
+			t.Errorf("rollback without a reload: %v, want it refused", err)
+		}
+		n.reload(weighing(7))
+		n.reload(weighing(7)) // changes nothing, so it does not replace the previous configuration
+		n.file(nil, applytest.ErrTest)
+		n.reconfigure(api.ReconfigureRequest{}) // refused
+		result := n.reconfigure(back)
+		if want := []string{`service "web": real server 192.0.2.11: weight: 7 -> 1`}; !result.Applied || !slices.Equal(result.Changes, want) {
+			t.Errorf("rollback: %+v, want %q", result, want)
+		}
+		n.wantWeight("after the rollback", 1)
+		if got := n.problems(); !strings.Contains(got, fileDiffers) {
+			t.Errorf("problems %q, want that the file is not in force", got)
+		}
+		n.killDirector()
+		n.startDirector()
+		settle(20 * time.Second)
+		n.wantWeight("after a crash", 1)
+		if got := n.problems(); !strings.Contains(got, fileDiffers) {
+			t.Errorf("problems after a crash %q, want that the file is not in force", got)
+		}
+		n.file(weighing(7), nil)
+		if result := n.reconfigure(back); result.RolledBack != nil {
+			t.Errorf("%+v, but the file is in force again", result)
+		}
+		n.wantWeight("after a second rollback", 7)
+		if got := n.problems(); strings.Contains(got, fileDiffers) {
+			t.Errorf("problems %q, but the file is in force again", got)
+		}
+	})
+}
+
+// An unconfirmed change is also undone after a crash of the director.
+func TestUnconfirmedChangeIsUndone(t *testing.T) {
+	for name, crash := range map[string]bool{"by itself": false, "over a crash": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := running(t)
+				defer n.end()
+				n.file(weighing(7), nil)
+				result := n.reconfigure(api.ReconfigureRequest{Confirm: api.Of(2 * time.Minute)})
+				if result.Until == nil || result.Until.Sub(result.At) != 2*time.Minute {
+					t.Fatalf("%+v, want it to end after 2 minutes", result)
+				}
+				if _, err := n.director.Reload(t.Context()); !errors.Is(err, api.ErrInvalid) {
+					t.Errorf("another reload: %v, want it refused", err)
+				}
+				if crash {
+					n.killDirector()
+					n.startDirector()
+				}
+				settle(time.Until(*result.Until) - time.Second)
+				n.wantWeight("before the end", 7)
+				settle(20 * time.Second)
+				n.wantWeight("after the end", 1)
+				if got := n.problems(); !strings.Contains(got, fileDiffers) {
+					t.Errorf("problems %q, want that the file is not in force", got)
+				}
+				if _, err := n.director.Reconfigure(t.Context(), api.ReconfigureRequest{Previous: true}); !errors.Is(err, api.ErrInvalid) {
+					t.Errorf("a rollback to an unconfirmed configuration: %v, want a refusal", err)
+				}
+			})
+		})
+	}
+}
+
+// A second rollback would make the unconfirmed change permanent.
+func TestSecondRollbackRefusesUnconfirmedChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := running(t)
+		defer n.end()
+		back := api.ReconfigureRequest{Previous: true}
+		n.file(weighing(7), nil)
+		n.reconfigure(api.ReconfigureRequest{Confirm: api.Of(time.Minute)})
+		if result := n.reconfigure(back); result.RolledBack == nil {
+			t.Errorf("%+v, want that the file is not in force", result)
+		}
+		if _, err := n.director.Reconfigure(t.Context(), back); !errors.Is(err, api.ErrInvalid) {
+			t.Errorf("a second rollback: %v, want it refused", err)
+		}
+		settle(2 * time.Minute)
+		n.wantWeight("after a second rollback", 1)
+	})
+}
+
+func TestConfirmedChangeStays(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := running(t)
+		defer n.end()
+		if _, err := n.director.Confirm(t.Context()); !errors.Is(err, api.ErrInvalid) {
+			t.Errorf("nothing to confirm: %v, want it refused", err)
+		}
+		n.file(weighing(7), nil)
+		n.reconfigure(api.ReconfigureRequest{Confirm: api.Of(2 * time.Minute)})
+		if _, err := n.director.Confirm(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		n.killDirector()
+		n.startDirector()
+		settle(5 * time.Minute)
+		n.wantWeight("long after", 7)
+		if got := n.problems(); strings.Contains(got, "undone") || strings.Contains(got, fileDiffers) {
+			t.Errorf("problems %q, want none of a change", got)
+		}
+	})
+}
+
+// A start ignores the previous configuration of a crashed node.
+func TestStartAppliesFiles(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := running(t)
+		defer n.end()
+		n.file(weighing(7), nil)
+		n.reconfigure(api.ReconfigureRequest{Confirm: api.Of(2 * time.Minute)})
+		n.killDirector()
+		n.restarted = false
+		n.startDirector()
+		settle(5 * time.Minute)
+		n.wantWeight("long after", 7)
+		if _, err := n.director.Reconfigure(t.Context(), api.ReconfigureRequest{Previous: true}); !errors.Is(err, api.ErrInvalid) {
+			t.Errorf("rollback: %v, want it refused: nothing was replaced since the start", err)
+		}
+	})
+}
+
+// A dry run reports what clients would lose.
+func TestDryRunChangesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := running(t)
+		defer n.end()
+		n.host.Did()
+		next := configtest.Pair("lvs1")
+		next.VRRP[0].Addresses[0] = netip.MustParsePrefix("192.0.2.101/24")
+		next.VRRP[0].Priorities.ByNode["lvs2"] = 200
+		next.Services = nil
+		n.file(next, nil)
+		result := n.reconfigure(api.ReconfigureRequest{DryRun: true})
+		wantChanges := []string{
+			`virtual router "edge": priority of lvs2: 100 -> 200`, `virtual router "edge": addresses: + 192.0.2.101/24`,
+			`virtual router "edge": addresses: - 192.0.2.100/24`, `service "web" removed`,
+		}
+		wantLosses := []string{
+			"address 192.0.2.100 is removed: this node no longer answers for it", `virtual router "edge": lvs2 gets the highest priority and takes over`,
+			`service "web" is removed: open connections are cut`,
+		}
+		if result.Applied || !slices.Equal(result.Changes, wantChanges) || !slices.Equal(result.Losses, wantLosses) {
+			t.Errorf("%+v, want %q and %q", result, wantChanges, wantLosses)
+		}
+		n.file(nil, applytest.ErrTest)
+		if result := n.reconfigure(api.ReconfigureRequest{DryRun: true}); len(result.Errors) != 1 || result.Errors[0] != applytest.ErrTest.Error() {
+			t.Errorf("of a wrong file: %+v, want its error", result)
+		}
+		settle(20 * time.Second)
+		wantCalls(t, n.host, "after dry runs")
+		if got := n.problems(); strings.Contains(got, "refused") {
+			t.Errorf("problems %q: a dry run is no reload", got)
+		}
+	})
+}
+
+// A reload and its dry run warn alike. The other director was never heard.
+func TestReloadWarnsOfTwoMasters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := running(t)
+		defer n.end()
+		next := configtest.Pair("lvs1")
+		next.VRRP[0].RouterID++
+		n.file(next, nil)
+		want := []string{`virtual router "edge": two masters until this change is applied on lvs2 as well`}
+		for _, dry := range []bool{true, false} {
+			if result := n.reconfigure(api.ReconfigureRequest{DryRun: dry}); !slices.Equal(result.Losses, want) {
+				t.Errorf("dry run %v: %q, want %q", dry, result.Losses, want)
+			}
+		}
+	})
+}

@@ -1,0 +1,57 @@
+package director
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/util/secret"
+)
+
+// The plan for a crash names the file with the password. It does not contain the password.
+func TestCleanupPlanHasNoSecret(t *testing.T) {
+	d := New(Options{RunDir: t.TempDir(), Log: quiet()})
+	d.config = configtest.Pair("lvs1")
+	where := secret.Placeholder("file /etc/haldir/password")
+	d.config.Secrets = secret.Values{where: "S3CR3T"}
+	d.config.VRRP[0].Version, d.config.VRRP[0].Authentication = 2, config.Secret(where)
+	if got := d.routers()[0].Authentication; got != "S3CR3T" {
+		t.Errorf("the speaker gets the password %q", got)
+	}
+	d.saveCleanupPlan()
+	plan, err := os.ReadFile(filepath.Join(d.RunDir, "will.json"))
+	if err != nil || strings.Contains(string(plan), "S3CR3T") || !strings.Contains(string(plan), where) {
+		t.Errorf("%v: %s", err, plan)
+	}
+}
+
+// The digest of a configuration does not depend on the content of the password's file, but the adverts do.
+func TestReloadRefusesAPasswordThatChangedInItsFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		placeholder := secret.Placeholder("file /etc/haldir/password")
+		with := func(node string, password secret.Text) *config.Config {
+			c := configtest.Pair(node)
+			c.VRRP[0].Version, c.VRRP[0].Interval, c.VRRP[0].Checksum = 2, time.Second, ""
+			c.VRRP[0].Authentication, c.Secrets = secret.Text(placeholder), secret.Values{placeholder: password}
+			return c
+		}
+		p := startPairWith(t, func(n *node) { *n.config = *with(n.config.Node, "old") })
+		defer p.end()
+		one := p.nodes["lvs1"]
+		one.file(with("lvs1", "new"), nil)
+		if result := one.reconfigure(api.ReconfigureRequest{}); result.Applied || !strings.Contains(strings.Join(result.Errors, "\n"), "would both be master until both have the new authentication") {
+			t.Errorf("beside a backup: %+v", result)
+		}
+		p.nodes["lvs2"].maintain(api.MaintenanceRequest{On: true})
+		settle(10 * time.Millisecond) // for a message
+		if result := one.reconfigure(api.ReconfigureRequest{}); !result.Applied {
+			t.Errorf("beside a node in maintenance: %+v", result)
+		}
+	})
+}

@@ -1,0 +1,120 @@
+package director
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api/metrics"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
+	"github.com/haldir-lb/haldir/vrrp"
+	"github.com/haldir-lb/haldir/vrrp/vrrptest"
+)
+
+// The configuration has a secret in each key that may contain one. No output may contain a secret: in normal operation, after a change of
+// the secrets, or after an error in their keys.
+func TestNodeShowsNoSecret(t *testing.T) {
+	text, err := os.ReadFile("../../config/testdata/secrets.toml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	secrets := regexp.MustCompile(`(?i)S3CR3|5333435233`)
+	read := func(text string) (*config.Config, error) {
+		eth0 := net.Interface{Index: 2, Name: "eth0", MTU: 1500, Flags: net.FlagUp | net.FlagBroadcast | net.FlagMulticast}
+		return config.LoadTexts([]config.Text{{Name: "a.toml", Text: text}}, config.Options{
+			Node:       "lvs1",
+			Interfaces: func() ([]string, error) { return []string{"eth0"}, nil },
+			Addresses: func() ([]config.HostAddress, error) {
+				return []config.HostAddress{{Interface: eth0, Prefix: netip.MustParsePrefix("192.0.2.1/24")}}, nil
+			},
+		})
+	}
+	first, err := read(string(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	second, err := read(strings.NewReplacer("S3CR3T", "S3CR3U", "533343523354", "533343523355").Replace(string(text)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	third, err := read(regexp.MustCompile(`(?m)^(track|master|check) = .*S3CR3T.*$`).ReplaceAllString(string(text), ""))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, wrong := read(regexp.MustCompile(`(?m)^(\w+) = (.*S3CR3T.*)$`).ReplaceAllString(string(text), "$1 = [[7, $2]]"))
+	if wrong == nil {
+		t.Fatal("the wrong configuration is accepted")
+	}
+
+	synctest.Test(t, func(t *testing.T) {
+		var said bytes.Buffer
+		n := newNode(t, first, vrrptest.NewLAN().Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1")), applytest.NewHost())
+		n.log = slog.New(slog.NewJSONHandler(&said, &slog.HandlerOptions{Level: slog.LevelDebug}))
+		n.start()
+		settle(10 * time.Second)
+		look := func() {
+			t.Helper()
+			status, err := n.director.Status(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			data, err := json.Marshal(status)
+			if err != nil {
+				t.Fatal(err)
+			}
+			said.Write(data)
+			if err := metrics.Write(&said, &status); err != nil {
+				t.Fatal(err)
+			}
+			fmt.Fprintf(&said, "%+v", status)
+		}
+		for id := range n.director.probes.Users {
+			n.judge(id, healthcheck.Down)
+		}
+		settle(10 * time.Second)
+		look()
+		changes := 0
+		for _, next := range []*config.Config{second, third, first} {
+			n.file(next, nil)
+			result, err := n.director.Reload(t.Context())
+			if err != nil || !result.Applied {
+				t.Fatalf("reload: %+v, %v", result, err)
+			}
+			changes += len(result.Changes)
+			settle(10 * time.Second)
+			look()
+		}
+		n.file(nil, wrong)
+		if result, err := n.director.Reload(t.Context()); err != nil || result.Applied {
+			t.Fatalf("reload of an invalid configuration: %+v, %v", result, err)
+		}
+		look()
+		lines, _ := n.events(0)
+		role := n.stateOf("edge")
+		n.end()
+		if role == vrrp.Init || changes < 20 || len(lines) < 10 {
+			t.Errorf("the node is %v, with %d changes and %d events: too little to find a secret in", role, changes, len(lines))
+		}
+		said.WriteString(strings.Join(lines, "\n"))
+		journal, err := os.ReadFile(filepath.Join(n.state, "events.jsonl"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		said.Write(journal)
+		for _, at := range secrets.FindAllIndex(said.Bytes(), 5) {
+			t.Errorf("a secret is shown: %s", said.Bytes()[max(0, at[0]-120):min(said.Len(), at[1]+40)])
+		}
+	})
+}

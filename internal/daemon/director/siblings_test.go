@@ -1,0 +1,134 @@
+package director
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// deafChecker starts a director whose checker does not answer. The director waits for it until helloBound.
+func (n *node) deafChecker() {
+	_ = n.toChecker.Close()
+	_ = n.atChecker.Close()
+	n.toChecker, n.atChecker = supervisor.Pipe()
+}
+
+// lateLink delivers its first message after some time.
+type lateLink struct {
+	supervisor.Link
+	in chan supervisor.Message
+}
+
+func (l lateLink) Receive() <-chan supervisor.Message { return l.in }
+
+func late(link supervisor.Link, by time.Duration) supervisor.Link {
+	l := lateLink{link, make(chan supervisor.Message, 64)}
+	go func() {
+		defer close(l.in)
+		<-time.After(by)
+		for m := range link.Receive() {
+			l.in <- m
+		}
+	}()
+	return l
+}
+
+// On a busy machine, a master's speaker may take long to answer a new director. Without a speaker that was running
+// before, the addresses are those of a crashed node.
+func TestSlowSpeakerKeepsItsAddresses(t *testing.T) {
+	for _, test := range []struct {
+		name  string
+		age   time.Duration // of the speaker, at the start of the director
+		takes time.Duration
+		holds bool // after the start
+	}{
+		{"slow", time.Hour, 5 * helloBound, true},
+		{"silent for good", time.Hour, 3 * olderBound, false},
+		{"started after the director", -time.Millisecond, 5 * helloBound, false},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := running(t)
+				defer n.end()
+				n.killDirector()
+				n.toSpeaker = late(n.toSpeaker, test.takes)
+				now := time.Now()
+				if err := n.atSupervisor.Send(supervisor.KindChildren, "", supervisor.Children{Children: []supervisor.Child{
+					{Role: supervisor.Speaker, PID: 1, Since: now.Add(-test.age)}, {Role: supervisor.Director, PID: 2, Since: now},
+				}}); err != nil {
+					t.Fatal(err)
+				}
+				n.startDirector()
+				settle(2 * helloBound)
+				if n.holds() != (test.age > 0) {
+					t.Errorf("address held %v after %v without an answer", n.holds(), 2*helloBound)
+				}
+				settle(test.takes - 3*helloBound)
+				if n.holds() != test.holds {
+					t.Errorf("address held %v just before the answer, want %v", n.holds(), test.holds)
+				}
+				if test.holds {
+					settle(time.Minute)
+					wantCalls(t, n.host, "after the crash of the director", "announce 192.0.2.100")
+				}
+			})
+		})
+	}
+}
+
+func TestTransitionDuringTheStartIsNotLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := alone(t, nil)
+		defer n.end()
+		settle(election - time.Second) // just before the election
+		n.killDirector()
+		n.deafChecker()
+		n.startDirector()
+		settle(election)
+		if state, _ := n.role(); state != vrrp.Master || !n.holds() {
+			t.Errorf("state %v, address held %v, want master with its address", state, n.holds())
+		}
+	})
+}
+
+func TestSpeakerThatDiesDuringTheStartResumes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := running(t)
+		defer n.end()
+		n.killDirector()
+		n.deafChecker()
+		n.startDirector()
+		settle(time.Second) // the speaker has answered, the checker has not
+		n.killSpeaker()
+		synctest.Wait()
+		setDied(t, time.Now())
+		settle(10 * time.Millisecond)
+		n.startSpeaker()
+		settle(helloBound)
+		if state, _ := n.role(); state != vrrp.Master || !n.holds() {
+			t.Errorf("state %v, address held %v, want master with its address", state, n.holds())
+		}
+	})
+}
+
+func TestVerdictDuringTheStartIsNotLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := running(t)
+		defer n.end()
+		n.killDirector()
+		n.deafChecker()
+		n.startDirector()
+		settle(time.Second)
+		n.judge(configtest.Web2, healthcheck.Up)
+		settle(helloBound)
+		live, _ := n.host.Table(t.Context())
+		if len(live) != 1 || len(live[0].Dests) != 2 {
+			t.Errorf("table %v, want one service with both servers", live)
+		}
+	})
+}

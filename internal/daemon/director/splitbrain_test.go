@@ -1,0 +1,303 @@
+package director
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/vrrp"
+	"github.com/haldir-lb/haldir/vrrp/vrrptest"
+)
+
+func (n *node) splitBrain() (*api.SplitBrain, []string) {
+	n.t.Helper()
+	status, err := n.director.Status(n.t.Context())
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	return status.Routers[0].SplitBrain, status.Problems
+}
+
+func (n *node) splitBrainEvents() []string {
+	lines, _ := n.events(0)
+	return slices.DeleteFunc(lines, func(l string) bool { return !strings.HasPrefix(l, "split-brain") })
+}
+
+// onOneWire returns lvs1 as master and lvs2 as backup. A test can block their adverts without blocking other packets.
+func onOneWire(t *testing.T, interval time.Duration) (lan *vrrptest.LAN, master, backup *node) {
+	lan, master, backup = twins(t)
+	for _, n := range []*node{master, backup} {
+		n.config.VRRP[0].Interval = interval
+		n.start()
+	}
+	settle(2 * election)
+	return lan, master, backup
+}
+
+// Only the adverts are blocked, so both nodes are master, and VRRP itself cannot detect it.
+func TestSplitBrainIsNoticedByBoth(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lan, master, backup := onOneWire(t, time.Second)
+		defer master.end()
+		defer backup.end()
+		lan.Partition([]string{"lvs1"}, []string{"lvs2"})
+		for backup.stateOf("edge") != vrrp.Master {
+			settle(10 * time.Millisecond)
+		}
+		_, began := backup.role()
+		for _, n := range []*node{master, backup} {
+			for {
+				second, problems := n.splitBrain()
+				if second != nil {
+					if second.Evidence != "arp" || second.With != "02:00:00:00:00:99" {
+						t.Errorf("split brain %+v, want it by arp", second)
+					}
+					if !slices.ContainsFunc(problems, func(p string) bool { return strings.Contains(p, "split brain: 02:00:00:00:00:99 is also master") }) {
+						t.Errorf("problems %q", problems)
+					}
+					break
+				}
+				if time.Since(began) > 3*time.Second {
+					t.Fatal("not noticed within three intervals")
+				}
+				settle(10 * time.Millisecond)
+			}
+		}
+		settle(30 * time.Second)
+		for _, n := range []*node{master, backup} {
+			if second, _ := n.splitBrain(); second == nil {
+				t.Error("it is forgotten while it lasts")
+			}
+		}
+
+		master.host.Did()
+		lan.Heal()
+		settle(10 * time.Second)
+		for _, n := range []*node{master, backup} {
+			if second, _ := n.splitBrain(); second != nil {
+				t.Errorf("still there after it healed: %+v", second)
+			}
+			events := n.splitBrainEvents()
+			if len(events) != 2 || events[0] != "split-brain edge: began (arp, with 02:00:00:00:00:99)" {
+				t.Errorf("events %q, want its begin and its end", events)
+			}
+		}
+		if master.stateOf("edge") != vrrp.Master || backup.stateOf("edge") != vrrp.Backup {
+			t.Error("not resolved")
+		}
+		if !slices.Contains(master.host.Did(), "announce 192.0.2.100") {
+			t.Error("the one that stays does not announce its addresses again")
+		}
+		if got := backup.splitBrainEvents()[1]; !strings.HasPrefix(got, "split-brain edge: over (this node gave way: higher priority heard, it lasted 3") {
+			t.Errorf("the end on lvs2 is %q", got)
+		}
+	})
+}
+
+func TestSplitBrainEndsWithALostCable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lan, master, backup := onOneWire(t, time.Second)
+		defer master.end()
+		defer backup.end()
+		lan.Partition([]string{"lvs1"}, []string{"lvs2"})
+		settle(30 * time.Second)
+		backup.director.event(netif.Event{Kind: netif.LinkDown, Link: link("eth0")})
+		settle(10 * time.Second)
+		const want = "split-brain edge: over (this node left the election: link down"
+		if events := backup.splitBrainEvents(); len(events) != 2 || !strings.HasPrefix(events[1], want) {
+			t.Errorf("events %q, want the begin and %q", events, want)
+		}
+	})
+}
+
+// During a handover, the previous master keeps the address for a moment.
+func TestHandOversAreNoSplitBrain(t *testing.T) {
+	for _, interval := range []time.Duration{time.Second, 10 * time.Millisecond} {
+		t.Run(interval.String(), func(t *testing.T) { synctest.Test(t, func(t *testing.T) { handOvers(t, interval) }) })
+	}
+}
+
+// handOvers hands the role over on request, back again, and to a preferred node that returns.
+func handOvers(t *testing.T, interval time.Duration) {
+	_, master, backup := onOneWire(t, interval)
+	defer master.end()
+	defer backup.end()
+	if result, err := master.director.Failover(t.Context(), api.FailoverRequest{}); err != nil || !result.Done {
+		t.Fatalf("%+v, %v", result, err)
+	}
+	settle(time.Minute)
+	if result, err := backup.director.Failover(t.Context(), api.FailoverRequest{}); err != nil || !result.Done {
+		t.Fatalf("%+v, %v", result, err)
+	}
+	settle(time.Minute)
+	// The preferred node returns and preempts.
+	if err := master.stopDirector(); err != nil {
+		t.Fatal(err)
+	}
+	master.killSpeaker()
+	<-master.speakerEnded
+	settle(election)
+	master.restarted = false
+	master.start()
+	settle(time.Minute)
+	if master.stateOf("edge") != vrrp.Master {
+		t.Fatal("lvs1 is not master again")
+	}
+	for _, n := range []*node{master, backup} {
+		if events := n.splitBrainEvents(); len(events) != 0 {
+			t.Errorf("events %q, want none", events)
+		}
+	}
+}
+
+// The first advert of a master with a higher priority makes this node a backup. Only that master's report shows whether it has just
+// returned, or was master all the time.
+func TestSplitBrainIsDiscoveredAfterItsEnd(t *testing.T) {
+	for name, c := range map[string]struct {
+		node      string
+		masterFor time.Duration // as the other node reports
+		want      int
+	}{
+		"cut off":  {"lvs1", time.Hour, 1},
+		"returned": {"lvs1", 200 * time.Millisecond, 0},
+		"another pair, with a virtual router of the same name": {"web1", time.Hour, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				lan := vrrptest.NewLAN()
+				better := newNode(t, configtest.Pair("lvs1"), lan.Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1")), applytest.NewHost())
+				defer better.end()
+				lesser := newNode(t, configtest.Pair("lvs2"), lan.Host("lvs2", "eth0", netip.MustParseAddr("192.0.2.2")), applytest.NewHost())
+				defer lesser.end()
+				link := &memoryLink{}
+				lesser.peers = link
+				for _, n := range []*node{better, lesser} {
+					n.start()
+				}
+				settle(2 * election)
+				lan.Partition([]string{"lvs1"}, []string{"lvs2"})
+				settle(10 * time.Second)
+				if lesser.stateOf("edge") != vrrp.Master {
+					t.Fatal("lvs2 did not take over")
+				}
+				lan.Heal()
+				for lesser.stateOf("edge") != vrrp.Backup {
+					settle(10 * time.Millisecond)
+				}
+				if events := better.splitBrainEvents(); len(events) == 0 || events[0] != "split-brain edge: began (adverts, with 192.0.2.2)" {
+					t.Errorf("events %q of the one that stays, want that it heard the other", events)
+				}
+				said := peer.Message{Node: c.node, Run: "x", Seq: 1, Routers: []peer.Router{{Name: "edge", State: "master", For: c.masterFor.Milliseconds()}}}
+				link.hear(t, said)
+				said.Seq++
+				link.hear(t, said) // the report is repeated each second
+				events := lesser.splitBrainEvents()
+				if len(events) != c.want {
+					t.Fatalf("events %q, want %d", events, c.want)
+				}
+				const want = "split-brain edge: over (this node gave way when it heard of it, with lvs1, it lasted "
+				if c.want > 0 && !strings.HasPrefix(events[0], want) {
+					t.Errorf("event %q, want %q...", events[0], want)
+				}
+			})
+		})
+	}
+}
+
+func TestOtherMaster(t *testing.T) {
+	now := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
+	const interval = 100 * time.Millisecond
+	fresh := func() *otherMaster {
+		r := &otherMaster{}
+		r.enter(desired.Role{State: vrrp.Master, Since: now, MasterSince: now, Reason: vrrp.ReasonMasterDown}, interval)
+		return r
+	}
+	r := fresh()
+	if at := r.next(); at.Sub(now) != 2*interval {
+		t.Errorf("first question after %v, want two intervals", at.Sub(now))
+	}
+	if r.seen(now.Add(interval), "x", "adverts") {
+		t.Error("the last advert of the node that gave way counts as a second master")
+	}
+	if !r.seen(now.Add(2*interval), "x", "adverts") || r.seen(now.Add(3*interval), "x", "adverts") {
+		t.Error("a second master is news once")
+	}
+	if r.over(r.expiry().Add(-1)) || !r.over(r.expiry()) || r.over(r.expiry()) {
+		t.Error("it is over when nothing was seen for some time, and once")
+	}
+
+	r = fresh()
+	r.suspect(now)
+	if at := r.next(); at.Sub(now) != 2*interval {
+		t.Errorf("asked %v after a claim at the takeover, want when it is settled", at.Sub(now))
+	}
+	r.queryStarted(1)
+	r.queryEnded(now.Add(time.Second), "", 1)
+	later := now.Add(5 * time.Second)
+	r.suspect(later)
+	if at := r.next(); at.Sub(later) != interval/2 {
+		t.Errorf("asked %v after a claim, want half an interval", at.Sub(later))
+	}
+	r.queryStarted(1)
+	if r.queryEnded(later, "", 1) {
+		t.Error("a query without an answer is reported as a change")
+	}
+	if at := r.next(); at.Sub(later) != queryEvery {
+		t.Errorf("next question after %v, want %v", at.Sub(later), queryEvery)
+	}
+
+	r.stoppedAnswering(later, "x")
+	r.seen(later, "x", "arp")
+	for n := range 3 {
+		if r.over(later.Add(time.Second)) {
+			t.Errorf("it is over after %d queries without an answer, want 3", n)
+		}
+		r.stoppedAnswering(later.Add(time.Second), "")
+	}
+	if !r.over(later.Add(time.Second)) {
+		t.Error("it is not over after 3 queries without an answer")
+	}
+
+	r.seen(later, "x", "adverts")
+	late := r.expiry()
+	r.reported(later.Add(-time.Minute), later.Add(time.Millisecond))
+	if early := r.expiry(); late.Sub(early) != forgetAfter-endedForgetAfter {
+		t.Errorf("it ends %v earlier if it reports that it gave way, want %v", late.Sub(early), forgetAfter-endedForgetAfter)
+	}
+	r.enter(desired.Role{State: vrrp.Backup, Since: later}, interval)
+	if !r.over(later) {
+		t.Error("it is not over although this node gave way")
+	}
+	if at := r.next(); !at.IsZero() {
+		t.Error("a backup has something to ask")
+	}
+	resigned := &otherMaster{}
+	resigned.enter(desired.Role{State: vrrp.Master, Since: now, MasterSince: now, Reason: vrrp.ReasonMasterResigned}, interval)
+	if at := resigned.next(); at.Sub(now) <= desired.ReleaseBound {
+		t.Errorf("asked %v after a handover, while the other may still have the address", at.Sub(now))
+	}
+}
+
+// Without an address to probe, the loop must not retry all the time.
+func TestMasterWithoutAddressesIsIdle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := alone(t, func(n *node) {
+			n.config = configtest.Pair("lvs1")
+			n.config.VRRP[0].Addresses, n.config.Services = nil, nil
+		})
+		defer n.end()
+		settle(time.Minute)
+		if state, _ := n.role(); state != vrrp.Master {
+			t.Errorf("the role is %v, want master", state)
+		}
+	})
+}

@@ -1,0 +1,118 @@
+package director
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/vrrp"
+	"github.com/haldir-lb/haldir/vrrp/vrrptest"
+)
+
+// If both directors have the IPVS table, one forged datagram can keep a real server from getting connections, but only for a moment.
+func TestForgedMessageExpires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := configtest.Pair("lvs1")
+		c.Services[0].LoadAlways = true
+		n := newNode(t, c, vrrptest.NewLAN().Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1")), applytest.NewHost())
+		defer n.end()
+		link := &memoryLink{}
+		n.peers = link
+		n.start()
+		n.judge(configtest.Web1, healthcheck.Up)
+		n.judge(configtest.Web2, healthcheck.Up)
+		settle(10 * time.Second)
+		weight := func() int {
+			table, err := n.host.Table(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			return int(table[0].Dests[0].Weight)
+		}
+		if weight() == 0 {
+			t.Fatal("a real server that is up gets nothing")
+		}
+		link.hear(t, peer.Message{Node: "lvs2", Run: "x", Seq: 1, Serves: []netip.Addr{c.Services[0].Real[0].Address}})
+		settle(5 * time.Second)
+		if weight() != 0 {
+			t.Error("the other director is a real server, has the table too, and gets new connections")
+		}
+		settle(silentBound)
+		if weight() == 0 {
+			t.Error("it still gets nothing long after the last message")
+		}
+	})
+}
+
+// Forged messages with the name of the other director must not prevent a handover.
+func TestForgedMessageDoesNotPreventHandover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := single(t)
+		defer n.end()
+		link := &memoryLink{}
+		n.peers = link
+		n.start()
+		settle(election)
+		says := func(from, run string, seq uint64, state, why string) (problems []api.Handover) {
+			link.hearFrom(t, from, peer.Message{Node: "lvs2", Run: run, Seq: seq, Routers: []peer.Router{{Name: "edge", State: state, Priority: 100, Why: why}}})
+			if err := n.director.do(t.Context(), func() { _, problems = n.director.withSuccessor(n.director.config.VRRP) }); err != nil {
+				t.Fatal(err)
+			}
+			return problems
+		}
+		says("192.0.2.2", "a", 1, "backup", "")
+		if got := says("192.0.2.66", "b", 1, "init", "made up"); len(got) > 0 {
+			t.Errorf("a forged message from another address counts: %+v", got)
+		}
+		if got := says("192.0.2.2", "a", 2, "init", "link down"); len(got) != 1 || got[0].Problem != "lvs2 cannot take it now: link down" {
+			t.Errorf("after a message of the node itself: %+v, want the problem that its link is down", got)
+		}
+	})
+}
+
+// Forged changes make this director answer only a few times a second.
+func TestRepliesToChangedMessagesAreLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := single(t)
+		defer n.end()
+		link := &memoryLink{}
+		n.peers = link
+		n.start()
+		settle(time.Millisecond)
+		const seconds = 3
+		before := link.sends()
+		for i := range 100 * seconds {
+			link.hear(t, peer.Message{Node: "lvs2", Run: "x", Seq: uint64(i + 1), Serves: []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 2, byte(i)})}})
+			settle(10 * time.Millisecond)
+		}
+		if got, most := link.sends()-before, (seconds+1)*(maxReplies+1); got > most || got < seconds {
+			t.Errorf("it answered %d times in %d s, want %d at most", got, seconds, most)
+		}
+		settle(2 * peer.Every)
+		var served []netip.Addr
+		if err := n.director.do(t.Context(), func() { served = n.director.otherDirectors(time.Now()) }); err != nil {
+			t.Fatal(err)
+		}
+		if want := netip.AddrFrom4([4]byte{192, 0, 2, byte((100*seconds - 1) % 256)}); !slices.Contains(served, want) {
+			t.Errorf("in the end the director serves at %v, want %s", served, want)
+		}
+	})
+}
+
+func TestAdvertsAreRememberedOfTheLatestMasters(t *testing.T) {
+	var p peers
+	for i := range 3 * maxMasters {
+		p.recordMasters([]vrrp.RouterStatus{{}, {Heard: &vrrp.Heard{From: netip.MustParseAddr(fmt.Sprint("192.0.2.", i+1))}}})
+	}
+	if want := netip.MustParseAddr(fmt.Sprint("192.0.2.", 3*maxMasters)); len(p.masters) != maxMasters || p.masters[maxMasters-1] != want {
+		t.Errorf("masters %v, want %d up to %s", p.masters, maxMasters, want)
+	}
+}

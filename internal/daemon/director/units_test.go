@@ -1,0 +1,579 @@
+package director
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/util/script"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// systemd simulates the service managers of two hosts. The address must be there when a unit starts and when it has stopped.
+type fakeSystemd struct {
+	mu      sync.Mutex
+	runs    map[string]map[string]bool // by host and unit
+	fails   string                     // a unit that does not start
+	stuck   string                     // a unit that does not stop
+	broken  map[string]bool            // hosts on which the units have failed, and do not start
+	lacks   string                     // a host without units
+	gone    bool                       // nobody answers systemctl
+	most    int                        // on how many hosts the same unit ran at the same time
+	bare    []string                   // what units did without the address
+	refused []string                   // what they did while their clients were refused
+}
+
+func newSystemd() *fakeSystemd {
+	return &fakeSystemd{runs: map[string]map[string]bool{"lvs1": {}, "lvs2": {}}, broken: map[string]bool{}}
+}
+
+// of returns the answers of the service manager of one node.
+func (s *fakeSystemd) of(n *node) func(script.Command) script.Result {
+	host := n.config.Node
+	return func(c script.Command) script.Result {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		unit := c.Args[len(c.Args)-1]
+		switch {
+		case s.gone:
+			return script.Result{Exit: 1, Output: []byte("Failed to connect to bus\n")}
+		case strings.HasSuffix(c.Args[0], "journalctl"):
+			return script.Result{Output: []byte("version 4.4\ncannot open /etc/dhcpd.conf\nexiting\n")}
+		case host == s.lacks && (c.Args[1] == "start" || c.Args[1] == "stop"):
+			return script.Result{Exit: 5, Output: []byte("Unit " + unit + " not loaded.\n")}
+		case c.Args[1] == "show" && s.broken[host]:
+			return script.Result{Output: []byte("failed\n")}
+		case c.Args[1] == "start" && (unit == s.fails || s.broken[host]), c.Args[1] == "stop" && unit == s.stuck:
+			return script.Result{Exit: 1, Output: []byte("Job for " + unit + " failed.\n")}
+		case c.Args[1] == "start", c.Args[1] == "stop":
+			if start := c.Args[1] == "start"; start != s.runs[host][unit] {
+				if s.runs[host][unit] = start; !n.holds() {
+					s.bare = append(s.bare, host+" "+c.Args[1]+" "+unit)
+				} else if !n.waiting.Load() {
+					s.refused = append(s.refused, host+" "+c.Args[1]+" "+unit)
+				}
+			}
+		case c.Args[1] == "show":
+			var states []byte
+			for _, unit := range c.Args[4:] {
+				states = fmt.Appendln(states, map[bool]string{true: "active", false: "inactive"}[s.runs[host][unit]])
+			}
+			return script.Result{Output: states}
+		default:
+			return script.Result{Exit: 1} // the system is not stopping
+		}
+		both := 0
+		for _, units := range s.runs {
+			if units[unit] {
+				both++
+			}
+		}
+		s.most = max(s.most, both)
+		return script.Result{}
+	}
+}
+
+// orderly fails the test if a unit ran without the address, or on both nodes.
+func (s *fakeSystemd) orderly(t *testing.T) {
+	t.Helper()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.bare) > 0 {
+		t.Errorf("without the address: %q", s.bare)
+	}
+	if len(s.refused) > 0 {
+		t.Errorf("while clients were refused: %q", s.refused)
+	}
+	if s.most > 1 {
+		t.Error("a unit ran on both nodes at the same time")
+	}
+}
+
+// want compares the units that run, in the order of the hosts.
+func (s *fakeSystemd) want(t *testing.T, what, first, second string) {
+	t.Helper()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for host, want := range map[string]string{"lvs1": first, "lvs2": second} {
+		var all []string
+		for unit, runs := range s.runs[host] {
+			if runs {
+				all = append(all, unit)
+			}
+		}
+		slices.Sort(all)
+		if got := strings.Join(all, " "); got != want {
+			t.Errorf("%s: %s runs %q, want %q", what, host, got, want)
+		}
+	}
+}
+
+func TestUnitsRunWhereTheAddressIs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSystemd()
+		s.runs["lvs2"]["wg.service"] = true // left from a crash
+		segment := &applytest.Segment{}
+		const both = "dhcpd.service wg.service"
+		p := startPairWith(t, func(n *node) {
+			n.config.VRRP[0].Units = []string{"wg.service", "dhcpd.service"}
+			n.host.Segment, n.takes, n.answer = segment, time.Second, s.of(n)
+		})
+		defer p.end()
+		s.want(t, "at first", both, "")
+		s.bare = nil
+
+		result, err := p.nodes["lvs1"].director.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
+		if err != nil || !result.Done {
+			t.Errorf("failover: %+v, %v", result, err)
+		}
+		settle(5 * time.Second)
+		s.want(t, "after a failover", "", both)
+		if one, two := p.nodes["lvs1"].waiting.Load(), p.nodes["lvs2"].waiting.Load(); !one || two {
+			t.Errorf("refusals are dropped on the backup: %v, on the master: %v", one, two)
+		}
+		if _, err := p.nodes["lvs1"].director.Failback(t.Context()); err != nil {
+			t.Error(err)
+		}
+		settle(10 * time.Second)
+		s.want(t, "after a failback", both, "")
+
+		// The next director leaves the units alone.
+		n := p.nodes["lvs1"]
+		n.killDirector()
+		_ = n.endDirector()
+		s.mu.Lock()
+		s.runs["lvs1"]["wg.service"], s.runs["lvs1"]["dhcpd.service"] = true, true // a dead director stops nothing
+		s.mu.Unlock()
+		n.programs()
+		n.startDirector()
+		settle(5 * time.Second)
+		unstopped := func(what string) {
+			t.Helper()
+			s.want(t, what, both, "")
+			for _, program := range n.programs() {
+				if strings.Contains(program, " stop ") {
+					t.Errorf("%s: ran %q", what, program)
+				}
+			}
+		}
+		unstopped("after a crash of the director")
+		n.killSpeaker()
+		setDied(t, time.Now())
+		settle(time.Second)
+		n.startSpeaker()
+		settle(election)
+		unstopped("after a crash of the speaker")
+
+		if err := n.stopDirector(); err != nil {
+			t.Error(err)
+		}
+		settle(10 * time.Second)
+		s.want(t, "after a stop", "", both)
+		if n.waiting.Load() {
+			t.Error("refusals are still dropped after a stop")
+		}
+		s.orderly(t)
+
+		// Without another node, this node becomes master again after a long silence.
+		n = p.nodes["lvs2"]
+		n.programs()
+		n.killSpeaker()
+		setDied(t, time.Now())
+		settle(10 * time.Second)
+		n.startSpeaker()
+		settle(2 * election)
+		if state, _ := n.role(); state != vrrp.Master {
+			t.Errorf("lvs2 is %v after a long silence", state)
+		}
+		s.want(t, "after a long silence", "", both)
+		for _, program := range n.programs() {
+			if strings.Contains(program, " stop ") || strings.Contains(program, " start ") {
+				t.Errorf("after a long silence: ran %q", program)
+			}
+		}
+	})
+}
+
+// TestMasterStopsUnitsBeforeItYields takes the role from a master in every way that leaves it time for its units.
+func TestMasterStopsUnitsBeforeItYields(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, segment := newSystemd(), &applytest.Segment{}
+		const unit = "wg.service"
+		shifted := weighted(checked, -60)
+		p := startPairWith(t, func(n *node) {
+			v := &n.config.VRRP[0]
+			v.Units, v.Track = []string{unit}, []config.Tracker{scripted, shifted}
+			n.host.Segment, n.takes, n.answer = segment, time.Second, s.of(n)
+		})
+		defer p.end()
+		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		judge := func(n *node, tracker config.Tracker, status healthcheck.Status) { n.judge(tracker.Target(), status) }
+		for _, n := range p.nodes {
+			judge(n, scripted, healthcheck.Up)
+			judge(n, shifted, healthcheck.Up)
+		}
+		settle(2 * election)
+		s.want(t, "at first", unit, "")
+		back := func(what string) {
+			t.Helper()
+			settle(3 * election)
+			s.want(t, "on the preferred node again after "+what, unit, "")
+		}
+
+		judge(one, scripted, healthcheck.Down)
+		settle(900 * time.Millisecond)
+		if state, _ := one.role(); state != vrrp.Master || two.holds() {
+			t.Errorf("while the unit stops, lvs1 is %v, and lvs2 has the address: %v", state, two.holds())
+		}
+		settle(election)
+		s.want(t, "after the failure of a tracker", "", unit)
+		judge(one, scripted, healthcheck.Up)
+		back("the failure of a tracker")
+
+		judge(one, shifted, healthcheck.Down)
+		settle(3 * election)
+		s.want(t, "with a lower priority", "", unit)
+		judge(one, shifted, healthcheck.Up)
+		back("a lower priority")
+
+		// The tracker recovers while the unit stops.
+		judge(one, scripted, healthcheck.Down)
+		settle(time.Second / 2)
+		judge(one, scripted, healthcheck.Up)
+		settle(election)
+		s.want(t, "after a short failure", unit, "")
+		if state, _ := one.role(); state != vrrp.Master {
+			t.Errorf("after a short failure lvs1 is %v", state)
+		}
+		s.orderly(t)
+
+		// A dead node stops nothing, until it returns.
+		p.kill("lvs1")
+		s.mu.Lock()
+		s.runs["lvs1"][unit], s.bare = true, nil // the director of this test runs programs until its end
+		s.mu.Unlock()
+		settle(2 * election)
+		s.want(t, "after a crash", unit, unit)
+		s.most = 0
+		p.start("lvs1")
+		judge(one, scripted, healthcheck.Up)
+		judge(one, shifted, healthcheck.Up)
+		back("a crash")
+		s.orderly(t)
+
+		// A unit that does not stop delays a resignation, but does not prevent it.
+		s.mu.Lock()
+		s.stuck = unit
+		s.mu.Unlock()
+		judge(one, scripted, healthcheck.Down)
+		settle(desired.MoveBound - time.Second)
+		if state, _ := one.role(); state != vrrp.Master {
+			t.Errorf("lvs1 is %v before the time is over", state)
+		}
+		settle(3 * time.Second)
+		if !two.holds() || one.holds() {
+			t.Error("the address did not move")
+		}
+		s.want(t, "while a unit does not stop", unit, "")
+		s.mu.Lock()
+		s.stuck = ""
+		s.mu.Unlock()
+		settle(time.Minute)
+		s.want(t, "after it has stopped", "", unit)
+		if s.most > 1 {
+			t.Error("the unit ran on both nodes")
+		}
+	})
+}
+
+// TestWaitingNodeGetsTheRoleFromAMasterWithUnits covers a master of last resort, and the preempt delay after that.
+func TestWaitingNodeGetsTheRoleFromAMasterWithUnits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, segment := newSystemd(), &applytest.Segment{}
+		const unit = "wg.service"
+		p := startPairWith(t, func(n *node) {
+			v := &n.config.VRRP[0]
+			v.Units, v.Track, v.KeepIfAllDown, v.PreemptDelay = []string{unit}, []config.Tracker{scripted}, true, time.Minute
+			n.host.Segment, n.takes, n.answer = segment, time.Second, s.of(n)
+		})
+		defer p.end()
+		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		one.judge(scripted.Target(), healthcheck.Up)
+		settle(2 * time.Minute)
+		two.judge(scripted.Target(), healthcheck.Up)
+		settle(2 * election)
+		s.want(t, "at first", unit, "")
+
+		one.judge(scripted.Target(), healthcheck.Down)
+		settle(2 * election)
+		s.want(t, "on the node whose tracker is up", "", unit)
+		one.judge(scripted.Target(), healthcheck.Up)
+		settle(30 * time.Second)
+		s.want(t, "before the end of the delay", "", unit)
+		settle(time.Minute)
+		s.want(t, "after the delay", unit, "")
+
+		result, err := one.director.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{On: true, Force: true})
+		if err != nil || !result.Done {
+			t.Errorf("forced maintenance: %+v, %v", result, err)
+		}
+		settle(election)
+		s.want(t, "in a forced maintenance", "", unit)
+		s.orderly(t)
+
+		s.mu.Lock()
+		s.gone = true
+		s.mu.Unlock()
+		status, err := one.director.Status(t.Context())
+		if want := "units of systemd: cannot ask systemd: Failed to connect to bus"; err != nil || !slices.Contains(status.Unknown, want) {
+			t.Errorf("unknown: %q, %v, want %q", status.Unknown, err, want)
+		}
+	})
+}
+
+// TestMasterOfLastResortWithUnitsIsRelieved replaces such a master in situations in which it cannot hand over as usual.
+func TestMasterOfLastResortWithUnitsIsRelieved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, segment := newSystemd(), &applytest.Segment{}
+		const unit = "wg.service"
+		p := startPairWith(t, func(n *node) {
+			v := &n.config.VRRP[0]
+			v.Units, v.Track, v.KeepIfAllDown = []string{unit}, []config.Tracker{scripted}, true
+			n.host.Segment, n.takes, n.answer = segment, time.Second, s.of(n)
+		})
+		defer p.end()
+		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		judge := func(n *node, status healthcheck.Status) {
+			n.judge(scripted.Target(), status)
+			settle(3 * election)
+		}
+		master := func(what string, want *node) {
+			t.Helper()
+			for _, n := range p.nodes {
+				if state, _ := n.role(); (state == vrrp.Master) != (n == want) || n.holds() != (n == want) {
+					t.Errorf("%s: %s is %v, and has the address: %v", what, n.config.Node, state, n.holds())
+				}
+			}
+		}
+		// lastResort makes lvs2 a master of last resort, while lvs1 is no better.
+		lastResort := func() {
+			t.Helper()
+			judge(two, healthcheck.Up)
+			judge(one, healthcheck.Down)
+			judge(two, healthcheck.Down)
+			master("with both trackers down", two)
+			s.want(t, "with both trackers down", "", unit)
+		}
+		judge(one, healthcheck.Up)
+		judge(two, healthcheck.Up)
+
+		result, err := one.director.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
+		if err != nil || !result.Done {
+			t.Errorf("failover: %+v, %v", result, err)
+		}
+		settle(3 * election)
+		master("after a failover", two)
+		judge(two, healthcheck.Down)
+		master("after a failover to a node whose tracker fails", one)
+		s.want(t, "after a failover to a node whose tracker fails", unit, "")
+		s.orderly(t)
+
+		lastResort()
+		s.mu.Lock()
+		s.stuck = unit
+		s.mu.Unlock()
+		judge(one, healthcheck.Up)
+		master("while the unit stops", two)
+		settle(desired.MoveBound - 2*election)
+		master("with a unit that does not stop", one)
+		s.mu.Lock()
+		s.stuck = ""
+		s.mu.Unlock()
+		settle(time.Minute)
+		s.want(t, "after it has stopped", unit, "")
+
+		lastResort()
+		p.wire.setMute("192.0.2.1")
+		judge(one, healthcheck.Up)
+		settle(2*desired.MoveBound - 4*election)
+		master("before the end of the wait", two)
+		settle(3 * election)
+		master("with a master that does not receive messages", one)
+		s.want(t, "with a master that does not receive messages", unit, "")
+		if s.most > 1 {
+			t.Error("the unit ran on both nodes")
+		}
+	})
+}
+
+// TestAddressWaitsForUnitsWithoutAnotherMaster covers a failed link, and a partition, after which the address must not stay
+// on two nodes.
+func TestAddressWaitsForUnitsWithoutAnotherMaster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, segment := newSystemd(), &applytest.Segment{}
+		const unit = "wg.service"
+		p := startPairWith(t, func(n *node) {
+			n.config.VRRP[0].Units = []string{unit}
+			n.host.Segment, n.takes, n.answer = segment, time.Second, s.of(n)
+		})
+		defer p.end()
+		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		s.want(t, "at first", unit, "")
+
+		one.director.event(netif.Event{Kind: netif.LinkDown, Link: link("eth0")})
+		settle(1900 * time.Millisecond) // two programs run, for a second each
+		if state, _ := one.role(); state != vrrp.Init || !one.holds() {
+			t.Errorf("while the unit stops, lvs1 is %v and has the address: %v", state, one.holds())
+		}
+		settle(200 * time.Millisecond)
+		if one.holds() {
+			t.Error("lvs1 has the address after the unit has stopped")
+		}
+		settle(election)
+		s.want(t, "without a link", "", unit)
+		one.director.event(netif.Event{Kind: netif.LinkUp, Link: link("eth0")})
+		settle(3 * election)
+		s.want(t, "after the return of the link", unit, "")
+		s.orderly(t)
+
+		p.lan.Partition([]string{"lvs1"}, []string{"lvs2"})
+		settle(2 * election)
+		s.want(t, "in a partition", unit, unit)
+		p.lan.Heal()
+		for state := vrrp.Master; state == vrrp.Master; state, _ = two.role() {
+			settle(time.Millisecond)
+		}
+		settle(100 * time.Millisecond)
+		if !one.holds() || two.holds() {
+			t.Errorf("after the partition the address is held: %v, %v, want it on the first node", one.holds(), two.holds())
+		}
+		s.want(t, "while it stops", unit, unit)
+		settle(election)
+		s.want(t, "after the partition", unit, "")
+	})
+}
+
+// systemd reads the units of this node again only if they have changed.
+func TestShutdownIsOrderedAfterTheConfiguredUnits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := alone(t, func(n *node) {
+			n.unitDir, n.config.VRRP[0].Units = t.TempDir(), []string{"wg.service"}
+		})
+		defer n.end()
+		settle(3 * election)
+		want := func(when, setting string, reloads int) {
+			t.Helper()
+			text, _ := os.ReadFile(filepath.Join(n.unitDir, "haldir-handover.service.d/units.conf"))
+			if _, got, _ := strings.Cut(string(text), "[Unit]\n"); got != setting {
+				t.Errorf("%s: the setting is %q, want %q", when, got, setting)
+			}
+			all := slices.DeleteFunc(n.programs(), func(program string) bool { return program != "/bin/systemctl daemon-reload" })
+			if len(all) != reloads {
+				t.Errorf("%s: systemd has read it %d times, want %d", when, len(all), reloads)
+			}
+		}
+		want("after the start", "After=wg.service\n", 1)
+		same := configtest.Pair("lvs1")
+		same.VRRP[0].Units, same.VRRP[0].PreemptDelay = []string{"wg.service"}, time.Minute
+		n.reload(same)
+		settle(time.Second)
+		want("after another change", "After=wg.service\n", 0)
+		n.reload(configtest.Pair("lvs1"))
+		settle(time.Second)
+		want("without units", "", 1)
+	})
+}
+
+func TestNodeWithoutTheUnitGivesTheRoleBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSystemd()
+		s.lacks = "lvs2"
+		p := startPairWith(t, func(n *node) {
+			n.config.VRRP[0].Units, n.answer = []string{"wg.service"}, s.of(n)
+		})
+		defer p.end()
+		p.kill("lvs1")
+		settle(2 * election)
+		if state, _ := p.nodes["lvs2"].role(); state != vrrp.Master {
+			t.Errorf("lvs2 is %v after the death of lvs1", state)
+		}
+		p.start("lvs1")
+		settle(3 * election)
+		if state, _ := p.nodes["lvs1"].role(); state != vrrp.Master {
+			t.Errorf("lvs1 is %v after its return", state)
+		}
+	})
+}
+
+func TestFailedUnitIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSystemd()
+		s.fails = "dhcpd.service"
+		p := startPairWith(t, func(n *node) {
+			n.config.VRRP[0].Units, n.config.Services = []string{"dhcpd.service"}, nil
+			n.answer = s.of(n)
+		})
+		defer p.end()
+		const want = "Not served: lvs1 has 192.0.2.100, but dhcpd.service did not start: cannot open /etc/dhcpd.conf there.false"
+		if got := p.verdicts(); got != want {
+			t.Errorf("verdict %q, want %q", got, want)
+		}
+		s.mu.Lock()
+		s.fails = ""
+		s.mu.Unlock()
+		settle(time.Minute)
+		if got := p.verdicts(); got != "OK: lvs1 has the address, lvs2 can take over.true" {
+			t.Errorf("verdict %q after the repair", got)
+		}
+	})
+}
+
+// The unit dies on the master and does not start again. The master hands over, but only once: if the unit fails on the
+// other node too, the role must not move back and forth.
+func TestMasterWhoseUnitFailsHandsOverOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSystemd()
+		p := startPairWith(t, func(n *node) {
+			n.config.VRRP[0].Units, n.config.Services, n.answer = []string{"wg.service"}, nil, s.of(n)
+		})
+		defer p.end()
+		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		breakOn := func(host string) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.broken[host], s.runs[host]["wg.service"] = true, false
+		}
+		breakOn("lvs1")
+		if got := one.problems(); !strings.Contains(got, "wg.service has failed") {
+			t.Errorf("problems at once: %q", got)
+		}
+		settle(unitsEvery + time.Second)
+		if got := p.verdicts(); !strings.HasPrefix(got, "Not served: lvs1 has") {
+			t.Errorf("verdict %q", got)
+		}
+		settle(desired.MoveBound + 2*election)
+		s.want(t, "after the failure on lvs1", "", "wg.service")
+
+		breakOn("lvs2")
+		settle(10 * desired.MoveBound)
+		for _, n := range []*node{one, two} {
+			status, err := n.director.Status(t.Context())
+			if want := map[*node]uint64{one: 2, two: 1}[n]; err != nil || status.Routers[0].Transitions["master"] != want {
+				t.Errorf("%s: %v, %v; want to be master %d times", status.Node, status.Routers[0].Transitions, err, want)
+			}
+		}
+	})
+}

@@ -1,0 +1,164 @@
+package notify
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/script"
+)
+
+// patience is the longest time for which a program without a timeout delays other hooks. It is also the timeout of an
+// HTTP request if the hook sets none.
+const patience = 10 * time.Second
+
+// runProgram runs the program of a hook. If a program without a timeout takes longer than the constant patience,
+// runProgram returns and the program continues.
+func (n *Notifier) runProgram(e Event, h Hook) error {
+	if h.Timeout > 0 {
+		ctx, cancel := context.WithTimeout(n.base, h.Timeout)
+		defer cancel()
+		return n.execute(ctx, e, h)
+	}
+	result, left := make(chan error), make(chan struct{})
+	n.countRunning(e.Subject, 1)
+	n.work.Go(func() {
+		err := n.execute(n.base, e, h)
+		n.countRunning(e.Subject, -1)
+		select {
+		case result <- err:
+		case <-left:
+			n.finishLate(e, err)
+		}
+	})
+	select {
+	case err := <-result:
+		return err
+	case <-time.After(patience):
+		close(left)
+		return nil
+	}
+}
+
+// finishLate handles the result of a program after its event was recorded as delivered.
+func (n *Notifier) finishLate(e Event, err error) {
+	if n.base.Err() != nil {
+		if n.Told(e.Subject) == e.State {
+			n.recordDelivered(e.Subject, "") // the program was killed, so the next process repeats the event
+		}
+		return
+	}
+	if err != nil {
+		n.Log.Warn("notification failed", "subject", e.Subject.String(), "state", string(e.State), "error", err)
+	}
+}
+
+// execute runs the program of a hook with Options.Run.
+func (n *Notifier) execute(ctx context.Context, e Event, h Hook) error {
+	got, err := n.Run(ctx, script.Command{Args: h.arguments(e), Env: e.environment(), User: h.User})
+	output := script.FirstLine(got.Output)
+	if output != "" {
+		output = ": " + output
+	}
+	switch {
+	case errors.Is(err, script.ErrNotStarted):
+		return err
+	case errors.Is(err, context.DeadlineExceeded):
+		return fmt.Errorf("%s: killed after %v%s", h.Command[0], h.Timeout, output)
+	case err != nil:
+		return fmt.Errorf("%s: %w", h.Command[0], err)
+	case got.Signal != "":
+		return fmt.Errorf("%s: ended by a signal: %s%s", h.Command[0], got.Signal, output)
+	case got.Exit != 0:
+		return fmt.Errorf("%s: exit status %d%s", h.Command[0], got.Exit, output)
+	}
+	return nil
+}
+
+// post delivers an event to the URL of a hook.
+func (n *Notifier) post(e Event, h Hook) error {
+	ctx, cancel := context.WithTimeout(n.base, cmp.Or(h.Timeout, patience))
+	defer cancel()
+	body, err := json.Marshal(e.body())
+	if err != nil {
+		return fmt.Errorf("encoding a notification: %w", err)
+	}
+	err = n.Post(ctx, h.URL, body)
+	if errors.Is(err, errMalformed) {
+		// Mattermost refuses our fields if it uses their names for something else. Any chat service accepts a body that
+		// contains only the text field.
+		if text, e := json.Marshal(map[string]string{"text": e.body().Text}); e == nil && n.Post(ctx, h.URL, text) == nil {
+			return nil
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", host(h.URL), err)
+	}
+	return nil
+}
+
+// errMalformed means that a server did not understand a request (status 400).
+var errMalformed = errors.New("answered 400 Bad Request")
+
+// client follows no redirects and uses no proxy. It keeps no connections open, because events are
+// rare.
+var client = &http.Client{
+	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	Transport:     &http.Transport{DisableKeepAlives: true, TLSHandshakeTimeout: 10 * time.Second, MaxResponseHeaderBytes: 64 << 10},
+}
+
+// Post sends JSON to a URL. Any response with a status of 200 to 299 is a success.
+func Post(ctx context.Context, to string, body []byte) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, to, bytes.NewReader(body))
+	if err != nil {
+		return errors.New("not a URL")
+	}
+	request.Header.Set("Content-Type", "application/json")
+	request.Header.Set("User-Agent", "haldir")
+	response, err := client.Do(request)
+	if err != nil {
+		// The error would contain the URL, which might hold a secret.
+		if u, ok := errors.AsType[*url.Error](err); ok {
+			err = u.Err
+		}
+		return errors.New(safetext.Line(err.Error(), script.LineLimit))
+	}
+	defer func() { _ = response.Body.Close() }()
+	answer, _ := io.ReadAll(io.LimitReader(response.Body, 64<<10))
+	if response.StatusCode < 200 || response.StatusCode > 299 {
+		err := fmt.Errorf("answered %s", safetext.Line(response.Status, script.LineLimit))
+		if response.StatusCode == http.StatusBadRequest {
+			err = errMalformed
+		}
+		if line := script.FirstLine(answer); line != "" && !mentions(line, request.URL) {
+			err = fmt.Errorf("%w: %s", err, line)
+		}
+		return err
+	}
+	return nil
+}
+
+// mentions reports whether a text repeats a part of a URL that is long enough to be a secret.
+func mentions(text string, u *url.URL) bool {
+	parts := strings.FieldsFunc(u.Path+"/"+u.RawPath+"/"+u.RawQuery, func(r rune) bool { return strings.ContainsRune("/?&=", r) })
+	return slices.ContainsFunc(parts, func(part string) bool { return len(part) >= 6 && strings.Contains(text, part) })
+}
+
+// host returns the part of a URL that cannot contain a secret.
+func host(to string) string {
+	u, err := url.Parse(to)
+	if err != nil || u.Host == "" {
+		return "the URL"
+	}
+	return u.Scheme + "://" + u.Host
+}

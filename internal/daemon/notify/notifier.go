@@ -1,0 +1,390 @@
+package notify
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/haldir-lb/haldir/internal/util/script"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
+)
+
+const (
+	// The first and the longest pause between attempts to deliver a state.
+	firstPause = time.Second
+	lastPause  = time.Minute
+	// killBound is how long Close waits for killed programs to end.
+	killBound = time.Second
+	// maxServiceHooks is how many hooks of services run at the same time. There may be thousands of real servers. Hooks
+	// of virtual routers do not wait for the hooks of services.
+	maxServiceHooks = 16
+)
+
+// Options is what a Notifier needs.
+type Options struct {
+	// Path is the file with the delivered states. With it, a director process that starts after a
+	// crash neither repeats nor loses notifications.
+	Path string
+	// Run runs a program: script.RunSafe, except in tests.
+	Run func(context.Context, script.Command) (script.Result, error)
+	// Post sends JSON to a URL: Post of this package, except in tests.
+	Post func(ctx context.Context, url string, body []byte) error
+	// Done is called when an event was delivered, and when the first attempt has failed. It must not
+	// block, and may be nil.
+	Done func(Event, Report)
+	Log  *slog.Logger
+}
+
+// Notifier runs hooks. It is safe for concurrent use.
+type Notifier struct {
+	Options
+	// Lost is the reason why the file of delivered states could not be read, or nil.
+	Lost   error
+	base   context.Context // of all hooks
+	cancel context.CancelFunc
+	work   sync.WaitGroup
+
+	mu     sync.Mutex
+	closed bool               // guarded by mu
+	hooks  map[Subject]Hooks  // guarded by mu
+	queues map[Subject]*queue // guarded by mu, with their fields
+	// delivered maps each Subject.String to the state that was delivered last. That state is empty while the subject's
+	// hooks run, because a crash would leave the result unknown. Guarded by mu.
+	delivered map[string]State
+	// owed lists the hooks that must run even though the state was delivered. Guarded by mu.
+	owed    map[Subject][]Hook
+	changes uint64 // how many times delivered has changed; guarded by mu
+	// running counts the running programs without a timeout. Guarded by mu.
+	running map[Subject]int
+
+	saving sync.Mutex // held while delivered is written to the disk
+	saved  uint64     // the number of changes on disk; guarded by saving
+
+	serviceHooks *semaphore.Weighted // counts the running hooks of services
+}
+
+// queue holds the latest undelivered event of a subject.
+type queue struct {
+	pending *task
+	busy    bool          // a goroutine serves it
+	news    chan struct{} // capacity 1: pending was replaced
+	report  *Report
+	last    *task // the event of the report
+}
+
+type task struct {
+	Event
+	hooks []Hook
+	ready func(context.Context)
+	done  map[string]bool // programs and URLs that need no further attempt
+	tried bool
+}
+
+// New returns a Notifier without hooks. It reads which states were delivered before.
+func New(o Options) *Notifier {
+	n := &Notifier{Options: o, owed: make(map[Subject][]Hook), running: make(map[Subject]int), serviceHooks: semaphore.NewWeighted(maxServiceHooks), queues: make(map[Subject]*queue), delivered: make(map[string]State)}
+	n.base, n.cancel = context.WithCancel(context.Background())
+	n.Lost = statefile.Load(o.Path, &n.delivered)
+	if n.delivered == nil {
+		n.delivered = make(map[string]State)
+	}
+	return n
+}
+
+// Set replaces the hooks. The next call of Tell runs a new hook even if the state was already delivered to the other
+// hooks. In the first call of Set no hook counts as new, because the hooks of an earlier process are unknown.
+func (n *Notifier) Set(hooks map[Subject]Hooks) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for s, next := range hooks {
+		state := n.delivered[s.String()]
+		if n.hooks == nil || state == "" {
+			continue
+		}
+		for _, h := range next[state] {
+			if !slices.ContainsFunc(n.hooks[s][state], h.same) {
+				n.owed[s] = append(n.owed[s], h)
+			}
+		}
+	}
+	n.hooks = maps.Clone(hooks)
+	for _, q := range n.queues {
+		if q.last != nil && len(n.configured(q.last)) < len(q.last.hooks) {
+			q.last, q.report = nil, nil // the report is about a removed hook
+			syncx.Wake(q.news)
+		}
+	}
+}
+
+// configured returns the hooks of an event that are still configured.
+func (n *Notifier) configured(t *task) []Hook {
+	return slicesx.Filter(t.hooks, func(h Hook) bool { return slices.ContainsFunc(n.hooks[t.Subject][t.State], h.same) })
+}
+
+// Tell queues an event. It replaces a waiting event of the same subject. The function ready, if not nil, is called
+// before the hooks run, and may block until its context ends. If the event's state is the one that was delivered last,
+// it is not delivered again unless Event.Again is set.
+func (n *Notifier) Tell(e Event, ready func(context.Context)) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	hooks, wanted := n.hooks[e.Subject]
+	if !wanted || n.closed {
+		return
+	}
+	if e.Again {
+		n.owed[e.Subject] = hooks[e.State]
+	}
+	q := n.queues[e.Subject]
+	if q == nil {
+		q = &queue{news: make(chan struct{}, 1)}
+		n.queues[e.Subject] = q
+	}
+	if p := q.pending; p != nil && p.State == e.State {
+		e = p.Event // keep the reason of the change
+	}
+	q.pending = &task{Event: e, hooks: hooks[e.State], ready: ready, done: make(map[string]bool)}
+	syncx.Wake(q.news)
+	if !q.busy {
+		q.busy = true
+		n.work.Go(func() { n.serve(e.Subject, q) })
+	}
+}
+
+// Reports returns the last report of each subject.
+func (n *Notifier) Reports() map[Subject]Report {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	out := make(map[Subject]Report)
+	for s, q := range n.queues {
+		if q.report != nil {
+			r := *q.report
+			r.Running = r.Running || n.running[s] > 0
+			out[s] = r
+		}
+	}
+	return out
+}
+
+// countRunning adds to the number of running programs without a timeout.
+func (n *Notifier) countRunning(s Subject, change int) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.running[s] += change
+}
+
+// Told returns the state that was delivered last, or "" if that is unknown.
+func (n *Notifier) Told(s Subject) State {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.delivered[s.String()]
+}
+
+// Close waits until all events are delivered or ctx ends. Then it kills the programs that still run.
+// Later events are ignored.
+func (n *Notifier) Close(ctx context.Context) {
+	n.mu.Lock()
+	n.closed = true
+	n.mu.Unlock()
+	done := make(chan struct{})
+	go func() { n.work.Wait(); close(done) }()
+	select {
+	case <-done:
+	case <-ctx.Done():
+		n.Log.Warn("no time left to deliver all notifications")
+	}
+	n.cancel()
+	select {
+	case <-done:
+	case <-time.After(killBound): // a process that is blocked in the kernel does not die
+	}
+}
+
+// serve delivers the events of one subject until none is waiting.
+func (n *Notifier) serve(s Subject, q *queue) {
+	pause := firstPause
+	var again *task
+	for {
+		t := n.next(s, q, again)
+		if t == nil {
+			return
+		}
+		if t != again {
+			pause = firstPause
+			if t.ready != nil {
+				t.ready(n.base)
+			}
+		}
+		again = nil
+		if len(t.hooks) == 0 {
+			n.recordDelivered(s, t.State)
+			continue
+		}
+		n.recordDelivered(s, "") // unknown until the hooks have run
+		report := Report{State: t.State, To: t.to(), At: time.Now(), Running: true}
+		n.setReport(q, t, report)
+		err := n.runHooks(t)
+		report.Running, report.Took = false, time.Since(report.At)
+		if err != nil {
+			report.Problem = err.Error()
+			n.Log.Warn("notification failed", "subject", s.String(), "state", string(t.State), "error", err)
+		}
+		if n.base.Err() != nil {
+			n.setReport(q, t, report)
+			continue // interrupted: the next process repeats it
+		}
+		if n.Done != nil && (t.complete() || !t.tried) {
+			n.Done(t.Event, report)
+		}
+		t.tried = true
+		if t.complete() {
+			n.recordDelivered(s, t.State)
+			n.setReport(q, t, report)
+			continue
+		}
+		report.Again = time.Now().Add(pause)
+		n.setReport(q, t, report)
+		again = t
+		n.awaitRetry(q, pause)
+		pause = min(2*pause, lastPause)
+	}
+}
+
+// next returns the waiting event. If there is none, it returns the argument "again", which is the event whose delivery
+// failed. If neither exists, it returns nil, and the caller must stop serving the queue. Hooks that were removed from
+// the configuration are not retried.
+func (n *Notifier) next(s Subject, q *queue, again *task) *task {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if again != nil {
+		if again.hooks = n.configured(again); len(again.hooks) == 0 {
+			q.last, q.report = nil, nil
+		}
+	}
+	for {
+		t := again
+		if q.pending != nil {
+			t, q.pending = q.pending, nil
+			if again != nil && again.State == t.State && len(n.owed[s]) == 0 {
+				t.done = again.done // the same state again: do not repeat its finished hooks
+			}
+		}
+		again = nil
+		if t == nil || n.base.Err() != nil {
+			q.busy = false
+			return nil
+		}
+		select {
+		case <-q.news:
+		default:
+		}
+		owed := n.owed[s]
+		delete(n.owed, s)
+		if n.delivered[s.String()] != t.State {
+			return t
+		}
+		if len(owed) > 0 {
+			t.hooks, t.done = owed, make(map[string]bool)
+			return t
+		}
+	}
+}
+
+// awaitRetry waits before the next attempt, or until a new event arrives.
+func (n *Notifier) awaitRetry(q *queue, pause time.Duration) {
+	select {
+	case <-time.After(pause):
+	case <-q.news:
+	case <-n.base.Done():
+	}
+}
+
+func (n *Notifier) setReport(q *queue, t *task, r Report) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	q.report, q.last = &r, t
+}
+
+// recordDelivered saves the last delivered state of a subject.
+func (n *Notifier) recordDelivered(s Subject, state State) {
+	n.mu.Lock()
+	n.delivered[s.String()] = state
+	n.changes++
+	own := n.changes
+	n.mu.Unlock()
+	n.saving.Lock()
+	defer n.saving.Unlock()
+	if n.saved >= own {
+		return // saved together with a later change
+	}
+	n.mu.Lock()
+	all := maps.Clone(n.delivered)
+	n.saved = n.changes
+	n.mu.Unlock()
+	if err := statefile.Save(n.Path, all); err != nil {
+		n.Log.Warn("cannot save the delivered notifications", "error", err)
+	}
+}
+
+// runHooks runs the unfinished hooks of an event. A program that ran is not repeated for the same
+// event, even if it failed. A program that could not be started and a URL that could not be reached
+// are tried again.
+func (n *Notifier) runHooks(t *task) error {
+	if t.Subject.Service {
+		if err := n.serviceHooks.Acquire(n.base, 1); err != nil {
+			return err
+		}
+		defer n.serviceHooks.Release(1)
+	}
+	var errs []error
+	for _, h := range t.hooks {
+		if key := h.program(); key != "" && !t.done[key] {
+			err := n.runProgram(t.Event, h)
+			t.done[key] = !errors.Is(err, script.ErrNotStarted)
+			errs = append(errs, err)
+		}
+	}
+	for _, h := range t.hooks {
+		if h.URL != "" && !t.done[h.URL] {
+			err := n.post(t.Event, h)
+			t.done[h.URL] = err == nil
+			errs = append(errs, err)
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// complete reports whether all hooks have finished.
+func (t *task) complete() bool {
+	open := func(key string) bool { return key != "" && !t.done[key] }
+	return !slices.ContainsFunc(t.hooks, func(h Hook) bool { return open(h.program()) || open(h.URL) })
+}
+
+// to returns the names of the hooks for Report.To.
+func (t *task) to() (all []string) {
+	for _, h := range t.hooks {
+		if len(h.Command) > 0 {
+			all = append(all, h.Command[0])
+		}
+		if h.URL != "" {
+			all = append(all, host(h.URL))
+		}
+	}
+	return all
+}
+
+// same reports whether two hooks run the same program as the same user, and notify the same URL.
+func (h Hook) same(other Hook) bool {
+	return h.program() == other.program() && h.URL == other.URL && h.User == other.User
+}
+
+// program returns a key for the command of a hook, or "".
+func (h Hook) program() string { return strings.Join(h.Command, "\x00") }

@@ -1,0 +1,213 @@
+// Package speaker implements the process that speaks VRRP. It controls a vrrp.Speaker as the director
+// requests, and reports transitions to the director. It changes neither addresses nor the IPVS
+// table, and never waits for another process.
+package speaker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// orphanGrace is how long a speaker without a supervisor waits for the director to stop the node in
+// order.
+const orphanGrace = 5 * time.Second
+
+// Run speaks VRRP until ctx ends, and then hands over all routers that are master. If the channel orphaned is closed,
+// the supervisor is gone and the director has to stop the node. If the director fails to stop it, or is gone too, the
+// speaker hands over by itself. The flag booted means that the host has just booted: its links might have come up a
+// moment ago, and the switch might not forward yet. The pulse records the heartbeats of the speaker, and shows whether
+// the director is able to apply a takeover.
+func Run(ctx context.Context, director supervisor.Link, network vrrp.Network, booted bool, orphaned <-chan struct{}, pulse *supervisor.Pulse, log *slog.Logger) error {
+	s := &server{director: director, log: log, every: slowestBeat}
+	s.speaker = vrrp.NewSpeaker(network, s.transition, log)
+	s.speaker.Blocked(func(router string, now vrrp.Blocked) { s.send(KindBlocked, router, Blocked{router, now}) })
+	if booted {
+		s.speaker.Listen(vrrp.Listening{Since: time.Now(), Fresh: true})
+	}
+	s.speaker.Follow(func() bool { return pulse.Late(supervisor.Applier) == 0 })
+
+	loop, stopLoop := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopLoop()
+	ended := make(chan error, 1)
+	go func() { ended <- s.speaker.Run(loop) }()
+	leave := func() error {
+		pulse.Beat(supervisor.Speaker, leaveBound)
+		err := s.shutdown()
+		stopLoop()
+		return errors.Join(err, <-ended)
+	}
+
+	s.send(supervisor.KindHello, "", supervisor.NewHello())
+	var grace <-chan time.Time
+	beat := time.NewTimer(0)
+	defer beat.Stop()
+	if pulse == nil {
+		beat.Stop()
+	}
+	for {
+		// After its final handover this process cannot serve a new director. It exits, and the
+		// supervisor starts another one.
+		useless := s.handedOver
+		if !s.newDirector {
+			useless = nil
+		}
+		select {
+		case <-useless:
+			stopLoop()
+			return errors.Join(errNewDirector, <-ended)
+		case <-beat.C:
+			every := s.every
+			beat.Reset(every)
+			s.speaker.Call(func() { pulse.Beat(supervisor.Speaker, every*5/2) })
+		case <-ctx.Done():
+			return leave()
+		case err := <-ended:
+			return err
+		case <-orphaned:
+			orphaned, grace = nil, time.After(orphanGrace)
+		case <-grace:
+			log.Error("the supervisor is gone and the director did not end the node: handing over")
+			return leave()
+		case m, ok := <-director.Receive():
+			if !ok {
+				// If only the director dies, the supervisor keeps the link open.
+				log.Error("supervisor and director are gone: handing over")
+				return errors.Join(fmt.Errorf("receiving from the director: %w", supervisor.ErrClosed), leave())
+			}
+			if err := s.handle(loop, m); err != nil {
+				log.Warn("invalid message from the director", "kind", m.Kind, "error", err)
+			}
+		}
+	}
+}
+
+const (
+	// slowestBeat and fastestBeat limit the time between two heartbeats.
+	slowestBeat = 250 * time.Millisecond
+	fastestBeat = 25 * time.Millisecond
+	// leaveBound is how long the final handover may take at the longest interval.
+	leaveBound = 140 * time.Second
+)
+
+// beatEvery returns the time between two heartbeats. It is short enough that a hung speaker is
+// replaced before a backup takes over.
+func beatEvery(routers []vrrp.RouterConfig) time.Duration {
+	every := slowestBeat
+	for i := range routers {
+		every = min(every, routers[i].Interval/2)
+	}
+	return max(every, fastestBeat)
+}
+
+// errNewDirector ends a speaker that has handed over for one director and gets messages from the
+// next one.
+var errNewDirector = errors.New("a new director has started after this speaker handed over")
+
+type server struct {
+	speaker     *vrrp.Speaker
+	handedOver  chan struct{} // closed after the final handover; nil before it is requested
+	newDirector bool          // another director has started since that request
+	director    supervisor.Link
+	configured  bool
+	remembers   bool          // sequence numbers are kept in a file
+	every       time.Duration // between two heartbeats
+	log         *slog.Logger
+}
+
+func (s *server) handle(ctx context.Context, m supervisor.Message) error {
+	switch m.Kind {
+	case supervisor.KindHello:
+		s.newDirector = s.handedOver != nil
+		return s.state(ctx, KindState, 0)
+	case KindConfigure:
+		return supervisor.Handle(m, func(c Configure) {
+			s.remember(c.Numbers)
+			for _, name := range c.Down {
+				s.speaker.Link(name, false)
+			}
+			s.speaker.Set(c.Routers, c.Resume)
+			s.configured, s.every = true, beatEvery(c.Routers)
+		})
+	case KindLink:
+		return supervisor.Handle(m, func(l Link) { s.speaker.Link(l.Interface, l.Up) })
+	case KindHandover:
+		return supervisor.Handle(m, func(h Handover) { s.speaker.Handover(h.Routers) })
+	case KindReclaim:
+		return supervisor.Handle(m, func(h Handover) { s.speaker.Reclaim(h.Routers) })
+	case KindStanding:
+		return supervisor.Handle(m, func(st Standing) { s.speaker.Standing(st.Router, st.Priority, st.Ineligible) })
+	case KindStatusRequest:
+		var r StatusRequest
+		if err := m.Decode(&r); err != nil {
+			return err
+		}
+		return s.state(ctx, KindStatus, r.ID)
+	case KindShutdown:
+		if s.handedOver != nil {
+			return nil
+		}
+		s.handedOver = make(chan struct{})
+		go func() {
+			defer close(s.handedOver)
+			if err := s.shutdown(); err != nil {
+				s.log.Warn("handing over failed", "error", err)
+			}
+			s.send(KindStopped, "", struct{}{})
+		}()
+	default:
+		return fmt.Errorf("unknown kind %q", m.Kind)
+	}
+	return nil
+}
+
+// remember keeps the sequence numbers of signed adverts in the file at path, if there is one.
+func (s *server) remember(path string) {
+	if s.remembers || path == "" {
+		return
+	}
+	numbers, err := supervisor.OpenNumbers(path)
+	if err != nil {
+		s.log.Warn("a restarted speaker may accept recorded adverts", "error", err)
+		return
+	}
+	s.remembers = true
+	s.speaker.Remember(numbers.Place)
+}
+
+// shutdown hands over all routers. The state machines limit how long that takes.
+func (s *server) shutdown() error { return s.speaker.Shutdown(context.Background()) }
+
+func (s *server) state(ctx context.Context, kind string, id uint64) error {
+	routers, noRouters := s.speaker.Status(ctx)
+	links, noLinks := s.speaker.Links(ctx)
+	lateness, noLateness := s.speaker.Lateness(ctx)
+	if err := cmp.Or(noRouters, noLinks, noLateness); err != nil {
+		return fmt.Errorf("reading the routers' state: %w", err)
+	}
+	s.send(kind, "", State{ID: id, PID: os.Getpid(), At: time.Now(), Configured: s.configured, Routers: routers, Links: links, Lateness: lateness})
+	return nil
+}
+
+// transition reports a change of state. If From and To are equal, it is an update about the current
+// state. Updates have a separate key, so that they do not replace an undelivered change.
+func (s *server) transition(t vrrp.Transition) {
+	key := t.Router
+	if t.From == t.To {
+		key += " " + t.To.String()
+	}
+	s.send(KindTransition, key, t)
+}
+
+func (s *server) send(kind, key string, body any) {
+	if err := s.director.Send(kind, key, body); err != nil {
+		s.log.Warn("sending a message to the director failed", "kind", kind, "key", key, "error", err)
+	}
+}

@@ -1,0 +1,74 @@
+package status
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+)
+
+// addChecks fills in the results of a real server's checks. A server without checks keeps the status "unchecked".
+func (v *View) addChecks(out *api.RealStatus, s config.Service, targets []healthcheck.Target) {
+	if len(targets) == 0 {
+		return
+	}
+	all := Check(healthcheck.Target{}, desired.JudgeReal(&s, targets, v.Health), v.Now)
+	out.Health, out.HealthSince, out.Reason, out.Detail = all.Health, all.Since, all.Reason, all.Detail
+	out.Warning, out.Checked = all.Warning, all.Checked
+	for _, t := range targets {
+		check := Check(t, v.Health[t.ID], v.Now)
+		out.Checks = append(out.Checks, check)
+		out.Stale = out.Stale || check.Stale
+	}
+}
+
+// Check converts a target's verdict to its status entry.
+func Check(t healthcheck.Target, verdict healthcheck.Verdict, now time.Time) api.CheckStatus {
+	out := api.CheckStatus{
+		Target: t.ID, Health: string(cmp.Or(verdict.Status, healthcheck.Unknown)), Since: verdict.Since,
+		Reason: string(verdict.Reason), Detail: verdict.Detail, Duration: api.Of(verdict.Duration),
+		Warning: verdict.Warning, Rising: verdict.Rising, Falling: verdict.Falling,
+	}
+	if !verdict.Checked.IsZero() {
+		out.Checked = new(api.Since(verdict.Checked, now))
+	}
+	if rise := verdict.Flaps.Rise(now, t.Rise); t.Damping && rise > t.Rise {
+		out.Flapping = rise
+	}
+	if verdict.Share.Asked {
+		out.Share = &verdict.Share.Percent
+	}
+	out.Stale = verdict.Status != "" && (verdict.Known || verdict.Checked.IsZero() || now.Sub(verdict.Checked) > staleAfter(t))
+	return out
+}
+
+// staleAfter is how old a verdict can get while its checks run normally.
+func staleAfter(t healthcheck.Target) time.Duration {
+	return 2*max(t.Every, t.EveryDoubt, t.EveryDown, t.EverySteady) + t.Timeout + 2*time.Second
+}
+
+// addReach updates a real server's status if the server does not answer at the virtual address.
+func (v *View) addReach(out *api.RealStatus, id string, blamed bool) {
+	reach := v.Health[id]
+	if id == "" || desired.Answers(reach) != healthcheck.Down || out.Health != string(healthcheck.Up) {
+		return
+	}
+	out.Reason, out.Detail = string(cmp.Or(reach.Reason, healthcheck.ReasonVIP)), reach.Detail
+	if !blamed {
+		out.Warning = true // the server stays in the pool
+		return
+	}
+	out.Health, out.HealthSince = string(healthcheck.Down), reach.Since
+}
+
+// whyDown returns the reason why a real server is down. If the server does not answer at the virtual address, the
+// result includes the detail, which contains the remedy.
+func whyDown(r api.RealStatus) string {
+	if r.Reason == string(healthcheck.ReasonVIP) && r.Detail != "" {
+		return r.Reason + ": " + r.Detail
+	}
+	return r.Reason
+}

@@ -1,0 +1,282 @@
+package status
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/arp"
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+const (
+	// convergeTime is how long two directors may differ before that is reported: each runs its own
+	// checks, and messages take time.
+	convergeTime = 5 * time.Second
+	// startTime is how long a newly started director may take to share orders. The other directors try to reach it
+	// every five seconds.
+	startTime = 10 * time.Second
+	// reportTime is how long it may take until a peer reports that it heard an announcement.
+	reportTime = 3 * time.Second
+	// maxDifferences is how many differences between two configurations are listed as problems.
+	maxDifferences = 10
+)
+
+// director returns the last report of another director, and how that director differs from this node.
+func (v *View) director(p peer.Peer) api.DirectorStatus {
+	out := api.DirectorStatus{
+		Node: p.Node, Address: AddressText(p.From), Interface: p.Interface, Age: api.Since(p.Last, v.Now), Silent: p.Silent(v.Now), Known: api.Since(p.Since, v.Now),
+		Release: p.Release, Digest: p.Config, SameConfig: p.Config == v.Config.Digest(), Partial: p.Partial,
+		Maintenance: p.Maintenance, Reason: p.Reason, Unserved: p.Unserved,
+	}
+	if i := slices.IndexFunc(v.Partners, func(r api.Partnership) bool { return r.Node == p.Node }); i >= 0 {
+		out.Sharing = &v.Partners[i]
+	}
+	if !out.SameConfig {
+		out.Differences = v.Different[p.Node]
+	}
+	for _, r := range p.Routers {
+		router := api.PeerRouter{Name: r.Name, State: r.State, Priority: r.Priority, Hindrance: r.Why}
+		if r.For > 0 {
+			router.For = api.Of(time.Duration(r.For)*time.Millisecond + p.Last.Sub(p.At))
+		}
+		if r.Lacks != peer.Nothing {
+			router.Hindrance = cmp.Or(r.Lacks, r.Why)
+		}
+		out.Routers = append(out.Routers, router)
+	}
+	for _, h := range p.Heard {
+		ago := time.Duration(h.Ago)*time.Millisecond + v.Now.Sub(p.At)
+		out.Heard = append(out.Heard, api.AnnouncementEar{Address: h.Address.String(), MAC: h.MAC, Age: api.Of(ago)})
+	}
+	if !out.Silent {
+		out.Judgements = v.otherJudgements(p)
+		out.Orders = v.otherOrders(p)
+	}
+	return out
+}
+
+// runsHaldir reports whether adverts from an address are those of a director. If a director sends its messages over
+// IPv4, any IPv6 address might belong to it.
+func (v *View) runsHaldir(from netip.Addr) bool {
+	return slices.ContainsFunc(v.Peers, func(p peer.Peer) bool {
+		return !p.Silent(v.Now) && (p.From.WithZone("") == from || p.From.Is4() && from.Is6())
+	})
+}
+
+// otherJudgements lists the targets whose health the two directors have seen differently for longer
+// than convergeTime.
+func (v *View) otherJudgements(p peer.Peer) []api.OtherJudgement {
+	theirs := make(map[string]peer.NotUp, len(p.NotUp))
+	for _, n := range p.NotUp {
+		theirs[n.ID] = n
+	}
+	var out []api.OtherJudgement
+	for _, id := range slices.Sorted(maps.Keys(v.Health)) {
+		ours := v.Health[id]
+		other, listed := theirs[id]
+		switch {
+		case v.Probes.Tracked[id], v.Probes.Reached[id]: // these depend on the node that checks
+		case ours.Known || v.Now.Sub(ours.Since) < convergeTime:
+		case ours.Status == healthcheck.Up && listed && other.Status == string(healthcheck.Down):
+			out = append(out, api.OtherJudgement{Target: id, Ours: string(ours.Status), Theirs: other.Status, Reason: other.Reason})
+		case ours.Status == healthcheck.Down && !listed && !p.Partial && p.Config == v.Config.Digest():
+			out = append(out, api.OtherJudgement{Target: id, Ours: string(ours.Status), Theirs: string(healthcheck.Up)})
+		}
+	}
+	return out
+}
+
+// otherOrders lists the overrides that only one of the two directors has. An override that was just
+// set here may still be on its way to the peer.
+func (v *View) otherOrders(p peer.Peer) []api.OtherOrder {
+	ours := v.Overrides.PeerOrders()
+	var out []api.OtherOrder
+	for i, o := range ours {
+		if v.Now.Sub(v.Overrides[i].At) > convergeTime && !p.Partial && !slices.Contains(p.Orders, o) {
+			out = append(out, api.OtherOrder{Service: o.Service, Real: o.Real, What: o.What, Here: true})
+		}
+	}
+	for _, o := range p.Orders {
+		if !slices.Contains(ours, o) {
+			out = append(out, api.OtherOrder{Service: o.Service, Real: o.Real, What: o.What})
+		}
+	}
+	return out
+}
+
+// peerProblems adds the differences between the directors that matter at a takeover. If a sender merely uses the name
+// of another director, peerProblems reports only the sender's address.
+func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorStatus) {
+	trusted := Trusted(v.Config, v.Masters, v.Peers)
+	for i, d := range directors {
+		if d.Silent {
+			// Without a key this is no problem, because keepalived might have replaced haldir on that node.
+			if d.Sharing != nil && d.Age.Duration() > startTime && slices.ContainsFunc(slices.Collect(maps.Values(v.heard)), func(a netip.Addr) bool { return AddressText(a) == d.Address }) {
+				addf("the adverts of %s arrive, but its messages do not, so orders are not shared (remedy: open UDP port %d; haldir check --director shows how)", d.Node, peer.Port)
+			}
+			continue
+		}
+		if d.Node == v.Config.Node {
+			addf("another director at %s is also called %s: node names must be unique", d.Address, d.Node)
+		} else if other := namesake(directors[:i], d); other != "" {
+			addf("the directors at %s and %s are both called %s: node names must be unique", other, d.Address, d.Node)
+		}
+		holders := slicesx.Filter(trusted, func(p peer.Peer) bool { return p.Node == d.Node })
+		at := func(p peer.Peer) bool { return AddressText(p.From) == d.Address }
+		if d.Node == v.Config.Node || len(holders) > 0 && !slices.ContainsFunc(holders, at) {
+			continue
+		}
+		if !d.SameConfig {
+			addf("%s has a different configuration (%.8s, here %.8s)", d.Node, d.Digest, v.Config.Digest())
+			for i, line := range d.Differences {
+				if i == maxDifferences {
+					addf("%s differs from this node: %d more differences (haldir status --json has all)", d.Node, len(d.Differences)-i)
+					break
+				}
+				addf("%s differs from this node: %s", d.Node, line)
+			}
+		}
+		if d.Sharing != nil && d.Sharing.Problem != "" && d.Known.Duration() > startTime {
+			addf("%s does not share the orders of operators: %s", d.Node, d.Sharing.Problem)
+		}
+		for _, j := range d.Judgements {
+			addf("%s finds %s %s, here it is %s", d.Node, j.Target, j.Theirs, j.Ours)
+		}
+		for _, o := range d.Orders {
+			where := "here but not on " + d.Node
+			if !o.Here {
+				where = "on " + d.Node + " but not here"
+			}
+			addf("the override %q of real server %s of service %q is set %s: a takeover changes it (remedy: set it on both, or give the pair a key)", o.What, o.Real, o.Service, where)
+		}
+		for _, address := range v.unheard(d) {
+			addf("%s has not heard the announcements of %s: check whether the network between the directors filters them", d.Node, address)
+		}
+	}
+}
+
+// waitingOrders lists the orders that wait until the node they concern can be reached.
+func (v *View) waitingOrders(addf func(string, ...any)) {
+	for _, o := range v.Records {
+		reached := slices.Contains(v.Partners, api.Partnership{Node: o.Real})
+		if !o.Waits() || o.Real == v.Config.Node || reached {
+			continue
+		}
+		what := "go into maintenance"
+		if o.Revoked {
+			what = "end its maintenance"
+		}
+		addf("%s will %s as soon as it can be reached: %s ordered that %s ago (%s replaces that)",
+			o.Real, what, o.By, v.Now.Sub(o.At).Round(time.Second), api.MaintenanceCommand(o.Revoked, o.Real))
+	}
+}
+
+// namesake returns the address of a different director with the same name as d. It is empty if there is none, or if
+// that director might be an earlier process of d.
+func namesake(directors []api.DirectorStatus, d api.DirectorStatus) string {
+	other, _ := slicesx.Find(directors, func(o api.DirectorStatus) bool {
+		return o.Node == d.Node && !o.Silent && o.Address != d.Address && min(o.Known.Duration(), d.Known.Duration()) > peer.Silence
+	})
+	return other.Address
+}
+
+// unheard lists the addresses whose last announcement by this node, by ARP or neighbour discovery,
+// did not reach the other director. Only a director on the same link can hear them.
+func (v *View) unheard(d api.DirectorStatus) []netip.Addr {
+	var out []netip.Addr
+	for _, r := range v.Config.Routers() {
+		if v.Roles[r.Name].State != vrrp.Master || len(r.Peers) > 0 || r.Interface != d.Interface {
+			continue
+		}
+		for _, prefix := range r.Addresses {
+			if firstMissing([]netip.Addr{prefix.Addr()}, v.configured(d.Node)).IsValid() {
+				continue // it is not configured there, so the peer does not listen for it
+			}
+			at := v.Announced.Value[arp.Target{Interface: desired.InterfaceOf(r, prefix.Addr()), Address: prefix.Addr()}].Last
+			reported := v.Now.Add(-d.Age.Duration())
+			if at.IsZero() || reported.Sub(at) < reportTime || at.Before(v.Now.Add(-d.Known.Duration())) {
+				continue
+			}
+			heard := slices.ContainsFunc(d.Heard, func(h api.AnnouncementEar) bool {
+				return h.Address == prefix.Addr().String() && v.Now.Add(-h.Age.Duration()).After(at.Add(-reportTime))
+			})
+			if !heard {
+				out = append(out, prefix.Addr())
+			}
+		}
+	}
+	return out
+}
+
+// Proven reports whether an address belongs to a director: it has sent adverts, or it is a
+// configured peer.
+func Proven(c *config.Config, masters []netip.Addr, from netip.Addr) bool {
+	from = from.Unmap().WithZone("")
+	return slices.Contains(masters, from) || slices.ContainsFunc(c.VRRP, func(v config.VRRP) bool { return slices.Contains(v.Peers, from) })
+}
+
+// Concerns reports whether a director belongs to the same cluster as this one. Independent pairs on the
+// same link receive each other's messages too.
+func Concerns(c *config.Config, masters []netip.Addr, p peer.Peer) bool {
+	return Proven(c, masters, p.From) || related(c, p)
+}
+
+// related reports whether a director belongs to the same cluster according to its message. If the configuration names
+// no nodes, the two directors must have a virtual address in common. Version 0.1.0 does not send its addresses, and
+// other directors might have too many to send them all. In these cases the names of the virtual routers decide.
+func related(c *config.Config, p peer.Peer) bool {
+	if named := c.Nodes(); len(named) > 0 {
+		return p.Node == c.Node || slices.Contains(named, p.Node)
+	}
+	switch {
+	case p.Config == c.Digest(), vrrp.HaveCommon(c.VIPs(), p.Addresses):
+		return true
+	case len(p.Addresses) > 0 && !p.Partial:
+		return false
+	}
+	return p.Node == c.Node || slices.ContainsFunc(p.Routers, func(r peer.Router) bool {
+		return slices.ContainsFunc(c.Routers(), func(ours config.VRRP) bool { return ours.Name == r.Name })
+	})
+}
+
+// Trusted returns the directors whose messages may influence this node. Unless messages must be signed, any host on the
+// link can send one. A Proven sender is trusted. A backup sends no adverts, so it might not be proven. For each other
+// node without a proven sender, the first sender that used the node's name is therefore trusted. If the configuration
+// names no nodes, only the earliest related sender is trusted.
+func Trusted(c *config.Config, masters []netip.Addr, all []peer.Peer) []peer.Peer {
+	named := c.Nodes()
+	holders := map[string]netip.Addr{c.Node: {}} // by node name; no other sender may use the name of this node
+	nameOf := func(p peer.Peer) string {
+		if len(named) == 0 {
+			return ""
+		}
+		return p.Node
+	}
+	var out, rest []peer.Peer
+	for _, p := range all {
+		if Proven(c, masters, p.From) {
+			out, holders[nameOf(p)] = append(out, p), p.From
+		} else {
+			rest = append(rest, p)
+		}
+	}
+	slices.SortStableFunc(rest, func(a, b peer.Peer) int { return a.Since.Compare(b.Since) })
+	for _, p := range rest {
+		name := nameOf(p)
+		if holder, taken := holders[name]; taken && holder != p.From || !related(c, p) {
+			continue
+		}
+		holders[name] = p.From
+		out = append(out, p)
+	}
+	return out
+}

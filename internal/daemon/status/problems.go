@@ -1,0 +1,218 @@
+package status
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// manyRemovals is how many removals of an address within a minute are reported as a problem.
+const manyRemovals = 3
+
+// conflictTime is how long the status reports a problem after another station has claimed a master's address by ARP.
+const conflictTime = 10 * time.Second
+
+// problems lists everything that is wrong, except for the verdict on the pair.
+func (v *View) problems(s *api.Status) []string {
+	var out []string
+	addf := func(format string, args ...any) {
+		out = append(out, strings.ReplaceAll(fmt.Sprintf(format, args...), "\n", "; ")) // joined errors contain line breaks
+	}
+	for _, p := range s.Processes {
+		if p.PID == 0 {
+			addf("the %s is not running (last exit: %s)", p.Role, p.LastExit)
+		}
+	}
+	addIf := func(format string, texts ...string) {
+		for _, text := range texts {
+			if text != "" {
+				addf(format, text)
+			}
+		}
+	}
+	addIf("%s; this node does not take over from a running master until haldir reload accepts all files", v.Config.LeftOut)
+	for _, fault := range v.Config.Faults {
+		addf("the configuration has an error: %v", fault)
+	}
+	addIf("%s", v.renamed())
+	addIf("the last upgrade was undone: %s", s.UpgradeProblem)
+	addIf("events are kept only in memory: %s", v.JournalProblem)
+	addIf("metrics are not available: %s", v.WebProblem)
+	addIf("%s", v.KeyProblem)
+	addIf("%s", v.Ignored...)
+	addIf("cannot save the cleanup plan: %s. If this node crashes, the backup takes over only when its timer expires", v.CleanupProblem)
+	addIf("%s", v.Lost...)
+	addIf("cannot tell whether this node is in maintenance: %s", v.MaintenanceProblem)
+	for _, r := range s.Routers {
+		v.routerProblems(addf, r)
+	}
+	v.trackingProblems(addf, s)
+	for _, service := range s.Services {
+		holds := v.Roles[service.Router].Holds()
+		what := fmt.Sprintf("service %q at %s", service.Name, service.Listen)
+		if service.Error != "" {
+			addf("%s: %s", what, service.Error)
+		} else if service.Loaded != nil && !*service.Loaded && holds {
+			addf("%s is not in the kernel", what)
+		}
+		able := 0
+		for _, real := range service.Real {
+			if real.Error != "" {
+				addf("%s: %s", what, real.Error)
+			}
+			if (real.Health == "up" || real.Health == "unchecked") && !takenOut(real) {
+				able++
+			}
+			if real.Health == "down" && !takenOut(real) {
+				addf("%s: real server %s is down: %s", what, real.Address, whyDown(real))
+			}
+			if real.Warning {
+				addf("%s: real server %s: %s", what, real.Address, strings.TrimSuffix(real.Reason+", "+real.Detail, ", "))
+			}
+			if real.Stale {
+				addf("%s: real server %s has not been checked lately", what, real.Address)
+			}
+		}
+		poolProblem(addf, what, service)
+		if able == 0 {
+			addf("%s has no real server for new connections", what)
+		}
+	}
+	syncProblems(addf, s.Sync)
+	v.peerProblems(addf, s.Directors)
+	v.waitingOrders(addf)
+	if until := v.UndoneAt; !until.IsZero() {
+		addf("the last configuration change will be undone at %s unless you run haldir confirm", until.Format(time.TimeOnly))
+	}
+	if since := v.RolledBack; !since.IsZero() {
+		reload, applies := "haldir reload", "haldir reload or a restart applies the file"
+		if len(v.Partners) > 0 {
+			reload, applies = "haldir reload --pair", "haldir reload --pair applies the file on both nodes, while a restart applies it only here"
+		}
+		addf("a previous configuration has been running since %s instead of %s: %s; %s --dry-run shows the difference", since.Format(time.DateTime), v.Path, applies, reload)
+	}
+	if v.Reload != nil && !v.Reload.Applied {
+		addf("the last reload was refused, and the next start will read the files as they are now: %s", v.Reload.Errors[0])
+	}
+	addError := func(what string, err error) {
+		if err != nil {
+			addf("%s: %v", what, err)
+		}
+	}
+	addError("firewall marks", v.Applied.MarkErr)
+	addError("IPVS table", v.Applied.TableErr)
+	addError("timeouts of connections", v.Applied.TimeoutErr)
+	addError("routes and rules", errors.Join(v.Applied.RoutingErr, v.Applied.Routing.Err()))
+	addError("addresses", v.Applied.AddressErr)
+	addError("kernel parameters", v.Applied.SysctlErr)
+	for _, what := range slices.Sorted(maps.Keys(v.Applied.RoutingPutBack)) {
+		if times := v.Applied.RoutingPutBack[what]; times >= manyRemovals {
+			addf("another program keeps removing the %s (put back %d times within a minute)", what, times)
+		}
+	}
+	return out
+}
+
+// renamed describes how a change of the host name will affect the next start. It returns an empty string if the name is
+// unchanged, or if the change does not matter.
+func (v *View) renamed() string {
+	part := func(node string) bool {
+		return slices.ContainsFunc(v.Config.VRRP, func(r config.VRRP) bool { return r.Priorities.For(node) != 0 })
+	}
+	effect := "the next start of haldir will be refused, because no priority names " + v.HostName
+	switch {
+	case v.HostName == "" || v.HostName == v.Config.Node || !part(v.Config.Node):
+		return ""
+	case slices.Contains(v.Config.Nodes(), v.HostName):
+		effect = "the next start of haldir will give it the priorities of " + v.HostName
+	case part(v.HostName):
+		return "" // the priorities apply to any node
+	}
+	return fmt.Sprintf("this host is called %s now, and haldir runs as %s: %s (remedy: the old host name, --node %[2]s, or [node] name = %[2]q in a file that only this host has)",
+		v.HostName, v.Config.Node, effect)
+}
+
+// takenOut reports whether an operator has drained or disabled a server.
+func takenOut(r api.RealStatus) bool {
+	return slices.ContainsFunc(r.Overrides, func(o api.Override) bool { return o.What != api.OverrideWeight })
+}
+
+func poolProblem(addf func(string, ...any), what string, s api.ServiceStatus) {
+	pool := s.Pool
+	weights := fmt.Sprintf("weight %v of %v is up, the quorum is %d", pool.Up, pool.All, pool.Quorum)
+	switch desired.PoolState(pool.State) {
+	case desired.PoolBelow:
+		addf("%s is below its quorum: %s", what, weights)
+	case desired.PoolSorry:
+		addf("%s is below its quorum: %s; new connections go to the sorry server %s", what, weights, s.Sorry.Address)
+	case desired.PoolUnreached:
+		addf("%s: no real server answers at this address", what)
+	case desired.PoolPanic:
+		addf("%s is below its panic threshold: weight %v of %v is up; failing servers stay in the pool", what, pool.Up, pool.All)
+	}
+}
+
+func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
+	if r.Problem != "" {
+		addf("virtual router %q: %s", r.Name, r.Problem)
+	}
+	if p := r.Peer; p != nil && p.Age < 3*p.Interval {
+		if ahead, window := p.Ahead.Duration().Round(100*time.Millisecond), vrrp.ClockWindow(r.Interval.Duration()); ahead.Abs() > window/2 {
+			addf("virtual router %q: the clock of %s differs by %v: keepalived drops the adverts of this node if the difference is %v or more (remedy: synchronise the clocks)", r.Name, p.Address, ahead.Abs(), window)
+		}
+	}
+	if m := r.Moved; m != nil && m.Here && m.Problem != "" { // the verdict reports a master without its addresses
+		addf("virtual router %q: unknown whether the cloud still sends %s here: %s", r.Name, cmp.Or(m.Addresses...), m.Problem)
+	}
+	if what := virtualMACProblem(r, v.Roles[r.Name].Release.Pending); what != "" {
+		addf("virtual router %q: %s", r.Name, what)
+	}
+	if second := r.SplitBrain; second != nil {
+		what := "split brain: %s is also master"
+		if v.isForeign(v.OtherMasters[r.Name]) {
+			what = "%s is not a director, but has the virtual address too"
+		}
+		addf("virtual router %q: "+what+", according to %s (since %s)", r.Name, second.With, second.Evidence, second.Since.Format(time.RFC3339))
+	}
+	holds := r.State == vrrp.Master.String() || r.State == vrrp.Leaving.String()
+	for _, u := range r.Units {
+		if holds && u.State == "failed" {
+			addf("virtual router %q: %s has failed (remedy: journalctl -u %[2]s shows why)", r.Name, u.Name)
+		}
+	}
+	for _, a := range r.Addresses {
+		switch {
+		case a.Error != "":
+			addf("virtual router %q: %s", r.Name, a.Error)
+		case a.Present == nil:
+		case holds && !*a.Present:
+			addf("virtual router %q is %s, but %s is not on %s", r.Name, r.State, a.Address, a.Interface)
+		case !holds && *a.Present && (v.Roles[r.Name].Release.Pending || v.Roles[r.Name].Arriving):
+		case !holds && *a.Present && r.State != "unknown":
+			addf("virtual router %q is %s, but %s is on %s", r.Name, r.State, a.Address, a.Interface)
+		}
+	}
+	for _, a := range r.Addresses {
+		// If this node has announced the address after the claim, clients send to this node again.
+		claimed := a.Claimed != nil && a.Announced.Before(v.Now.Add(-a.Claimed.Duration()))
+		if a.PutBack >= manyRemovals {
+			addf("virtual router %q: another program keeps removing %s from %s (put back %d times within a minute)", r.Name, a.Address, a.Interface, a.PutBack)
+		}
+		if claimed && r.SplitBrain == nil && r.State == vrrp.Master.String() && a.Claimed.Duration() < min(conflictTime, v.Now.Sub(r.Since)-desired.ReleaseBound) {
+			addf("virtual router %q: %s also claims %s (%s ago)", r.Name, a.ClaimedBy, a.Address, a.Claimed.Duration().Round(time.Millisecond))
+		}
+	}
+	if p := r.Peer; p != nil && r.SplitBrain == nil && r.State == vrrp.Master.String() && p.Priority > 0 && p.Age < 3*p.Interval &&
+		v.Now.Sub(r.Since) > 3*p.Interval.Duration() {
+		addf("virtual router %q: %s is also master (last advert %.0f ms ago)", r.Name, p.Address, float64(p.Age))
+	}
+}

@@ -1,0 +1,71 @@
+package status
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/ipvsctl"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+const (
+	reach1 = "dr 192.0.2.100:80 to 192.0.2.11:80"
+	reach2 = "dr 192.0.2.100:80 to 192.0.2.12:80"
+)
+
+// A server without the virtual address is removed only if another server has it.
+func TestServerWithoutVirtualAddressLeavesPool(t *testing.T) {
+	const up, down, unknown = healthcheck.Up, healthcheck.Down, healthcheck.Unknown
+	roles := map[string]desired.Role{"edge": {State: vrrp.Master}}
+	for name, c := range map[string]struct {
+		reach1, reach2, health2 healthcheck.Status
+		in                      int
+		state                   desired.PoolState
+		health                  string // Health and Warning of the first server
+	}{
+		"both have it":             {up, up, up, 2, desired.PoolOK, "up false"},
+		"one lacks it":             {down, up, up, 1, desired.PoolOK, "down false"},
+		"both lack it":             {down, down, up, 2, desired.PoolUnreached, "up true"},
+		"both unknown":             {unknown, unknown, up, 2, desired.PoolOK, "up false"},
+		"the other one is unknown": {down, unknown, up, 2, desired.PoolOK, "up true"},
+		"the other one is dead":    {down, up, down, 1, desired.PoolUnreached, "up true"},
+	} {
+		cfg := configtest.Pair("lvs1")
+		health := map[string]healthcheck.Verdict{
+			configtest.Web1: {Status: up}, configtest.Web2: {Status: c.health2},
+			reach1: {Status: c.reach1, Reason: healthcheck.ReasonVIP, Detail: "the remedy"}, reach2: {Status: c.reach2},
+		}
+		got := desired.Compute(desired.Inputs{Config: cfg, Roles: roles, Health: health})
+		pool := got.Pools[desired.ServiceKey(cfg.Services[0], cfg.Services[0].Listen[0])]
+		if len(got.Table[0].Dests) != c.in || pool.State != c.state {
+			t.Errorf("%s: %d in the pool, which is %s, want %d and %s", name, len(got.Table[0].Dests), pool.State, c.in, c.state)
+		}
+		v := View{Pair: Pair{Now: time.Now(), Config: cfg, Pools: got.Pools, Roles: roles}, Health: health, Probes: desired.NewProbes(cfg)}
+		service := v.service(cfg.Services[0], cfg.Services[0].Listen[0])
+		if r := service.Real[0]; r.Health+" "+map[bool]string{true: "true", false: "false"}[r.Warning] != c.health {
+			t.Errorf("%s: the status is %s, warning %v, want %s", name, r.Health, r.Warning, c.health)
+		}
+		if wrong := c.health != "up false"; wrong {
+			problems := strings.Join(v.problems(&api.Status{Services: []api.ServiceStatus{service}}), "\n")
+			if !strings.Contains(problems, "192.0.2.11:80") || !strings.Contains(problems, "the remedy") {
+				t.Errorf("%s: the problems do not name the server and the remedy: %s", name, problems)
+			}
+		}
+	}
+}
+
+// Only the master can tell whether its clients reach a server.
+func TestOnlyMasterReportsUnreachedPool(t *testing.T) {
+	cfg := configtest.Pair("lvs1")
+	pools := map[ipvsctl.ServiceKey]desired.Pool{desired.ServiceKey(cfg.Services[0], cfg.Services[0].Listen[0]): {State: desired.PoolUnreached}}
+	for state, want := range map[vrrp.State]int{vrrp.Master: 1, vrrp.Backup: 0} {
+		if got := desired.Unserved(cfg, pools, map[string]desired.Role{"edge": {State: state}}); len(got) != want {
+			t.Errorf("%s: unserved %q, want %d", state, got, want)
+		}
+	}
+}

@@ -1,0 +1,370 @@
+// Package status builds the status report of a node and its pair, with a list of problems. It is a
+// pure function of values that the director has gathered.
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/arp"
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/notify"
+	"github.com/haldir-lb/haldir/internal/daemon/speaker"
+	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/ipvsctl"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// Result is the outcome of a read from the kernel or from another process.
+type Result[T any] struct {
+	Value T
+	Err   error
+}
+
+// ResultOf wraps a function's return values in a Result.
+func ResultOf[T any](value T, err error) Result[T] { return Result[T]{value, err} }
+
+// View holds everything that a status depends on.
+type View struct {
+	Pair
+	Path    string // of the configuration, as shown to operators
+	Release string
+	Loaded  time.Time
+	Reload  *api.ReloadResult
+	// UndoneAt is when the previous configuration returns unless an operator confirms the running
+	// one. Zero means that there is nothing to confirm.
+	UndoneAt time.Time
+	// RolledBack is when a previous configuration replaced the one in the files. Zero means that the configuration in
+	// the files is running.
+	RolledBack time.Time
+	Health     map[string]healthcheck.Verdict
+	Probes     *desired.Probes
+	Children   supervisor.Children
+	Applied    apply.Outcome
+	Ours       func(ipvsctl.ServiceKey) bool
+	Claims     map[netip.Addr]Claim
+	Tracking   Tracking
+
+	MaintenanceProblem string
+	Lost               []string // further problems, such as the consequences of damaged files; entries can be empty
+	CleanupProblem     string
+	Overrides          desired.Overrides
+	Records            desired.Overrides // see desired.Overrides.Split
+	Removed            []desired.RemovedDest
+	KeyProblem         string              // why the pair key is not used
+	Ignored            []string            // problems with senders whose messages do not count
+	CopyKey            string              // see verdict.Facts
+	Partners           []api.Partnership   // empty without a pair key
+	Different          map[string][]string // how the configurations of partners differ, by node
+	OtherWaits         bool                // a change waits to be confirmed on a partner
+	JournalProblem     string
+	EventsLost         uint64
+	WebProblem         string
+
+	// The following fields were read for this status report.
+	HostName    string // empty if the name of this node does not depend on the host name
+	Speaker     Result[speaker.State]
+	Announced   Result[map[arp.Target]arp.TargetStatus]
+	Addresses   Result[[]netif.PresentAddress]
+	Links       Result[[]netif.Link]
+	Table       Result[ipvsctl.LiveTable]
+	SyncDaemons Result[[]ipvsctl.SyncDaemon]
+	SyncCounts  Result[*api.SyncConnections]
+	SyncBacklog Result[ipvsctl.SyncBacklog]
+	Units       Result[map[string]string] // the state of each systemd unit in the [[vrrp]] blocks
+	// OpenFirewall is a command that opens the firewall of this host for the other directors. It is empty if
+	// nothing drops packets, or if FirewallMatters returns false.
+	OpenFirewall Result[string]
+}
+
+// Status builds the report.
+func (v *View) Status() api.Status {
+	v.Peers = slicesx.Filter(v.Peers, func(p peer.Peer) bool { return Concerns(v.Config, v.Masters, p) })
+	s := api.Status{
+		API: api.Version, Node: v.Config.Node, At: v.Now, Release: v.Release,
+		Config:      api.ConfigStatus{Path: v.Path, Digest: v.Config.Digest(), Loaded: v.Loaded, LastReload: v.Reload, Until: OptionalTime(v.UndoneAt), RolledBack: OptionalTime(v.RolledBack)},
+		Maintenance: v.Maintenance,
+		Problems:    []string{},
+		EventsLost:  v.EventsLost,
+
+		UpgradeProblem: v.Children.Problem,
+	}
+	if v.Children.Supervisor != 0 {
+		s.Processes = append(s.Processes, api.ProcessStatus{Role: string(supervisor.Supervisor), PID: v.Children.Supervisor, Since: v.Children.Since})
+	}
+	for _, c := range v.Children.Children {
+		s.Processes = append(s.Processes, api.ProcessStatus{
+			Role: string(c.Role), PID: c.PID, Since: c.Since, Restarts: c.Restarts,
+			LastExit: c.LastExit, Down: api.Of(c.Down), Scheduling: c.Scheduling,
+		})
+	}
+	s.Routers = slicesx.Map(v.Config.Routers(), v.router)
+	for listen, service := range config.Listeners(v.Config.Services) {
+		s.Services = append(s.Services, v.service(service.At(listen), listen))
+	}
+	s.Interfaces = slicesx.Map(v.Speaker.Value.Links, v.link)
+	s.Groups = slicesx.Map(v.Config.SyncGroups, v.group)
+	s.Removed = v.removed()
+	if v.Ours != nil {
+		s.Foreign = slicesx.Map(ipvsctl.Foreign(nil, v.Table.Value, v.Ours), ipvsctl.ServiceKey.String)
+	}
+	for what, err := range map[string]error{
+		"virtual routers": v.Speaker.Err, "announcements": v.Announced.Err, "addresses": v.Addresses.Err, "interfaces": v.Links.Err, "IPVS table": v.Table.Err,
+		"connection sync": v.SyncDaemons.Err, "synchronised connections": v.SyncCounts.Err, "backlog of the connection sync": v.SyncBacklog.Err,
+		"units of systemd": v.Units.Err,
+	} {
+		if err != nil {
+			s.Unknown = append(s.Unknown, fmt.Sprintf("%s: %v", what, err))
+		}
+	}
+	slices.Sort(s.Unknown)
+	if v.Speaker.Err == nil {
+		s.Lateness = lateness(v.Speaker.Value.Lateness)
+	}
+	s.Directors = slicesx.Map(v.Peers, v.director)
+	s.Sync = v.syncStatus()
+	s.Drift = driftStatus(v.Applied.Drift, v.Now)
+	s.Pair = v.pairStatus()
+	if !s.Pair.Well() && s.Pair.State != string(verdict.Unknown) { // an unknown state is no problem
+		s.Problems = append(s.Problems, s.Pair.Lines...)
+	}
+	s.Problems = append(s.Problems, v.problems(&s)...)
+	return s
+}
+
+func (v *View) router(r config.VRRP) api.RouterStatus {
+	out := api.RouterStatus{
+		Name: r.Name, Interface: r.Interface, VRID: r.RouterID, Priority: r.Priority,
+		Interval: api.Of(r.Interval), State: "unknown",
+	}
+	if live, found := slicesx.Find(v.Speaker.Value.Routers, func(s vrrp.RouterStatus) bool { return s.Name == r.Name }); found {
+		out.State, out.Since, out.Reason = live.State.String(), live.Since, string(live.Reason)
+		out.Priority, out.Interval = live.Priority, api.Of(live.Interval)
+		out.Source, out.Master = AddressText(live.Source), AddressText(live.Master)
+		out.Sent, out.Received, out.Dropped = live.Sent, live.Received, live.Dropped
+		out.Lateness, out.MaxLate = api.Of(live.LatestLateness), api.Of(live.MaxLateness)
+		out.Problem = live.Problem
+		out.Transitions = live.Entered
+		second := v.OtherMasters[r.Name]
+		out.SplitBrain, out.SplitBrains = second.status(v.Now), second.Episodes
+		out.Ineligible, out.Ceded = string(live.Ineligible), live.Ceded
+		if h := live.Heard; h != nil {
+			out.Peer = &api.PeerStatus{
+				Address: AddressText(h.From), Priority: h.Priority, Interval: api.Of(h.Interval),
+				Age: api.Of(h.Age + v.Now.Sub(v.Speaker.Value.At)), Checksum: string(h.Checksum),
+			}
+			if !v.runsHaldir(h.From) {
+				out.Peer.Ahead = api.Of(h.Ahead)
+			}
+		}
+	}
+	for i, a := range desired.HeldAddresses(r) {
+		status := v.address(a.Interface, a.Prefix)
+		status.Extra = i >= len(r.Addresses)
+		out.Addresses = append(out.Addresses, status)
+	}
+	out.VirtualMAC = v.virtualMAC(r)
+	out.Moved = v.moved(r)
+	if out.BasePriority = r.Priority; r.Priority == 0 {
+		return out // the router belongs to other nodes
+	}
+	out.Units = slicesx.Map(r.Units, func(unit string) api.UnitStatus {
+		return api.UnitStatus{Name: unit, State: v.Units.Value[unit]}
+	})
+	out.PriorityReason = v.Priorities[r.Name].Why
+	out.Trackers = slicesx.Map(v.Config.Trackers(r), func(t config.Tracker) api.TrackerStatus { return v.tracker(t, r) })
+	out.Notified = v.notified(notify.Subject{Name: config.Block(r.Name)})
+	return out
+}
+
+func (v *View) address(ifname string, prefix netip.Prefix) api.AddressStatus {
+	address := netif.Address{Interface: ifname, Prefix: prefix}
+	out := api.AddressStatus{Address: prefix.String(), Interface: ifname}
+	if v.Addresses.Err == nil {
+		p, present := slicesx.Find(v.Addresses.Value, func(p netif.PresentAddress) bool { return p.Address == address })
+		out.Present, out.Ours = &present, p.Ours
+	}
+	for _, f := range v.Applied.Addresses.Failed {
+		if f.Address == address {
+			out.Error = f.Error()
+		}
+	}
+	out.PutBack = v.Applied.PutBack[address]
+	announced := v.Announced.Value[arp.Target{Interface: ifname, Address: prefix.Addr()}]
+	out.Announced, out.Announcements = announced.Last, announced.Frames
+	out.Error = cmp.Or(out.Error, announced.Problem)
+	if c, ok := v.Claims[prefix.Addr()]; ok {
+		out.ClaimedBy, out.Claimed = c.MAC, new(api.Since(c.At, v.Now))
+	}
+	return out
+}
+
+func (v *View) service(s config.Service, listen netip.AddrPort) api.ServiceStatus {
+	out := api.ServiceStatus{
+		Name: s.Name, Router: s.Router(listen), Listen: desired.ListenerName(s, listen), Protocol: s.Protocol, Forward: s.Forward, Scheduler: s.Scheduler,
+	}
+	var live ipvsctl.LiveService
+	if v.Table.Err == nil {
+		loaded := false
+		live, loaded = v.Table.Value.Find(desired.ServiceKey(s, listen))
+		out.Loaded = &loaded
+		if loaded {
+			out.Scheduler = live.Scheduler
+			out.Stats = StatsOf(live.Stats)
+		}
+	}
+	for _, f := range v.Applied.Table.Failed {
+		if f.Op.Service.Key == desired.ServiceKey(s, listen) && !f.Op.Kind.OnDest() {
+			out.Error = f.Error()
+		}
+	}
+	pool := v.Pools[desired.ServiceKey(s, listen)]
+	out.Pool = api.PoolStatus{
+		State: string(cmp.Or(pool.State, desired.PoolUndecided)), Quorum: s.Pool.Quorum, Up: Hundredths(pool.Up), All: Hundredths(pool.All),
+	}
+	for i, real := range s.Real {
+		r := v.real(s, real, v.Probes.TargetsAt(&s, i, listen), listen, live)
+		if i < len(pool.Entries) {
+			r.Rising = pool.Entries[i].Full
+			if !pool.Unreached || pool.State == desired.PoolUnreached { // skip this if clients get answers and only this node does not
+				v.addReach(&r, v.Probes.ReachOf(&s, i, listen), pool.Entries[i].Blamed)
+			}
+		}
+		r.Overrides = v.Overrides.Of(s.Name, real)
+		r.Notified = v.notified(notify.Subject{Service: true, Name: s.Name, Real: real.String()})
+		out.Real = append(out.Real, r)
+	}
+	if sorry := s.Pool.Sorry; sorry != nil {
+		out.Sorry = new(v.real(s, *sorry, nil, listen, live))
+	}
+	out.Leaving = v.leavingServers(desired.ServiceKey(s, listen))
+	out.Notified = v.notified(notify.Subject{Service: true, Name: s.Name})
+	return out
+}
+
+// leavingServers returns the removed servers of a service that still have connections to finish.
+func (v *View) leavingServers(key ipvsctl.ServiceKey) []api.LeavingStatus {
+	var out []api.LeavingStatus
+	live, _ := v.Table.Value.Find(key)
+	for _, p := range v.Removed {
+		if p.Service.Key != key {
+			continue
+		}
+		l := api.LeavingStatus{Address: netip.AddrPortFrom(p.Dest.Key.Address, p.Dest.Key.Port), Since: p.Since, Until: p.Until}
+		if dest := desired.FindDest(live, p.Dest.Key); dest != nil {
+			l.Active, l.Inactive = dest.ActiveConns, dest.InactiveConns
+		}
+		out = append(out, l)
+	}
+	return out
+}
+
+// removed returns the services that are no longer in the configuration but still have connections.
+func (v *View) removed() []api.RemovedStatus {
+	configured := make(map[ipvsctl.ServiceKey]bool)
+	for _, s := range v.Config.Services {
+		for _, key := range desired.ServiceKeys(s) {
+			configured[key] = true
+		}
+	}
+	var out []api.RemovedStatus
+	for _, p := range v.Removed {
+		if key := p.Service.Key; !configured[key] {
+			configured[key] = true
+			out = append(out, api.RemovedStatus{Service: key.String(), Leaving: v.leavingServers(key)})
+		}
+	}
+	return out
+}
+
+// Hundredths converts a sum of weights, which is kept in hundredths, to a number to show.
+func Hundredths(n uint64) float64 { return float64(n) / 100 }
+
+func (v *View) real(s config.Service, real config.Real, targets []healthcheck.Target, listen netip.AddrPort, live ipvsctl.LiveService) api.RealStatus {
+	key := desired.DestKey(real, listen)
+	out := api.RealStatus{
+		Address: netip.AddrPortFrom(key.Address, key.Port), Configured: real.Weight, Health: "unchecked",
+	}
+	v.addChecks(&out, s, targets)
+	if dest := desired.FindDest(live, key); dest != nil {
+		out.Weight = &dest.Weight
+		out.Active, out.Inactive = dest.ActiveConns, dest.InactiveConns
+		out.Stats = StatsOf(dest.Stats)
+	}
+	for _, f := range v.Applied.Table.Failed {
+		if f.Op.Service.Key == desired.ServiceKey(s, listen) && f.Op.Kind.OnDest() && f.Op.Dest.Key == key {
+			out.Error = f.Error()
+		}
+	}
+	return out
+}
+
+// StatsOf converts the counters of the kernel.
+func StatsOf(s ipvsctl.Stats) *api.Stats {
+	return &api.Stats{
+		Connections: s.Conns, InPackets: s.InPackets, OutPackets: s.OutPackets, InBytes: s.InBytes, OutBytes: s.OutBytes,
+	}
+}
+
+// AddressText returns an address as text, and an empty string for the zero address.
+func AddressText(a netip.Addr) string {
+	if !a.IsValid() {
+		return ""
+	}
+	return a.String()
+}
+
+// driftStatus returns nil if there was no drift.
+func driftStatus(d apply.Drift, now time.Time) *api.DriftStatus {
+	if d.Times == 0 {
+		return nil
+	}
+	return &api.DriftStatus{Age: api.Since(d.At, now), Times: d.Times, Repairs: d.Repairs, Operations: d.Operations}
+}
+
+// OptionalTime returns nil for the zero time.
+func OptionalTime(t time.Time) *time.Time {
+	if t.IsZero() {
+		return nil
+	}
+	return &t
+}
+
+// Claim is the newest announcement of an address by another station.
+type Claim struct {
+	MAC string
+	At  time.Time
+}
+
+// link returns the packets that VRRP has dropped on an interface.
+func (v *View) link(l vrrp.LinkStatus) api.InterfaceStatus {
+	out := api.InterfaceStatus{Interface: l.Interface, Family: l.Family.String(), Dropped: l.Dropped}
+	for _, s := range l.Strangers {
+		out.Strangers = append(out.Strangers, api.StrangerStatus{
+			VRID: s.VRID, Address: AddressText(s.From), Age: api.Of(s.Age + v.Now.Sub(v.Speaker.Value.At)),
+		})
+	}
+	return out
+}
+
+// lateness converts the speaker's histogram.
+func lateness(l vrrp.Lateness) *api.LatenessStatus {
+	out := &api.LatenessStatus{Count: l.Count(), Sum: api.Of(l.Sum), Max: api.Of(l.Max), Last: api.Of(l.Last)}
+	count := uint64(0)
+	for i, bound := range vrrp.LatenessBounds() {
+		count += l.Buckets[i]
+		out.Buckets = append(out.Buckets, api.LatenessBucket{Bound: api.Of(bound), Count: count})
+	}
+	return out
+}

@@ -1,0 +1,122 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/notify"
+	"github.com/haldir-lb/haldir/internal/track"
+)
+
+// Tracking holds the states of trackers and notifications.
+type Tracking struct {
+	Readings desired.TrackerStates
+	Since    map[desired.InterfaceTracker]time.Time
+	Reports  map[notify.Subject]notify.Report
+}
+
+// The effects of a tracker on the eligibility, in api.TrackerStatus.
+const (
+	effectOut  = "not eligible"
+	effectLast = "last resort"
+)
+
+func (v *View) tracker(t config.Tracker, r config.VRRP) api.TrackerStatus {
+	f := v.Tracking.Readings.Factor(v.Config, r, t)
+	out := api.TrackerStatus{Name: t.Name(), State: f.Status.String(), Target: t.Target(), Weight: t.Weight}
+	out.NeverUp = f.Status == track.Down && f.NeverUp
+	switch change := f.Change(); {
+	case f.Fails():
+		out.Effect = effectOut
+	case f.Lasts():
+		out.Effect = effectLast
+	case change != 0 && r.Priority != track.Owner:
+		out.Effect = fmt.Sprintf("%+d", change)
+	}
+	if t.Kind == config.TrackInterface {
+		out.Since = v.Tracking.Since[desired.InterfaceTrackerOf(t)]
+	}
+	if t.Check == nil {
+		return out
+	}
+	check := Check(healthcheck.Target{Every: t.Check.Every, Timeout: t.Check.Timeout}, v.Tracking.Readings.Health[t.Target()], v.Now)
+	out.Since, out.Reason, out.Detail, out.Warning = check.Since, check.Reason, check.Detail, check.Warning
+	out.Checked, out.Stale = check.Checked, check.Stale
+	return out
+}
+
+func (v *View) notified(s notify.Subject) *api.NotifyStatus {
+	r, ok := v.Tracking.Reports[s]
+	if !ok {
+		return nil
+	}
+	out := &api.NotifyStatus{State: string(r.State), At: r.At, Problem: r.Problem, Again: r.Again}
+	if !r.Running {
+		out.Took = new(api.Of(r.Took))
+	}
+	return out
+}
+
+func (v *View) group(g config.SyncGroup) api.GroupStatus {
+	return api.GroupStatus{Name: g.Name, Members: g.Members, Notified: v.notified(notify.Subject{Group: true, Name: g.Name})}
+}
+
+// trackingProblems adds the problems of trackers and notifications.
+func (v *View) trackingProblems(addf func(string, ...any), s *api.Status) {
+	reported := make(map[string]bool) // by block, because a block's IPv4 and IPv6 routers share their notifications
+	for _, r := range s.Routers {
+		for _, t := range r.Trackers {
+			what := fmt.Sprintf("virtual router %q: %s", r.Name, t.Name)
+			switch {
+			case t.Effect == effectOut:
+				addf("%s is %s: not eligible", what, trackerState(t))
+			case t.Effect == effectLast && t.NeverUp:
+				addf("%s was never up here (%s): is it configured correctly? This node serves only if no better one can", what, result(t))
+			case t.Effect == effectLast:
+				addf("%s is down: this node serves only if no better one can", what)
+			case t.State == track.Down.String():
+				addf("%s is down (priority %d instead of %d)", what, r.Priority, r.BasePriority)
+			case t.State == track.Unknown.String() && t.Reason != "":
+				addf("%s: state unknown: %s, %s", what, t.Reason, t.Detail)
+			case t.State == track.Unknown.String():
+				addf("%s has not been checked yet", what)
+			case t.Warning:
+				addf("%s: %s, %s", what, t.Reason, t.Detail)
+			case t.Stale:
+				addf("%s has not been checked lately", what)
+			}
+		}
+		if block := config.Block(r.Name); !reported[block] {
+			reported[block] = true
+			notifyProblem(addf, fmt.Sprintf("virtual router %q", block), r.Notified)
+		}
+	}
+	for _, g := range s.Groups {
+		notifyProblem(addf, fmt.Sprintf("sync group %q", g.Name), g.Notified)
+	}
+}
+
+// result describes a tracker's last check. For a tracker without a check, it describes the state.
+func result(t api.TrackerStatus) string {
+	return cmp.Or(strings.TrimSuffix(t.Reason+", "+t.Detail, ", "), "it is "+t.State)
+}
+
+// trackerState describes a tracker that makes its router ineligible.
+func trackerState(t api.TrackerStatus) string {
+	if t.State == track.Up.String() {
+		return t.Detail // the number that the tracker has read from its file
+	}
+	return t.State
+}
+
+func notifyProblem(addf func(string, ...any), what string, n *api.NotifyStatus) {
+	if n != nil && n.Problem != "" {
+		addf("%s: notification %q: %s", what, n.State, n.Problem)
+	}
+}

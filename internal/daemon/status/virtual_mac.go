@@ -1,0 +1,57 @@
+package status
+
+import (
+	"fmt"
+	"net"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// virtualMAC returns the state of a router's virtual interface, or nil if the router has none.
+func (v *View) virtualMAC(r config.VRRP) *api.VirtualMAC {
+	link, any := desired.VirtualLink(r)
+	if !any {
+		return nil
+	}
+	out := &api.VirtualMAC{Interface: link.Name}
+	for _, f := range v.Applied.Links.Failed {
+		if f.Address.Interface == link.Name {
+			out.Error = f.Error()
+		}
+	}
+	if v.Links.Err != nil {
+		return out
+	}
+	l, _ := slicesx.Find(v.Links.Value, func(l netif.Link) bool { return l.Name == link.Name && l.Virtual })
+	out.Up, out.MAC = new(l.Up), l.MAC.String()
+	if want := net.HardwareAddr(link.MAC[:]).String(); out.MAC != "" && out.MAC != want && out.Error == "" {
+		out.Error = fmt.Sprintf("virtual interface %s has the MAC address %s, not %s", link.Name, out.MAC, want)
+	}
+	return out
+}
+
+// virtualMACProblem returns what is wrong with the virtual interface of a router, or an empty string.
+func virtualMACProblem(r api.RouterStatus, releasing bool) string {
+	m := r.VirtualMAC
+	holds := r.State == vrrp.Master.String() || r.State == vrrp.Leaving.String() || releasing
+	switch {
+	case m == nil:
+		return ""
+	case m.Error != "":
+		return m.Error
+	case m.Up == nil || r.State == "unknown":
+		return ""
+	case m.MAC == "":
+		return fmt.Sprintf("virtual interface %s does not exist", m.Interface)
+	case holds && !*m.Up:
+		return fmt.Sprintf("the router is %s, but virtual interface %s is down", r.State, m.Interface)
+	case !holds && *m.Up:
+		return fmt.Sprintf("the router is %s, but virtual interface %s is up and answers", r.State, m.Interface)
+	}
+	return ""
+}

@@ -1,0 +1,397 @@
+// Package verdict states whether clients are served, by which node, and whether another node could
+// take over now. It is a pure function of what is known about each node.
+package verdict
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// State is the verdict in a word.
+type State string
+
+// The states of a pair or of one virtual router, from best to worst.
+const (
+	OK           State = "ok"            // a node serves, and another one can take over
+	Differs      State = "differs"       // like OK, but the configurations differ
+	Unknown      State = "unknown"       // a node serves; whether another one can take over is unknown
+	NotRedundant State = "not redundant" // a node serves, and no other one can take over
+	TwoMasters   State = "two masters"
+	CutOff       State = "cut off" // this node does not serve, and cannot hear whether another one does
+	NotServed    State = "not served"
+)
+
+var severity = []State{OK, Differs, Unknown, NotRedundant, TwoMasters, CutOff, NotServed}
+
+func (s State) rank() int { return slices.Index(severity, s) }
+
+// Facts holds everything that the verdict depends on.
+type Facts struct {
+	// Keyed is true if the nodes have a pair key, which lets one node reload both.
+	Keyed bool
+	// Unconfirmed is true if a change of the configuration waits to be confirmed. Until then, reloads are refused.
+	Unconfirmed bool
+	// CopyKey is the remedy if signed adverts need the pair key to be copied. It names the node to copy to or from. It
+	// is empty if the keys are the same.
+	CopyKey string
+	Now     time.Time
+	// Since is when this node started to listen to the other nodes.
+	Since time.Time
+	// Silence is the longest time without a message from a healthy node.
+	Silence time.Duration
+	// Nodes are all configured directors, including this one.
+	Nodes   []Node
+	Routers []Router
+}
+
+// Node is one director.
+type Node struct {
+	Name string
+	Here bool // this node
+	// Heard is when the last message from the node arrived, if it is not this node. Zero means never.
+	Heard time.Time
+	// Maintenance is set while an operator keeps the node from serving. Reason may be empty.
+	Maintenance bool
+	Reason      string
+	// Stopped is set if the node's last message reported that haldir is stopped.
+	Stopped bool
+	// OtherConfig is set if the node's configuration differs from the local one.
+	OtherConfig bool
+	// DropsReceived and DropsSent are set if the node's firewall drops the adverts that the node receives or sends.
+	DropsReceived, DropsSent bool
+	// Unserved lists the services for which the node reaches too few real servers.
+	Unserved []string
+}
+
+// Router is one virtual router and its state on each node.
+type Router struct {
+	Name    string
+	Address string // the first of its virtual addresses
+	// On contains an entry for each node that takes part in the election. Unnamed is set if the configuration
+	// names no nodes, so the list might be incomplete.
+	On      []On
+	Unnamed bool
+	// Station is the MAC address of a device that is not a director, but also uses the virtual address. It is empty if
+	// there is no such device.
+	Station string
+	// Isolated is set if a second master is heard only through the gateway.
+	Isolated bool
+	// Unwatched is set if nothing shows whether the servers behind the addresses answer.
+	Unwatched bool
+}
+
+// On is the state of a virtual router on one node.
+type On struct {
+	Node string
+	// Master is set while the node is master, according to its messages or adverts.
+	Master bool
+	// Lacks is an address that the node does not hold although it is master, or would not hold if it became master. The
+	// field Why then completes a sentence that begins with the address, as in "is missing".
+	Lacks string
+	// Missing describes what the node's host lacks to serve the router, as in "eth1 does not exist". The field Lacks is
+	// then the address that the node cannot hold for that reason. Lacks is empty if the reason concerns the services.
+	Missing string
+	// Untaken is set if a cloud does not route the addresses to the node. It completes a sentence that begins with the
+	// node's name, as in "is taking it".
+	Untaken string
+	// Can is set if the node would take over from a failed master. Otherwise the field Why might give the reason, as in
+	// "tracker uplink is down".
+	Can bool
+	Why string
+	// Passing is set if the node is only briefly unable to take over. It completes a sentence that begins with the
+	// node's name, as in "is still starting".
+	Passing string
+	// Silent is the time at which the node fell silent, if it was master until then. It is zero otherwise.
+	Silent time.Time
+	// Untold is set if the node has too many virtual routers for its messages, and left out this one.
+	Untold bool
+	// Deaf is set if the node cannot receive adverts for this router.
+	Deaf bool
+	// Interfaces lists the node's interfaces. It is set only if the node lacks this router's interface.
+	Interfaces []string
+	// Quiet is set if a second master sends no adverts: its host only answers requests for the addresses.
+	Quiet bool
+}
+
+// Verdict is the state of the pair.
+type Verdict struct {
+	State State
+	// Text is the first entry in Lines. There is one line for each kind of state, the worst first.
+	Text  string
+	Lines []string
+	// Served is set if every virtual address is held and every service has enough real servers. The field By lists the
+	// masters.
+	Served bool
+	By     []string
+	// Remedy is the first step towards a better state, or empty.
+	Remedy string
+}
+
+// Judge returns the verdict. Virtual routers in the same state share one line.
+func Judge(f Facts) Verdict {
+	v := Verdict{State: OK, Served: true}
+	type group struct {
+		finding
+		routers []Router
+	}
+	var groups []*group
+	for _, r := range f.Routers {
+		masters := slicesx.Filter(r.On, func(on On) bool { return on.Master })
+		found := f.judge(r, masters)
+		if found.state == NotServed && len(masters) > 0 {
+			r.Address = cmp.Or(masters[0].Lacks, r.Address)
+		}
+		v.Served = v.Served && found.state != NotServed && found.state != CutOff
+		if len(masters) > 0 && !slices.Contains(v.By, masters[0].Node) {
+			v.By = append(v.By, masters[0].Node)
+		}
+		i := slices.IndexFunc(groups, func(g *group) bool { return g.finding == found })
+		if i < 0 {
+			i, groups = len(groups), append(groups, &group{finding: found})
+		}
+		groups[i].routers = append(groups[i].routers, r)
+	}
+	slices.SortStableFunc(groups, func(a, b *group) int { return cmp.Compare(b.state.rank(), a.state.rank()) })
+	for _, g := range groups {
+		v.Lines = append(v.Lines, g.sentence(g.routers, len(groups) > 1))
+	}
+	if len(groups) == 0 {
+		v.Lines = []string{"OK: no virtual router is configured."}
+	} else {
+		v.State, v.Remedy = groups[0].state, f.remedy(groups[0].state, groups[0].routers[0])
+	}
+	if services := f.unserved(v.By); len(services) > 0 {
+		v.State, v.Served, v.Remedy = NotServed, false, "repair the real servers; haldir status has the result of each check"
+		v.Lines = append([]string{fmt.Sprintf("Not served: too few real servers of %s answer clients.", list(services))}, v.Lines...)
+	}
+	if f.Unconfirmed && v.State.rank() >= TwoMasters.rank() {
+		v.Remedy = strings.TrimSuffix("if the unconfirmed change is the cause, run haldir rollback; otherwise "+v.Remedy, "; otherwise ")
+	}
+	v.Text = v.Lines[0]
+	return v
+}
+
+// unserved returns the services for which the masters reach too few real servers.
+func (f Facts) unserved(masters []string) []string {
+	var all []string
+	for _, n := range f.Nodes {
+		if slices.Contains(masters, n.Name) {
+			all = append(all, n.Unserved...)
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// node returns a configured director by its name.
+func (f Facts) node(name string) (n Node, known bool) {
+	return slicesx.Find(f.Nodes, func(n Node) bool { return n.Name == name })
+}
+
+// silent reports whether another node sends no messages.
+func (f Facts) silent(n Node) bool { return !n.Here && f.Now.Sub(n.Heard) > f.Silence }
+
+// finding is the state of a virtual router, and the reason.
+type finding struct {
+	state State
+	text  string
+	// holder names the master if it holds the addresses, but clients are not served or might reach another station.
+	holder string
+}
+
+// judge returns the state of one virtual router.
+func (f Facts) judge(r Router, masters []On) finding {
+	if len(masters) == 1 && r.Station != "" {
+		return finding{TwoMasters, fmt.Sprintf("clients may reach the MAC address %s instead of %s", r.Station, masters[0].Node), masters[0].Node}
+	}
+	if len(masters) == 1 && masters[0].Missing != "" && masters[0].Lacks == "" {
+		return finding{NotServed, masters[0].Missing, masters[0].Node}
+	}
+	state, text := f.compare(r, masters)
+	state, text = f.withFirewalls(r, state, text)
+	return finding{state: state, text: text}
+}
+
+// compare compares the states of a virtual router on all nodes.
+func (f Facts) compare(r Router, masters []On) (State, string) {
+	serves := "serves"
+	if r.Unwatched {
+		serves = "has the address"
+	}
+	switch len(masters) {
+	case 0:
+		if on, deaf := f.deaf(r); deaf {
+			return CutOff, fmt.Sprintf("%s on %s, which cannot tell whether another node serves", on.Why, on.Node)
+		}
+		var why []string
+		for _, on := range r.On {
+			_, reason := f.standby(on, nil)
+			why = append(why, reason)
+		}
+		return NotServed, strings.Join(why, ", ")
+	case 1:
+	default:
+		return TwoMasters, join(slicesx.Map(masters, func(on On) string { return on.Node })) + " are master"
+	}
+	master := masters[0]
+	serving := master.Node + " " + serves
+	switch {
+	case master.Missing != "":
+		return NotServed, fmt.Sprintf("%s on %s", master.Missing, master.Node)
+	case master.Lacks != "":
+		return NotServed, fmt.Sprintf("it %s on %s", master.Why, master.Node)
+	case master.Untaken != "":
+		return NotServed, master.Node + " " + master.Untaken
+	case len(r.On) == 1 && r.Unnamed:
+		return Unknown, serving + ", and no other director has been heard"
+	case len(r.On) == 1:
+		return OK, serving + "; no other director is configured"
+	}
+	best, why, ready := NotServed, []string{}, ""
+	for _, on := range r.On {
+		if on.Master {
+			continue
+		}
+		state, reason := f.standby(on, f.unserved([]string{master.Node}))
+		if state.rank() < best.rank() {
+			best, ready = state, on.Node
+		}
+		why = append(why, reason)
+	}
+	switch n, _ := f.node(master.Node); {
+	case best == OK && n.OtherConfig:
+		return Differs, fmt.Sprintf("%s, %s can take over, but %s has a different configuration", serving, ready, master.Node)
+	case best == OK:
+		return OK, fmt.Sprintf("%s, %s can take over", serving, ready)
+	case best == Differs:
+		return Differs, serving + ", " + strings.Join(why, ", ")
+	}
+	return best, serving + ", but " + strings.Join(why, ", ")
+}
+
+// deaf reports whether this node receives neither adverts nor messages from another node. If so, it also returns the
+// router's state on this node.
+func (f Facts) deaf(r Router) (here On, deaf bool) {
+	for _, on := range r.On {
+		if n, known := f.node(on.Node); on.Deaf {
+			here, deaf = on, true
+		} else if known && f.Now.Sub(n.Heard) <= f.Silence {
+			return On{}, false
+		}
+	}
+	return here, deaf
+}
+
+// standby reports whether a node could take over, and if not, why. The services in the list unserved do not count,
+// because the master does not serve them either.
+func (f Facts) standby(on On, unserved []string) (State, string) {
+	n, known := f.node(on.Node)
+	fewer := slices.DeleteFunc(slices.Clone(n.Unserved), func(s string) bool { return slices.Contains(unserved, s) })
+	switch silent := f.Now.Sub(n.Heard); {
+	case !known:
+		return Unknown, fmt.Sprintf("the state of %s is unknown", on.Node)
+	case n.Here:
+	case n.Heard.IsZero() && f.Now.Sub(f.Since) < f.Silence:
+		return Unknown, fmt.Sprintf("%s has not been heard yet", n.Name)
+	case n.Heard.IsZero():
+		return Unknown, fmt.Sprintf("%s has not been heard since this director started %s ago: it does not run haldir, or UDP port 9513 is filtered", n.Name, short(f.Now.Sub(f.Since)))
+	case silent > f.Silence && n.Maintenance:
+		return NotRedundant, fmt.Sprintf("%s, and has been silent for %s", n.inMaintenance(), short(silent))
+	case n.Stopped && !n.Maintenance:
+		return NotRedundant, fmt.Sprintf("haldir was stopped on %s %s ago", n.Name, short(silent))
+	case silent > f.Silence:
+		return NotRedundant, fmt.Sprintf("%s has been silent for %s", n.Name, short(silent))
+	}
+	switch {
+	case n.Maintenance:
+		return NotRedundant, n.inMaintenance()
+	case !on.Silent.IsZero():
+		return NotRedundant, fmt.Sprintf("%s has been silent for %s", n.Name, short(f.Now.Sub(on.Silent)))
+	case on.Missing != "":
+		return NotRedundant, fmt.Sprintf("%s on %s", on.Missing, n.Name)
+	case on.Lacks != "":
+		return NotRedundant, fmt.Sprintf("%s %s on %s", on.Lacks, on.Why, n.Name)
+	case on.Passing != "":
+		return NotRedundant, n.Name + " " + on.Passing
+	case on.Why != "":
+		return NotRedundant, fmt.Sprintf("%s on %s", on.Why, n.Name)
+	case on.Untold:
+		return Unknown, n.Name + " has too many virtual routers to report them all"
+	case !on.Can:
+		return NotRedundant, n.Name + " does not take part in the election"
+	case len(fewer) > 0:
+		return NotRedundant, fmt.Sprintf("%s reaches too few real servers of %s", n.Name, list(fewer))
+	case n.OtherConfig:
+		return Differs, fmt.Sprintf("%s can take over, but has a different configuration", n.Name)
+	}
+	return OK, n.Name + " waits to take over"
+}
+
+func (n Node) inMaintenance() string {
+	if n.Reason == "" {
+		return n.Name + " is in maintenance"
+	}
+	return fmt.Sprintf("%s is in maintenance (%s)", n.Name, n.Reason)
+}
+
+// beginnings maps a state to the first words of its line in the verdict.
+var beginnings = map[State]string{
+	OK: "OK", Differs: "Redundant with a difference", Unknown: "Unknown whether another node can take over",
+	NotRedundant: "Not redundant", TwoMasters: "Two masters", CutOff: "Cut off",
+}
+
+// sentence returns the line of the verdict for some virtual routers. If the argument named is true, the line includes
+// the routers' names.
+func (g finding) sentence(routers []Router, named bool) string {
+	addresses := list(slicesx.Map(routers, func(r Router) string { return r.Address }))
+	switch {
+	case g.state == TwoMasters && g.holder != "":
+		return fmt.Sprintf("Another station has %s: %s.", addresses, g.text)
+	case g.state == NotServed && g.holder != "":
+		return fmt.Sprintf("Not served: %s has %s, but %s there.", g.holder, addresses, g.text)
+	case g.state == NotServed:
+		return fmt.Sprintf("Nobody has %s: %s.", addresses, g.text)
+	case named:
+		return fmt.Sprintf("%s (%s): %s.", beginnings[g.state], list(slicesx.Map(routers, func(r Router) string { return r.Name })), g.text)
+	}
+	return fmt.Sprintf("%s: %s.", beginnings[g.state], g.text)
+}
+
+// shown is how many names a sentence lists.
+const shown = 3
+
+// list joins the first names, and counts the others.
+func list(all []string) string {
+	if more := len(all) - shown; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(all[:shown], ", "), more)
+	}
+	return join(all)
+}
+
+// join joins all names with commas, and the last one with "and".
+func join(all []string) string {
+	if len(all) < 2 {
+		return strings.Join(all, "")
+	}
+	return strings.Join(all[:len(all)-1], ", ") + " and " + all[len(all)-1]
+}
+
+// short formats a duration for a sentence, rounded down.
+func short(d time.Duration) string {
+	switch {
+	case d < time.Second:
+		return fmt.Sprintf("%d ms", d.Milliseconds())
+	case d < time.Minute:
+		return fmt.Sprintf("%d s", int(d.Seconds()))
+	case d < time.Hour:
+		return fmt.Sprintf("%d min", int(d.Minutes()))
+	case d < 48*time.Hour:
+		return fmt.Sprintf("%d h", int(d.Hours()))
+	}
+	return fmt.Sprintf("%d days", int(d.Hours()/24))
+}

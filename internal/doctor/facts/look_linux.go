@@ -1,0 +1,188 @@
+package facts
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/mdlayher/packet"
+	"golang.org/x/net/bpf"
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/arp"
+	"github.com/haldir-lb/haldir/internal/linux/firewall"
+	"github.com/haldir-lb/haldir/internal/linux/nftrace"
+	"github.com/haldir-lb/haldir/internal/util/rawip"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// LookAround looks for the stations that have the addresses in want, listens for adverts and measures how late this
+// machine wakes from sleeps, all at the same time. Its probes do not change the MAC address that other machines use for
+// an address. It always returns a Segment, which lists unreadable values in Unknown. It needs CAP_NET_RAW.
+func LookAround(ctx context.Context, want Look) *Segment {
+	s := &Segment{Owners: map[Question][]arp.Answer{}, Listened: want.For}
+	var mu sync.Mutex // guards s while the observations run
+	unknown := func(what string, err error) {
+		if err != nil {
+			s.Unknown = append(s.Unknown, Unknown{what, err.Error()})
+		}
+	}
+	finish := s.observeFirewall(ctx, want.Packets)
+	var wait sync.WaitGroup
+	for _, q := range want.Ask {
+		wait.Go(func() {
+			answers, err := arp.Probe(ctx, q.Interface, q.Address, want.For)
+			mu.Lock()
+			defer mu.Unlock()
+			if err == nil {
+				s.Owners[q] = answers
+			}
+			unknown("which station has "+q.Address.String(), err)
+		})
+	}
+	for _, name := range want.Listen {
+		for _, family := range []vrrp.Family{vrrp.IPv4, vrrp.IPv6} {
+			wait.Go(func() {
+				heard, err := listenVRRP(ctx, name, family, want.For)
+				mu.Lock()
+				defer mu.Unlock()
+				s.Adverts = append(s.Adverts, heard...)
+				unknown("the VRRP adverts on "+name, err)
+			})
+		}
+	}
+	wait.Go(func() { s.Late = lateness(ctx, want.For) })
+	wait.Wait()
+	finish()
+	slices.SortFunc(s.Adverts, func(a, b Advert) int { return a.Source.Compare(b.Source) })
+	var err error
+	s.Clock, err = readClock()
+	unknown("the state of the clock", err)
+	return s
+}
+
+// LookAtFirewall only sends test packets through the firewall of this host, which they do not leave. It does not wait.
+func LookAtFirewall(ctx context.Context, packets []nftrace.Packet) *Segment {
+	s := &Segment{}
+	s.observeFirewall(ctx, packets)()
+	return s
+}
+
+const maxAdvert = 2048
+
+// maxAdverts limits the memory that a hostile segment can use.
+const maxAdverts = 64
+
+// listenVRRP collects the adverts on an interface. It drops repetitions.
+func listenVRRP(ctx context.Context, name string, family vrrp.Family, wait time.Duration) ([]Advert, error) {
+	ifi, err := net.InterfaceByName(name)
+	if err != nil {
+		return nil, err
+	}
+	etherType, protocolAt := rawip.EtherIPv4, uint32(9)
+	if family == vrrp.IPv6 {
+		etherType, protocolAt = rawip.EtherIPv6, 6
+	}
+	leave := joinGroup(ifi, family.Group())
+	defer leave()
+	conn, err := rawip.Listen(ifi, packet.Datagram, etherType, []bpf.Instruction{
+		bpf.LoadAbsolute{Off: protocolAt, Size: 1},
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: vrrp.Protocol, SkipFalse: 1},
+		bpf.RetConstant{Val: maxAdvert},
+		bpf.RetConstant{Val: 0},
+	})
+	if err != nil {
+		return nil, err
+	}
+	listening, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	context.AfterFunc(listening, func() { _ = conn.Close() })
+	var heard []Advert
+	buffer := make([]byte, maxAdvert)
+	for {
+		n, _, err := conn.ReadFrom(buffer)
+		if err != nil {
+			return heard, ctx.Err() // nil if the time is over
+		}
+		a, ok := parseAdvert(buffer[:n])
+		a.Interface = name
+		known := slices.ContainsFunc(heard, func(h Advert) bool { return reflect.DeepEqual(h, a) })
+		if ok && !known && len(heard) < maxAdverts {
+			heard = append(heard, a)
+		}
+	}
+}
+
+// observeFirewall sends test packets through the firewall, and observes what directors send one another until
+// the caller calls finish. It works in the network namespace of this thread.
+func (s *Segment) observeFirewall(ctx context.Context, packets []nftrace.Packet) (finish func()) {
+	if len(packets) == 0 {
+		return func() {}
+	}
+	session, err := nftrace.Start()
+	if err != nil {
+		s.Untraced = err.Error()
+		return func() {}
+	}
+	for i, p := range packets {
+		if p.Destination == (netip.AddrPort{}) {
+			continue // not every test has two packets
+		}
+		leave := func() {}
+		if ifi, err := net.InterfaceByName(p.In); err == nil && p.Destination.Addr().IsMulticast() {
+			leave = joinGroup(ifi, p.Destination.Addr())
+		}
+		err = cmp.Or(err, session.Send(i, p))
+		leave()
+	}
+	return func() {
+		traces, stopErr := session.Stop()
+		rules, readErr := firewall.ReadRules(ctx)
+		for _, t := range traces {
+			s.Passages = append(s.Passages, rules.Passage(t))
+		}
+		if err := errors.Join(err, stopErr, readErr); err != nil {
+			s.Untraced = err.Error()
+		}
+	}
+}
+
+// joinGroup makes the interface accept the packets of a multicast group. If that fails, adverts
+// to unicast peers still arrive.
+func joinGroup(ifi *net.Interface, group netip.Addr) (leave func()) {
+	conn, err := net.ListenMulticastUDP("udp", ifi, &net.UDPAddr{IP: group.AsSlice()})
+	if err != nil {
+		return func() {}
+	}
+	return func() { _ = conn.Close() }
+}
+
+// nap is the length of the sleeps in lateness.
+const nap = time.Millisecond
+
+// lateness returns the largest delay of many short sleeps.
+func lateness(ctx context.Context, span time.Duration) time.Duration {
+	latest := time.Duration(0)
+	for begin := time.Now(); time.Since(begin) < span && ctx.Err() == nil; {
+		slept := time.Now()
+		time.Sleep(nap)
+		latest = max(latest, time.Since(slept)-nap)
+	}
+	return latest
+}
+
+func readClock() (*Clock, error) {
+	var t unix.Timex
+	state, err := unix.Adjtimex(&t)
+	if err != nil {
+		return nil, fmt.Errorf("adjtimex: %w", err)
+	}
+	return &Clock{Synchronised: state != unix.TIME_ERROR && t.Status&unix.STA_UNSYNC == 0}, nil
+}

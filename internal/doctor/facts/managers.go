@@ -1,0 +1,97 @@
+package facts
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+)
+
+// The directories in which the programs list the interfaces that they manage, by index.
+const (
+	networkdLinks = "run/systemd/netif/links"
+	nmDevices     = "run/NetworkManager/devices"
+)
+
+// readManagers reads which interfaces systemd-networkd and NetworkManager manage.
+func readManagers(files fs.FS, links []netif.Link) (Managers, error) {
+	m := Managers{Networkd: map[string]string{}}
+	for key, value := range map[string]*string{"ManageForeignRoutes": &m.ForeignRoutes, "ManageForeignRoutingPolicyRules": &m.ForeignRules} {
+		var err error
+		if *value, err = systemdSetting(files, "networkd.conf", key); err != nil {
+			return m, err
+		}
+	}
+	for _, l := range links {
+		state, err := readSettings(files, fmt.Sprintf("%s/%d", networkdLinks, l.Index))
+		if err != nil {
+			return m, err
+		}
+		if file := state["NETWORK_FILE"]; file != "" && state["ADMIN_STATE"] != "unmanaged" {
+			_, relative, _ := strings.Cut(file, "systemd/")
+			if m.Networkd[l.Name], err = systemdSetting(files, relative, "KeepConfiguration"); err != nil {
+				return m, err
+			}
+		}
+		state, err = readSettings(files, fmt.Sprintf("%s/%d", nmDevices, l.Index))
+		if err != nil {
+			return m, err
+		}
+		if state["device.managed"] == "true" {
+			m.NetworkManager = append(m.NetworkManager, l.Name)
+		}
+	}
+	return m, nil
+}
+
+// systemdSetting reads a setting in the [Network] section of a systemd file and its drop-ins. Later drop-ins override
+// earlier ones.
+func systemdSetting(files fs.FS, file, key string) (value string, err error) {
+	found := map[string]string{} // maps a drop-in name to its path; the last directory wins
+	for _, directory := range []string{"usr/lib/systemd/", "usr/local/lib/systemd/", "run/systemd/", "etc/systemd/"} {
+		if _, err := fs.Stat(files, directory+file); err == nil {
+			found[""] = directory + file
+		}
+		dropIns, _ := fs.Glob(files, directory+file+".d/*.conf")
+		for _, name := range dropIns {
+			found[path.Base(name)] = name
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(found)) {
+		settings, err := readSettings(files, found[name])
+		if err != nil {
+			return "", err
+		}
+		if text, ok := settings["Network."+key]; ok {
+			value = text
+		}
+	}
+	return value, nil
+}
+
+// readSettings reads lines of KEY=VALUE; in a [Section] the key is "Section.KEY". A missing file counts as empty.
+func readSettings(files fs.FS, name string) (map[string]string, error) {
+	data, err := fs.ReadFile(files, name)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	settings, section := map[string]string{}, ""
+	for line := range strings.Lines(string(data)) {
+		line = strings.TrimSpace(line)
+		if line == "" || line[0] == '#' || line[0] == ';' {
+			continue
+		}
+		if inner, ok := strings.CutPrefix(line, "["); ok {
+			section = strings.TrimSuffix(inner, "]") + "."
+			continue
+		}
+		key, value, _ := strings.Cut(line, "=")
+		settings[section+strings.TrimSpace(key)] = strings.Trim(strings.TrimSpace(value), `"`)
+	}
+	return settings, nil
+}

@@ -1,0 +1,159 @@
+package facts
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/linux/firewall"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/nldump"
+	"github.com/haldir-lb/haldir/ipvsctl"
+	"github.com/haldir-lb/haldir/ipvsctl/ipvsnl"
+)
+
+// Read reads the state of this host in the network namespace of the caller. It always
+// returns a Host, which lists unreadable values in Unknown.
+func Read(ctx context.Context, want Wants) *Host {
+	h := &Host{}
+	files := cmp.Or(want.Files, os.DirFS("/"))
+	h.try("interfaces", func() (err error) { h.Links, err = netif.Links(ctx); return err })
+	h.try("addresses", func() (err error) { h.Addresses, err = netif.NewAddresses().Read(ctx); return err })
+	h.try("default routes", func() (err error) { h.Routes, err = netif.DefaultRoutes(ctx); return err })
+	h.readWays(ctx, want.WaysTo)
+	h.try("the routes of replies", func() error { return h.readReplies(ctx) })
+	h.try("the neighbour table", func() error { return h.readNeighbours(ctx) })
+	h.try("kernel parameters", h.readSysctls)
+	h.try("listening sockets", h.readListeners)
+	h.try("the IPVS table", func() error { return h.readTable(ctx) })
+	h.try("the kernel's release", func() (err error) { h.Kernel, err = netif.ReadSysctl("kernel/osrelease"); return err })
+	h.try("the firewall", func() (err error) { h.Firewall, err = firewall.ReadTables(); return err })
+	h.try("the running programs", func() (err error) { h.Rivals, err = readRivals(); return err })
+	h.try("the limits of TCP segments", func() (err error) { h.Clamps, err = new(netif.RealServer).ReadClamps(ctx); return err })
+	h.try("the programs that manage the network", func() (err error) { h.Managers, err = readManagers(files, h.Links); return err })
+	return h
+}
+
+func (h *Host) try(what string, read func() error) {
+	if err := read(); err != nil {
+		h.Unknown = append(h.Unknown, Unknown{what, err.Error()})
+	}
+}
+
+// readWays omits unreachable addresses.
+func (h *Host) readWays(ctx context.Context, to []netip.Addr) {
+	h.Ways = make(map[netip.Addr]netif.Route, len(to))
+	for _, addr := range to {
+		if route, err := netif.RouteTo(ctx, addr, netip.Addr{}); err == nil {
+			h.Ways[addr] = route
+		}
+	}
+}
+
+func (h *Host) readReplies(ctx context.Context) error {
+	h.Replies = make(map[netip.Addr][]netif.Route, len(h.Addresses))
+	for _, a := range h.Addresses {
+		addr := a.Prefix.Addr()
+		if addr.IsLoopback() || addr.IsLinkLocalUnicast() || h.Replies[addr] != nil {
+			continue
+		}
+		ways, err := new(netif.RealServer).ReplyWays(ctx, addr)
+		if err != nil {
+			return err
+		}
+		h.Replies[addr] = ways
+	}
+	return nil
+}
+
+func (h *Host) readNeighbours(ctx context.Context) error {
+	list, err := nldump.Whole(ctx, func() ([]netlink.Neigh, error) { return netlink.NeighList(0, unix.AF_UNSPEC) })
+	h.Neighbours = make(map[netip.Addr]net.HardwareAddr, len(list))
+	for _, n := range list {
+		const useless = netlink.NUD_FAILED | netlink.NUD_INCOMPLETE | netlink.NUD_NOARP
+		if addr, ok := netip.AddrFromSlice(n.IP); ok && len(n.HardwareAddr) > 0 && n.State&useless == 0 {
+			h.Neighbours[addr.Unmap()] = n.HardwareAddr
+		}
+	}
+	return err
+}
+
+// readTable opens no handle if IPVS is not loaded, because that would load the module.
+func (h *Host) readTable(ctx context.Context) error {
+	if _, err := os.Stat("/proc/thread-self/net/ip_vs"); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	h.HasIPVS = true
+	handle, err := ipvsnl.Open()
+	if err != nil {
+		return err
+	}
+	defer func() { _ = handle.Close() }()
+	if h.Table, err = handle.Read(ctx); err != nil {
+		return err
+	}
+	daemons, err := handle.SyncDaemons(ctx)
+	h.SyncDaemons = append([]ipvsctl.SyncDaemon{}, daemons...)
+	return err
+}
+
+// ReadModules reads the state of kernel modules.
+func (h *Host) ReadModules(names ...string) {
+	h.Modules = map[string]netif.ModuleState{}
+	for _, name := range names {
+		h.try("whether there is a kernel module "+name, func() error {
+			state, err := netif.Module(name)
+			if err != nil || state == netif.ModuleUnknown {
+				return cmp.Or(err, errors.New("the list of this kernel's modules is missing"))
+			}
+			h.Modules[name] = state
+			return nil
+		})
+	}
+}
+
+// sysctlKeys are the parameters to read for each interface, by family.
+var sysctlKeys = map[string][]string{
+	"ipv4": {"arp_announce", "arp_filter", "arp_ignore", "accept_redirects", "forwarding", "rp_filter", "send_redirects"},
+	"ipv6": {"accept_ra", "accept_redirects", "disable_ipv6", "force_forwarding", "forwarding"},
+}
+
+// sysctlPaths are the other parameters to read.
+var sysctlPaths = []string{
+	"net/ipv4/ip_forward",
+	"net/ipv4/vs/conntrack", "net/ipv4/vs/conn_reuse_mode", "net/ipv4/vs/expire_nodest_conn",
+	"net/ipv4/vs/expire_quiescent_template", "net/ipv4/vs/pmtu_disc", "net/ipv4/vs/sloppy_tcp", "net/ipv4/vs/sloppy_sctp",
+	"net/ipv4/vs/sync_version", "net/ipv4/vs/sync_threshold", "net/ipv4/vs/sync_refresh_period",
+	"net/ipv4/vs/sync_retries", "net/ipv4/vs/sync_qlen_max", "net/ipv4/vs/sync_persist_mode", "net/ipv4/vs/backup_only",
+	"net/netfilter/nf_conntrack_count", "net/netfilter/nf_conntrack_max",
+}
+
+func (h *Host) readSysctls() error {
+	h.Sysctls = map[string]string{}
+	paths := slices.Clone(sysctlPaths)
+	for _, l := range append([]netif.Link{{Name: "all"}, {Name: "default"}}, h.Links...) {
+		for family, keys := range sysctlKeys {
+			for _, key := range keys {
+				paths = append(paths, "net/"+family+"/conf/"+l.Name+"/"+key)
+			}
+		}
+	}
+	for _, path := range paths {
+		if value, err := netif.ReadSysctl(path); err == nil {
+			h.Sysctls[path] = value
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,23 @@
+//go:build !linux
+
+package facts
+
+import (
+	"context"
+
+	"github.com/haldir-lb/haldir/internal/linux/nftrace"
+)
+
+// Read supports only Linux.
+func Read(context.Context, Wants) *Host {
+	return &Host{Unknown: []Unknown{{"everything", "this system is not Linux"}}}
+}
+
+// ReadModules supports only Linux.
+func (h *Host) ReadModules(...string) {}
+
+// LookAround supports only Linux.
+func LookAround(context.Context, Look) *Segment { return &Segment{} }
+
+// LookAtFirewall supports only Linux.
+func LookAtFirewall(context.Context, []nftrace.Packet) *Segment { return &Segment{} }

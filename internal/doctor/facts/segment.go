@@ -1,0 +1,85 @@
+package facts
+
+import (
+	"encoding/binary"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/arp"
+	"github.com/haldir-lb/haldir/internal/linux/firewall"
+	"github.com/haldir-lb/haldir/internal/linux/nftrace"
+	"github.com/haldir-lb/haldir/internal/util/rawip"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// Segment holds the observations of LookAround. LookAtFirewall sets only Passages and Untraced.
+type Segment struct {
+	// Owners are the stations that answered each question.
+	Owners map[Question][]arp.Answer
+	// Adverts are the VRRP adverts of other routers, without repetitions.
+	Adverts []Advert
+	// Listened is how long LookAround listened for adverts.
+	Listened time.Duration
+	// Late is the longest delay in waking from many short sleeps. It shows how busy the machine is.
+	Late time.Duration
+	// Clock is the state of the system clock; nil if it could not be read.
+	Clock *Clock
+	// Passages are the paths that packets took through the firewall. If some are missing, Untraced is the reason.
+	Passages []firewall.Passage
+	Untraced string
+	Unknown  []Unknown
+}
+
+// Question is an address to look for on an interface.
+type Question struct {
+	Interface string
+	Address   netip.Addr
+}
+
+// Look selects the observations of LookAround.
+type Look struct {
+	Ask    []Question
+	Listen []string // interfaces, for VRRP adverts
+	// Packets are test packets for the firewall of this host. If there are none, the firewall is not observed.
+	Packets []nftrace.Packet
+	// For is how long to observe, from 100 ms to a minute.
+	For time.Duration
+}
+
+// Advert is a received VRRP advert, valid or not.
+type Advert struct {
+	Interface string
+	Source    netip.Addr
+	Version   uint8
+	VRID      uint8
+	Priority  uint8
+	Interval  time.Duration
+	Addresses []netip.Addr
+}
+
+// parseAdvert parses the VRRP message in an IP packet, and ignores padding. It also accepts
+// adverts that a router would drop.
+func parseAdvert(packet []byte) (Advert, bool) {
+	p, ok := rawip.Parse(packet)
+	payload := p.Payload
+	if !ok || p.Protocol != vrrp.Protocol || len(payload) < 8 || payload[0]&0xf != 1 {
+		return Advert{}, false
+	}
+	a := Advert{Source: p.Source, Version: payload[0] >> 4, VRID: payload[1], Priority: payload[2]}
+	switch a.Version {
+	case 2:
+		a.Interval = time.Duration(payload[5]) * time.Second
+	case 3:
+		a.Interval = time.Duration(binary.BigEndian.Uint16(payload[4:])&0x0fff) * 10 * time.Millisecond
+	default:
+		return Advert{}, false
+	}
+	size := p.Source.BitLen() / 8
+	count := min(int(payload[3]), len(payload[8:])/size)
+	for b := range slices.Chunk(payload[8:8+count*size], size) {
+		addr, _ := netip.AddrFromSlice(b)
+		a.Addresses = append(a.Addresses, addr)
+	}
+	return a, true
+}

@@ -1,0 +1,66 @@
+package facts
+
+import (
+	"cmp"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// Server is a program that accepts TCP connections.
+type Server struct {
+	Program string // its name in the kernel; empty if this user may not see it
+	At      netip.AddrPort
+}
+
+// Accepts reports whether a connection to an address of this host reaches the server.
+func (s Server) Accepts(a netip.Addr) bool {
+	at := s.At.Addr()
+	return at == a || at == netip.IPv6Unspecified() || at == netip.IPv4Unspecified() && a.Is4()
+}
+
+// Servers returns the servers in the caller's network namespace, sorted by port.
+func Servers() ([]Server, error) {
+	sockets, err := waitingSockets("tcp")
+	if err != nil {
+		return nil, err
+	}
+	owners := socketOwners("/proc")
+	servers := slicesx.Map(sockets, func(s socket) Server { return Server{owners[s.inode], s.at} })
+	slices.SortFunc(servers, func(a, b Server) int {
+		return cmp.Or(cmp.Compare(a.At.Port(), b.At.Port()), a.At.Compare(b.At), strings.Compare(a.Program, b.Program))
+	})
+	return slices.Compact(servers), nil
+}
+
+// socketOwners returns the name of a process for each socket, by inode. It omits processes that have ended or
+// that this user may not read.
+func socketOwners(proc string) map[string]string {
+	owners := make(map[string]string)
+	folders, _ := filepath.Glob(filepath.Join(proc, "[1-9]*"))
+	for _, folder := range folders {
+		name := ""
+		files, _ := os.ReadDir(filepath.Join(folder, "fd"))
+		for _, file := range files {
+			target, _ := os.Readlink(filepath.Join(folder, "fd", file.Name()))
+			inode, isSocket := strings.CutPrefix(target, "socket:[")
+			if !isSocket {
+				continue
+			}
+			if name == "" {
+				comm, err := os.ReadFile(filepath.Join(folder, "comm"))
+				if err != nil {
+					break
+				}
+				name = safetext.Line(strings.TrimSpace(string(comm)), 64) // any user can choose it
+			}
+			owners[strings.TrimSuffix(inode, "]")] = name
+		}
+	}
+	return owners
+}

@@ -1,0 +1,163 @@
+package trace
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/ipvsctl"
+)
+
+// service finds the service in the kernel's table that matches the packet, in the kernel's order: first the exact port,
+// then any port. This function ignores firewall-mark services, although the kernel tries them first.
+func service(in Input) (ipvsctl.LiveService, bool) {
+	for _, port := range []uint16{in.Target.Port(), 0} {
+		for _, s := range in.Host.Table {
+			if s.Key == (ipvsctl.ServiceKey{Protocol: in.Protocol, Address: in.Target.Addr(), Port: port}) {
+				return s, true
+			}
+		}
+	}
+	return ipvsctl.LiveService{}, false
+}
+
+// choose returns the real server that gets the packet. Like ip_vs_in it uses the connection
+// table, then the template of a persistent service, then the scheduler.
+func choose(in Input, s ipvsctl.LiveService) Choice {
+	candidates := candidatesOf(s)
+	// Without the client's port, this finds any connection of the client.
+	existing := slices.IndexFunc(in.Connections, func(c ipvsctl.Connection) bool {
+		same := c.Client.Addr() == in.Client.Addr() && c.Virtual == in.Target && c.Protocol == in.Protocol
+		return same && !c.Template() && (in.Client.Port() == 0 || c.Client.Port() == in.Client.Port())
+	})
+	if existing >= 0 && in.Client.Port() != 0 {
+		c := in.Connections[existing]
+		return Choice{Real: c.Dest, By: "connection", Why: fmt.Sprintf("the connection table has an entry: %s, expires in %s", c.State, c.Expires), Candidates: candidates}
+	}
+	if t, ok := template(in, s); ok {
+		return Choice{Real: t.Dest, By: "template", Why: fmt.Sprintf("the client is bound to it by persistence, which expires in %s", t.Expires), Candidates: candidates}
+	}
+	c := schedule(s, candidates)
+	if existing >= 0 {
+		c.Why += "; an existing connection of the client goes to " + in.Connections[existing].Dest.String()
+	}
+	return c
+}
+
+// template finds the entry that binds the client, or its network, to a real server. With
+// expire_quiescent_template the kernel ignores an entry whose real server has weight 0.
+func template(in Input, s ipvsctl.LiveService) (ipvsctl.Connection, bool) {
+	all := in.Client.Addr().BitLen()
+	network, err := in.Client.Addr().Prefix(min(cmp.Or(int(s.PersistencePrefix), all), all))
+	if err != nil || s.Persistence == 0 {
+		return ipvsctl.Connection{}, false
+	}
+	for _, c := range in.Connections {
+		same := c.Virtual.Addr() == in.Target.Addr() && (c.Virtual.Port() == in.Target.Port() || c.Virtual.Port() == 0)
+		if !c.Template() || !same || c.Client.Addr() != network.Addr() {
+			continue
+		}
+		i := slices.IndexFunc(s.Dests, func(d ipvsctl.LiveDest) bool { return d.Key.Address == c.Dest.Addr() })
+		quiescent, ok := in.Host.Number("net/ipv4/vs/expire_quiescent_template")
+		if i < 0 || ok && quiescent != 0 && s.Dests[i].Weight == 0 {
+			continue
+		}
+		c.Dest = netip.AddrPortFrom(c.Dest.Addr(), cmp.Or(c.Dest.Port(), s.Dests[i].Key.Port))
+		return c, true
+	}
+	return ipvsctl.Connection{}, false
+}
+
+func candidatesOf(s ipvsctl.LiveService) []Candidate {
+	var list []Candidate
+	for _, d := range s.Dests {
+		c := Candidate{
+			Real: netip.AddrPortFrom(d.Key.Address, d.Key.Port), Forward: d.Forward.String(),
+			Weight: d.Weight, Active: d.ActiveConns, Inactive: d.InactiveConns,
+		}
+		switch {
+		case d.Weight == 0:
+			c.Out = "weight 0"
+		case s.Scheduler == "ovf" && int64(d.ActiveConns) > int64(d.Weight):
+			c.Out = "it has more active connections than its weight"
+		case d.Upper > 0 && d.ActiveConns+d.InactiveConns >= d.Upper:
+			c.Out = fmt.Sprintf("it has reached its limit of %d connections", d.Upper)
+		}
+		list = append(list, c)
+	}
+	return list
+}
+
+// load returns the load and weight that the kernel compares: the lowest load per weight wins. With lc and wlc, an
+// active connection counts as much as 256 inactive ones. The other schedulers ignore inactive connections. The result
+// known is false for schedulers that look at more than connections.
+func load(scheduler string, c Candidate) (load, weight uint64, known bool) {
+	switch scheduler {
+	case "lc":
+		return uint64(c.Active)<<8 + uint64(c.Inactive), 1, true
+	case "wlc":
+		return uint64(c.Active)<<8 + uint64(c.Inactive), uint64(c.Weight), true
+	case "sed", "nq":
+		return uint64(c.Active) + 1, uint64(c.Weight), true
+	case "fo", "ovf": // the highest weight wins
+		return 1, uint64(c.Weight), true
+	}
+	return 0, 0, false
+}
+
+// schedule predicts the choice of the scheduler, as far as this is possible.
+func schedule(s ipvsctl.LiveService, candidates []Candidate) Choice {
+	in := slicesx.Filter(candidates, func(c Candidate) bool { return c.Out == "" })
+	choice := Choice{By: "scheduler", Candidates: candidates}
+	switch len(in) {
+	case 0:
+		choice.Why = "no real server accepts new connections"
+		return choice
+	case 1:
+		choice.Real, choice.Why = in[0].Real, "it is the only one that accepts new connections"
+		return choice
+	}
+	best, tied := winners(s.Scheduler, in)
+	switch {
+	case hashes[s.Scheduler] != "":
+		choice.Why = s.Scheduler + " chooses by a hash of " + hashes[s.Scheduler] + ", which the kernel does not show"
+	case best == nil:
+		choice.Why = s.Scheduler + " takes turns by weight, and the kernel does not show whose turn it is"
+	case tied > 1:
+		choice.Why = fmt.Sprintf("%s: %d candidates have the same load, and the kernel takes the first in its list", s.Scheduler, tied)
+	case s.Scheduler == "fo" || s.Scheduler == "ovf":
+		choice.Real, choice.Why = best.Real, fmt.Sprintf("%s: it has the highest weight (%d)", s.Scheduler, best.Weight)
+	default:
+		choice.Real = best.Real
+		choice.Why = fmt.Sprintf("%s: it has the least load (%d active, %d inactive connections, weight %d)", s.Scheduler, best.Active, best.Inactive, best.Weight)
+	}
+	return choice
+}
+
+// hashes maps each hashing scheduler to the input of its hash.
+var hashes = map[string]string{
+	"sh": "the client's address", "dh": "the destination's address", "mh": "the client's address", "lblc": "the destination's address", "lblcr": "the destination's address",
+}
+
+// winners returns a candidate with the lowest load, and how many have that load. It returns
+// nil for a scheduler that looks at more than the load.
+func winners(scheduler string, in []Candidate) (*Candidate, int) {
+	if _, _, known := load(scheduler, in[0]); !known {
+		return nil, 0
+	}
+	if scheduler == "nq" { // an idle server comes first
+		if idle := slicesx.Filter(in, func(c Candidate) bool { return c.Active == 0 }); len(idle) > 0 {
+			return &idle[0], len(idle)
+		}
+	}
+	compare := func(a, b Candidate) int {
+		loadA, weightA, _ := load(scheduler, a)
+		loadB, weightB, _ := load(scheduler, b)
+		return cmp.Compare(loadA*weightB, loadB*weightA)
+	}
+	best := slices.MinFunc(in, compare)
+	tied := slicesx.Filter(in, func(c Candidate) bool { return compare(c, best) == 0 })
+	return &best, len(tied)
+}

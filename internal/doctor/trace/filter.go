@@ -1,0 +1,61 @@
+package trace
+
+import (
+	"encoding/binary"
+	"net/netip"
+	"slices"
+
+	"golang.org/x/net/bpf"
+
+	"github.com/haldir-lb/haldir/internal/util/rawip"
+)
+
+// snap is how many bytes of a frame are captured, enough for all headers of a tunnel packet.
+const snap = 192
+
+// accept captures the frame.
+var accept = bpf.RetConstant{Val: snap}
+
+// addressFilter accepts frames whose source or destination is addr. It also accepts all tunnel packets; Watch checks
+// their inner addresses later.
+func addressFilter(addr netip.Addr) []bpf.Instruction {
+	const ip = etherLen // where the IP header begins
+	ip4 := ifTunnel(ip+9, bpf.LoadMemShift{Off: ip}, bpf.LoadIndirect{Off: ip + udpLen, Size: 2})
+	ip6 := ifTunnel(ip+6, bpf.LoadAbsolute{Off: ip + rawip.Header6 + udpLen, Size: 2})
+	if bytes := addr.AsSlice(); addr.Is4() {
+		ip4 = slices.Concat(ip4, ifBytes(ip+12, bytes), ifBytes(ip+16, bytes))
+	} else {
+		ip6 = slices.Concat(ip6, ifBytes(ip+8, bytes), ifBytes(ip+24, bytes))
+	}
+	refuse := bpf.RetConstant{Val: 0}
+	return slices.Concat(
+		[]bpf.Instruction{bpf.LoadAbsolute{Off: 12, Size: 2}},
+		ifEqual(rawip.EtherIPv4, append(ip4, refuse)...),
+		ifEqual(rawip.EtherIPv6, append(ip6, refuse)...),
+		[]bpf.Instruction{refuse})
+}
+
+// ifEqual runs the instructions if the accumulator has this value.
+func ifEqual(value uint32, then ...bpf.Instruction) []bpf.Instruction {
+	return append([]bpf.Instruction{bpf.JumpIf{Cond: bpf.JumpEqual, Val: value, SkipFalse: uint8(len(then))}}, then...)
+}
+
+// ifTunnel accepts packets that carry another packet. It recognises them by their protocol, or by a UDP payload that
+// begins like GUE. The instructions in load fetch the first two bytes of that payload.
+func ifTunnel(protocolAt uint32, load ...bpf.Instruction) []bpf.Instruction {
+	gue := slices.Concat(load, []bpf.Instruction{bpf.ALUOpConstant{Op: bpf.ALUOpAnd, Val: gueKind<<8 | 0xff}},
+		ifEqual(rawip.IPIP, accept), ifEqual(rawip.IPv6, accept))
+	return slices.Concat(
+		[]bpf.Instruction{bpf.LoadAbsolute{Off: protocolAt, Size: 1}},
+		ifEqual(rawip.IPIP, accept), ifEqual(rawip.IPv6, accept), ifEqual(rawip.GRE, accept), ifEqual(rawip.UDP, gue...))
+}
+
+// ifBytes accepts packets that have these bytes at an offset.
+func ifBytes(at uint32, bytes []byte) []bpf.Instruction {
+	then := []bpf.Instruction{accept}
+	for i := len(bytes) - 4; i >= 0; i -= 4 {
+		then = append([]bpf.Instruction{bpf.LoadAbsolute{Off: at + uint32(i), Size: 4}},
+			ifEqual(binary.BigEndian.Uint32(bytes[i:]), then...)...)
+	}
+	return then
+}

@@ -1,0 +1,86 @@
+package trace
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/mdlayher/packet"
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/util/rawip"
+)
+
+// Capture calls sink for every frame of the client's traffic on the interfaces, in both directions, until ctx ends or
+// sink returns false. Calls of sink never overlap. Capture calls ready once capturing has started on all interfaces. It
+// needs CAP_NET_RAW.
+func Capture(ctx context.Context, w Watch, names *doctor.Directory, ready func(), sink func(Frame) bool) error {
+	conns := make(map[*net.Interface]*packet.Conn)
+	for _, name := range w.Interfaces {
+		conn, ifi, err := tap(name, w.Client.Addr())
+		if err != nil {
+			return fmt.Errorf("capturing on %s: %w", name, err)
+		}
+		defer func() { _ = conn.Close() }()
+		conns[ifi] = conn
+	}
+	ready()
+
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	all, ctx := errgroup.WithContext(ctx)
+	var mu sync.Mutex // serialises the calls of sink
+	for ifi, conn := range conns {
+		context.AfterFunc(ctx, func() { _ = conn.Close() })
+		all.Go(func() error {
+			for buffer := make([]byte, snap); ; {
+				n, _, err := conn.ReadFrom(buffer)
+				if ctx.Err() != nil {
+					return nil
+				}
+				if err != nil {
+					return fmt.Errorf("capturing on %s: %w", ifi.Name, err)
+				}
+				if f, ok := parseFrame(buffer[:n]); ok && w.belongs(f) {
+					mu.Lock()
+					if ctx.Err() == nil && !sink(named(f, ifi, names)) {
+						cancel()
+					}
+					mu.Unlock()
+				}
+			}
+		})
+	}
+	return all.Wait()
+}
+
+// named adds the time, the interface and the names of the stations to a frame.
+func named(f Frame, ifi *net.Interface, names *doctor.Directory) Frame {
+	f.At, f.Interface, f.Out = time.Now(), ifi.Name, f.SourceMAC == ifi.HardwareAddr.String()
+	for mac, name := range map[string]*string{f.SourceMAC: &f.From, f.DestinationMAC: &f.To} {
+		if parsed, err := net.ParseMAC(mac); err == nil {
+			*name = names.Name(parsed)
+		}
+	}
+	return f
+}
+
+// tap opens a socket that captures the frames to and from an address.
+func tap(name string, client netip.Addr) (*packet.Conn, *net.Interface, error) {
+	ifi, err := net.InterfaceByName(name)
+	if err != nil {
+		return nil, nil, err
+	}
+	conn, err := rawip.Listen(ifi, packet.Raw, unix.ETH_P_ALL, addressFilter(client))
+	if errors.Is(err, fs.ErrPermission) {
+		return nil, nil, fmt.Errorf("%w (needs root or the capability CAP_NET_RAW)", err)
+	}
+	return conn, ifi, err
+}

@@ -1,0 +1,250 @@
+package trace
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/ipvsctl"
+)
+
+// Predict returns the path of a packet according to the facts about this host. On any host
+// but the master, it takes the service from the configuration, and the real server is
+// unknown.
+func Predict(in Input) Journey {
+	j := Journey{Client: in.Client, Target: in.Target, Protocol: in.Protocol.String(), Hops: []Hop{}}
+	r := route{Input: in, journey: &j}
+	if !r.director() {
+		return j
+	}
+	r.arrives()
+	live, ok := r.service()
+	if !ok {
+		return j
+	}
+	choice := choose(in, live)
+	j.Choice = &choice
+	i := slices.IndexFunc(choice.Candidates, func(c Candidate) bool { return c.Real == choice.Real })
+	if !choice.Real.IsValid() {
+		// Any candidate can serve as an example.
+		i = slices.IndexFunc(choice.Candidates, func(c Candidate) bool { return c.Out == "" })
+		if i < 0 {
+			j.Ends = choice.Why
+			return j
+		}
+		r.example = "for example: " + choice.Candidates[i].Real.String()
+	}
+	if i < 0 {
+		j.Ends = fmt.Sprintf("%s is no longer a real server of the service: the kernel drops the packet, or ends the connection with expire_nodest_conn", choice.Real)
+		return j
+	}
+	r.forwarded(live.Dests[i].Dest)
+	return j
+}
+
+// route builds a Journey.
+type route struct {
+	Input
+	journey *Journey
+	mac     net.HardwareAddr // of the director
+	ifname  string           // receives the client's packet
+	example string
+}
+
+func (r *route) unknown(format string, args ...any) {
+	r.journey.Unknown = append(r.journey.Unknown, fmt.Sprintf(format, args...))
+}
+
+// director finds the machine that answers for the address.
+func (r *route) director() bool {
+	vip := r.Target.Addr()
+	for _, a := range r.Host.Has(vip) {
+		link, ok := r.Host.Link(a.Interface)
+		if ok && !link.Loopback && !link.NoARP {
+			r.journey.Director, r.journey.Here = "this host", true
+			r.mac, r.ifname = link.MAC, a.Interface
+			return true
+		}
+	}
+	segment := cmp.Or(r.Segment, &facts.Segment{})
+	for q, answers := range segment.Owners {
+		if q.Address != vip || len(answers) == 0 {
+			continue
+		}
+		r.mac, r.ifname = answers[0].MAC, q.Interface
+		r.journey.Director = cmp.Or(r.Directory.Name(r.mac), r.mac.String(), "an unknown station")
+		if len(answers) > 1 {
+			r.unknown("which of %d stations gets the packet: all of them answer for %s (see haldir arp %s)", len(answers), vip, vip)
+		}
+		return true
+	}
+	if len(segment.Unknown) > 0 {
+		r.journey.Ends = fmt.Sprintf("this host could not find out which station has %s", vip)
+		return false
+	}
+	protocol := "ARP"
+	if vip.Is6() {
+		protocol = "neighbour discovery"
+	}
+	r.journey.Ends = fmt.Sprintf("no station that this host can reach by %s has %s", protocol, vip)
+	return false
+}
+
+// arrives adds the hop to the director, from the client or from its router.
+func (r *route) arrives() {
+	hop := Hop{
+		From: "client " + r.Client.Addr().String(), To: "director " + r.journey.Director, Source: r.Client, Destination: r.Target,
+		DestinationMAC: r.mac.String(),
+	}
+	switch way := r.Host.Ways[r.Client.Addr()]; {
+	case r.near(r.ifname, r.Client.Addr()):
+		hop.SourceMAC = r.Host.Neighbours[r.Client.Addr()].String()
+	case way.Gateway.IsValid():
+		hop.From, hop.SourceMAC = "router "+way.Gateway.String(), r.Host.Neighbours[way.Gateway].String()
+	default:
+		hop.From = "the router between client and director"
+	}
+	r.journey.Hops = append(r.journey.Hops, hop)
+}
+
+// near reports whether addr is in one of the networks on this host's interface ifname.
+func (r *route) near(ifname string, addr netip.Addr) bool {
+	return slices.ContainsFunc(r.Host.Addresses, func(a facts.Address) bool {
+		return a.Interface == ifname && a.Prefix.Contains(addr)
+	})
+}
+
+// service finds the matching service. On the master it searches the kernel's table, and on other hosts the
+// configuration.
+func (r *route) service() (ipvsctl.LiveService, bool) {
+	named, configured := r.configured()
+	if !r.journey.Here {
+		if configured {
+			r.journey.Service = &Service{named.Name, r.Protocol.String() + " " + r.Target.String(), named.Scheduler, "the configuration"}
+		}
+		r.unknown("which real server is chosen: the kernel of %s decides; run haldir trace there", r.journey.Director)
+		return ipvsctl.LiveService{}, false
+	}
+	live, ok := service(r.Input)
+	if !ok {
+		r.journey.Ends = fmt.Sprintf("IPVS has no service for %s %s, so the packet stays on this host", r.Protocol, r.Target)
+		return live, false
+	}
+	r.journey.Service = &Service{named.Name, live.Key.String(), live.Scheduler, "the kernel"}
+	for _, s := range r.Host.Table {
+		if s.Key.FWMark != 0 {
+			r.unknown("whether netfilter marks the packet for %s, which would take precedence", s.Key)
+		}
+	}
+	return live, true
+}
+
+// configured returns the configured service that listens on the target.
+func (r *route) configured() (config.Service, bool) {
+	return slicesx.Find(cmp.Or(r.Config, &config.Config{}).Services, func(s config.Service) bool {
+		return s.Protocol == r.Protocol.String() && slices.Contains(s.Listen, r.Target)
+	})
+}
+
+// forwarded adds the hop to the real server, and the way back.
+func (r *route) forwarded(d ipvsctl.Dest) {
+	real := netip.AddrPortFrom(d.Key.Address, d.Key.Port)
+	server := "real server " + real.Addr().String()
+	way, ok := r.Host.Ways[d.Key.Address]
+	if d.Forward == ipvsctl.Local || ok && way.Local {
+		r.journey.Reply = "this host answers itself"
+		r.journey.Needs = []string{"a server that listens on " + r.Target.String()}
+		return
+	}
+	if !ok {
+		r.journey.Ends = "there is no route to " + server
+		return
+	}
+	out, _ := r.Host.Link(way.Interface)
+	hop := Hop{
+		From: "director " + r.journey.Director, To: server, SourceMAC: out.MAC.String(), DestinationMAC: r.Host.Neighbours[real.Addr()].String(),
+		Source: r.Client, Destination: r.Target, Note: r.example,
+	}
+	if way.Gateway.IsValid() {
+		hop.To = fmt.Sprintf("router %s on the way to %s", way.Gateway, server)
+		hop.DestinationMAC = r.Host.Neighbours[way.Gateway].String()
+	}
+	switch d.Forward {
+	case ipvsctl.DR:
+		if way.Gateway.IsValid() {
+			r.journey.Hops = append(r.journey.Hops, hop)
+			r.journey.Ends = fmt.Sprintf("%s is behind router %s, which sends packets for %s back to the director", server, way.Gateway, r.Target.Addr())
+			return
+		}
+		needs := hiddenNeeds(r.Target.Addr())
+		if named, ok := r.configured(); ok && named.Redirect {
+			needs = []string{fmt.Sprintf("an nftables rule that redirects %s to the server's port, because it does not have the address", r.Target)}
+		}
+		r.direct(server, hop, needs)
+	case ipvsctl.TUN:
+		hop.Outer = &Outer{d.Tunnel.Type.String(), way.Source, real.Addr()}
+		r.direct(server, hop, tunnelNeeds(d, r.Target.Addr()))
+	case ipvsctl.NAT:
+		hop.Destination = real
+		r.translated(server, real, hop)
+		if !way.Gateway.IsValid() && r.near(way.Interface, r.Client.Addr()) {
+			r.journey.Needs = append(r.journey.Needs,
+				"no direct route to the client, which is in the same network, or the reply bypasses the director")
+		}
+	}
+}
+
+func hiddenNeeds(vip netip.Addr) []string {
+	held := fmt.Sprintf("%s/%d on lo, or its kernel drops the packet", vip, vip.BitLen())
+	if vip.Is6() {
+		return []string{held} // the kernel answers no neighbour solicitations for an address on lo
+	}
+	return []string{held, "arp_ignore 1 and arp_announce 2, or it answers ARP for the address instead of the director"}
+}
+
+func tunnelNeeds(d ipvsctl.Dest, vip netip.Addr) []string {
+	device, _ := netif.TunnelDevice(d.Tunnel.Type.String(), "", vip.Is6(), d.Key.Address.Is6())
+	needs := []string{fmt.Sprintf("%s up, with %s/%d on it, to decapsulate the packet", device, vip, vip.BitLen())}
+	if d.Tunnel.Type == ipvsctl.GUE {
+		needs = append(needs, fmt.Sprintf("a socket that receives GUE on UDP port %d", d.Tunnel.Port))
+	}
+	if vip.Is4() {
+		needs = append(needs, "rp_filter 0 or 2 on "+device+", because the reply leaves by another interface")
+	}
+	return needs
+}
+
+// direct adds the hops for direct routing and tunnels: the real server replies directly to the client.
+func (r *route) direct(server string, hop Hop, needs []string) {
+	arrival := r.journey.Hops[0]
+	answer := Hop{From: server, To: arrival.From, SourceMAC: hop.DestinationMAC, DestinationMAC: arrival.SourceMAC, Source: r.Target, Destination: r.Client}
+	if hop.Outer != nil {
+		answer.SourceMAC, answer.DestinationMAC = "", ""
+		answer.To = "its own next hop to the client"
+	} else if !r.near(r.ifname, r.Client.Addr()) {
+		answer.To, answer.DestinationMAC = "its own router", ""
+	}
+	r.journey.Hops = append(r.journey.Hops, hop, answer)
+	r.journey.Needs = append(needs, "a server that listens on "+r.Target.String(), "a route to "+r.Client.Addr().String())
+	r.journey.Reply = "directly from the real server to the client, with " + r.Target.String() + " as its source, bypassing the director"
+}
+
+// translated adds the hops for NAT: the reply returns through the director.
+func (r *route) translated(server string, real netip.AddrPort, hop Hop) {
+	arrival := r.journey.Hops[0]
+	r.journey.Hops = append(r.journey.Hops, hop,
+		Hop{From: server, To: hop.From, SourceMAC: hop.DestinationMAC, DestinationMAC: hop.SourceMAC, Source: real, Destination: r.Client},
+		Hop{From: hop.From, To: arrival.From, SourceMAC: arrival.DestinationMAC, DestinationMAC: arrival.SourceMAC, Source: r.Target, Destination: r.Client})
+	r.journey.Needs = []string{
+		fmt.Sprintf("a server that listens on %s", real),
+		"a default route to the director's address in its network, or the reply bypasses the director",
+		"accept_redirects 0, or it may learn a route that bypasses the director",
+	}
+	r.journey.Reply = "through the director, which changes its source to " + r.Target.String()
+}

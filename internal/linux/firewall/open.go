@@ -1,0 +1,109 @@
+// Package firewall finds the commands that make the firewall of this host accept packets.
+package firewall
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// Path is where packets between directors pass the firewall of this host.
+type Path struct {
+	Interface string
+	IPv6      bool
+	Out       bool // sent by this host, not received
+}
+
+// Blocker is a chain that drops packets on a Path, and the program that manages it.
+type Blocker struct {
+	Program             string // firewalld, ufw, nft, or one of the iptables programs
+	Family, Table, Name string
+	Zone                string // firewalld only: the option that selects the zone of the interface
+	drops               drops
+}
+
+// Match selects packets in the language of each program. Firewalld and UFW may be empty.
+type Match struct{ NFT, IPTables, Firewalld, UFW string }
+
+// ToPort matches packets to a port. The protocol is tcp, udp or sctp.
+func ToPort(protocol string, port uint16) Match {
+	return Match{
+		NFT: fmt.Sprintf("%s dport %d", protocol, port), IPTables: fmt.Sprintf("-p %s --dport %d", protocol, port),
+		Firewalld: fmt.Sprintf("--add-port=%d/%s", port, protocol), UFW: fmt.Sprintf("to any port %d proto %s", port, protocol),
+	}
+}
+
+// Adverts matches VRRP adverts.
+var Adverts = Match{fmt.Sprintf("meta l4proto %d", vrrp.Protocol), fmt.Sprintf("-p %d", vrrp.Protocol), "--add-protocol=vrrp", "proto vrrp"}
+
+// Command returns a command line that makes the chain accept packets on a path. If the program has no such command, the
+// text describes the rule.
+func (b Blocker) Command(p Path, accept ...Match) string {
+	for _, m := range accept {
+		if b.Program == "firewalld" && m.Firewalld == "" || b.Program == "ufw" && m.UFW == "" {
+			return fmt.Sprintf("accept %s in the configuration of %s", m.NFT, b.Program)
+		}
+	}
+	return commandLine(map[Path][]Blocker{p: {b}}, accept...)
+}
+
+// drops is what a chain drops.
+type drops int
+
+const (
+	nothing    drops = iota
+	some             // packets that match a rule
+	everything       // all packets that no rule accepts
+)
+
+// commands returns the commands that make the chain accept packets.
+func (b Blocker) commands(p Path, accept []Match) []string {
+	each := func(format string, text func(Match) string) []string {
+		return slicesx.Map(accept, func(m Match) string { return fmt.Sprintf(format, text(m)) })
+	}
+	switch b.Program {
+	case "firewalld":
+		options := strings.Join(each(" %s", func(m Match) string { return m.Firewalld }), "")
+		return []string{"firewall-cmd --permanent" + b.Zone + options, "firewall-cmd --reload"}
+	case "ufw":
+		direction := "in"
+		if p.Out {
+			direction = "out"
+		}
+		return each("ufw allow "+direction+" on "+p.Interface+" %s", func(m Match) string { return m.UFW })
+	case "nft":
+		return each("nft insert rule "+b.Family+" "+b.Table+" "+b.Name+" %s accept", func(m Match) string { return m.NFT })
+	}
+	table := ""
+	if b.Table != "" && b.Table != "filter" {
+		table = " -t " + b.Table
+	}
+	return each(b.Program+table+" -I "+b.Name+" %s -j ACCEPT", func(m Match) string { return m.IPTables })
+}
+
+// commandLine joins the commands for all blockers. If one blocker on a path drops everything that no rule accepts,
+// commandLine leaves out the blockers on that path that drop only some packets.
+func commandLine(blockers map[Path][]Blocker, accept ...Match) string {
+	var all []string
+	lasting := true
+	for _, p := range slices.SortedFunc(maps.Keys(blockers), func(p, q Path) int { return cmp.Compare(fmt.Sprint(p), fmt.Sprint(q)) }) {
+		most := slices.MaxFunc(blockers[p], func(b, c Blocker) int { return cmp.Compare(b.drops, c.drops) })
+		for _, b := range blockers[p] {
+			if b.drops < most.drops {
+				continue
+			}
+			lasting = lasting && (b.Program == "firewalld" || b.Program == "ufw")
+			all = slicesx.Include(all, b.commands(p, accept)...)
+		}
+	}
+	text := strings.Join(all, "; ")
+	if !lasting {
+		text += " # and add these rules to the file of your firewall"
+	}
+	return text
+}

@@ -1,0 +1,230 @@
+package firewall
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/linux/nft"
+	"github.com/haldir-lb/haldir/internal/peer"
+)
+
+// HowToOpen returns a command line that makes the firewall of this host accept the directors' traffic on these paths:
+// adverts, messages, and the connections between directors that have a pair key. The command line uses the program that
+// manages the rules, which HowToOpen recognises by the chain names. The result is empty if nothing drops packets on the
+// paths. HowToOpen does not follow packets through the rules, so the rules might already accept this traffic.
+func HowToOpen(ctx context.Context, paths ...Path) (string, error) {
+	rules, err := ReadRules(ctx)
+	if err != nil {
+		return "", err
+	}
+	found := make(map[Path][]Blocker)
+	for _, p := range paths {
+		all := rules.blockers(p)
+		if len(all) == 0 {
+			all = legacyBlockers(p)
+		}
+		if len(all) > 0 {
+			found[p] = all
+		}
+	}
+	return commandLine(found, Adverts, toDirectors("udp"), toDirectors("tcp")), nil
+}
+
+func toDirectors(protocol string) Match {
+	m := ToPort(protocol, peer.Port)
+	m.UFW = fmt.Sprintf("to any port %d", peer.Port) // one rule for both protocols
+	return m
+}
+
+// ReadRules reads the rules of nftables in the network namespace of this thread.
+func ReadRules(ctx context.Context) (Rules, error) {
+	if !loaded() {
+		return Rules{}, nil
+	}
+	rules, err := nft.Read(ctx, readRules)
+	if err != nil {
+		return Rules{}, fmt.Errorf("reading nftables: %w", err)
+	}
+	return rules, nil
+}
+
+// loaded reports whether the kernel has nftables already. Reading the rules would load its module.
+func loaded() bool {
+	state, err := netif.Module("nf_tables")
+	return err != nil || state != netif.ModuleAbsent && state != netif.ModuleAvailable
+}
+
+// Rules holds the nftables rules, which include the rules of iptables-nft.
+type Rules struct {
+	chains []*nftables.Chain
+	rules  map[nft.Chain][]*nftables.Rule
+}
+
+func keyOf(table *nftables.Table, chain string) nft.Chain {
+	return nft.Chain{Family: table.Family, Table: table.Name, Name: chain}
+}
+
+var families = map[nftables.TableFamily]string{nftables.TableFamilyINet: "inet", nftables.TableFamilyIPv4: "ip", nftables.TableFamilyIPv6: "ip6"}
+
+func readRules(conn *nftables.Conn) (Rules, error) {
+	r := Rules{rules: make(map[nft.Chain][]*nftables.Rule)}
+	all, err := conn.ListChains()
+	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EINVAL) {
+		return r, nil // this kernel has no nftables
+	}
+	if err != nil {
+		return r, err
+	}
+	for _, c := range all {
+		if families[c.Table.Family] == "" {
+			continue
+		}
+		rules, err := conn.GetRules(c.Table, c)
+		if err != nil {
+			return r, err
+		}
+		r.chains, r.rules[keyOf(c.Table, c.Name)] = append(r.chains, c), rules
+	}
+	return r, nil
+}
+
+// identifier is a name that needs no quotes in a command.
+var identifier = regexp.MustCompile(`^[A-Za-z_][\w.-]*$`)
+
+// blockers returns the chains that drop packets on a path.
+func (r Rules) blockers(p Path) []Blocker {
+	hooks := []*nftables.ChainHook{nftables.ChainHookPrerouting, nftables.ChainHookInput}
+	if p.Out {
+		hooks = []*nftables.ChainHook{nftables.ChainHookOutput, nftables.ChainHookPostrouting}
+	}
+	other := nftables.TableFamilyIPv6
+	if p.IPv6 {
+		other = nftables.TableFamilyIPv4
+	}
+	var all []Blocker
+	for _, c := range r.chains {
+		passed := c.Hooknum != nil && slices.ContainsFunc(hooks, func(h *nftables.ChainHook) bool { return *h == *c.Hooknum })
+		if !passed || c.Table.Family == other || !identifier.MatchString(c.Name) || !identifier.MatchString(c.Table.Name) {
+			continue
+		}
+		b := Blocker{Program: r.manager(c), Family: families[c.Table.Family], Table: c.Table.Name, Name: c.Name}
+		if b.drops = r.drops(keyOf(c.Table, c.Name), nil); c.Policy != nil && *c.Policy == nftables.ChainPolicyDrop {
+			b.drops = everything
+		}
+		if b.Program == "firewalld" {
+			b.Zone = r.zone(c.Table, p.Interface)
+		}
+		if b.drops != nothing {
+			all = append(all, b)
+		}
+	}
+	return all
+}
+
+// manager returns the program that manages a chain.
+func (r Rules) manager(c *nftables.Chain) string {
+	has := func(name string) bool { _, found := r.rules[keyOf(c.Table, name)]; return found }
+	switch {
+	case has("filter_INPUT_ZONES"), has("INPUT_ZONES"):
+		return "firewalld"
+	case has("ufw-user-input"), has("ufw6-user-input"):
+		return "ufw"
+	case c.Table.Family != nftables.TableFamilyINet && c.Name == strings.ToUpper(c.Name):
+		return map[nftables.TableFamily]string{nftables.TableFamilyIPv4: "iptables", nftables.TableFamilyIPv6: "ip6tables"}[c.Table.Family]
+	}
+	return "nft"
+}
+
+// drops returns what the rules of a chain drop. The parameter passed lists the chains that led to this one, so that a
+// loop of jumps ends the recursion.
+func (r Rules) drops(chain nft.Chain, passed []nft.Chain) drops {
+	if slices.Contains(passed, chain) {
+		return nothing
+	}
+	found := nothing
+	for _, rule := range r.rules[chain] {
+		does, always := nothing, true
+		for _, e := range rule.Exprs {
+			switch e := e.(type) {
+			case *expr.Counter, *expr.Log:
+			case *expr.Reject:
+				does = everything
+			case *expr.Target: // of iptables
+				if e.Name == "REJECT" || e.Name == "DROP" {
+					does = everything
+				}
+			case *expr.Verdict:
+				switch e.Kind {
+				case expr.VerdictDrop:
+					does = everything
+				case expr.VerdictJump, expr.VerdictGoto:
+					does = r.drops(nft.Chain{Family: chain.Family, Table: chain.Table, Name: e.Chain}, append(passed, chain))
+				}
+			default:
+				always = false
+			}
+		}
+		if !always {
+			does = min(does, some)
+		}
+		found = max(found, does)
+	}
+	return found
+}
+
+// zone returns the firewall-cmd option that selects the zone of an interface.
+func (r Rules) zone(table *nftables.Table, ifname string) string {
+	for _, chain := range []string{"filter_INPUT_ZONES", "INPUT_ZONES"} {
+		for _, rule := range r.rules[keyOf(table, chain)] {
+			matches := true
+			for _, e := range rule.Exprs {
+				switch e := e.(type) {
+				case *expr.Counter:
+				case *expr.Meta:
+					matches = matches && e.Key == expr.MetaKeyIIFNAME
+				case *expr.Cmp:
+					matches = matches && isName(e.Data, ifname)
+				case *expr.Verdict:
+					if _, zone, found := strings.Cut(e.Chain, "IN_"); found && matches && identifier.MatchString(zone) {
+						return " --zone=" + zone
+					}
+				default:
+					matches = false
+				}
+			}
+		}
+	}
+	return ""
+}
+
+// isName reports whether the operand of a rule matches the interface name. An operand with a zero octet is a complete
+// name, and any other operand is a prefix.
+func isName(operand []byte, ifname string) bool {
+	name, _, complete := strings.Cut(string(operand), "\x00")
+	return name == ifname || !complete && strings.HasPrefix(ifname, name)
+}
+
+// legacyBlockers returns the chain of the old iptables, whose rules nftables does not show.
+func legacyBlockers(p Path) []Blocker {
+	list, b := "/proc/thread-self/net/ip_tables_names", Blocker{Program: "iptables-legacy", Name: "INPUT", drops: some}
+	if p.IPv6 {
+		list, b.Program = "/proc/thread-self/net/ip6_tables_names", "ip6tables-legacy"
+	}
+	if p.Out {
+		b.Name = "OUTPUT"
+	}
+	if names, err := os.ReadFile(list); err != nil || !slices.Contains(strings.Fields(string(names)), "filter") {
+		return nil
+	}
+	return []Blocker{b}
+}

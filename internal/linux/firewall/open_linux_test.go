@@ -1,0 +1,84 @@
+package firewall
+
+import (
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// load makes nft load rules in this namespace.
+func load(t *testing.T, nft, rules string) {
+	t.Helper()
+	cmd := exec.Command(nft, "-f", "-")
+	cmd.Stdin = strings.NewReader(rules)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("nft: %v: %s\n%s", err, out, rules)
+	}
+}
+
+func hook(name, policy, rules string) string {
+	return "table inet filter {\nchain early { type filter hook " + name + " priority -10; ct state invalid drop\n}\n" +
+		"chain mine { type filter hook " + name + " priority 0; policy " + policy + ";\n" + rules + "\n}\n}\n"
+}
+
+func TestHowToOpenNamesTheProgramAndTheChain(t *testing.T) {
+	testenv.Root(t)
+	nft := testenv.Program(t, "firewall", "nft")
+	saved := func(name string) string {
+		text, err := os.ReadFile("testdata/" + name + ".nft")
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(text)
+	}
+	const lasting = " # and add these rules to the file of your firewall"
+	const byNFT = "nft insert rule inet filter mine meta l4proto 112 accept; nft insert rule inet filter mine udp dport 9513 accept; " +
+		"nft insert rule inet filter mine tcp dport 9513 accept" + lasting
+	eth0 := Path{Interface: "eth0"}
+	for _, test := range []struct {
+		name, rules string
+		path        Path
+		want        string
+	}{
+		{"no rules", "", eth0, ""},
+		{"a firewall that drops nothing", hook("forward", "drop", ""), eth0, ""},
+		{"a policy", hook("input", "drop", "tcp dport 22 accept"), eth0, byNFT},
+		{"a last rule", hook("input", "accept", "tcp dport 22 accept\ncounter reject"), eth0, byNFT},
+		{"sent packets", hook("output", "drop", ""), Path{Interface: "eth0", Out: true}, byNFT},
+		{"received packets, and the output is closed", "table ip filter { chain o { type filter hook output priority 0; policy drop;\n}\n}\n", eth0, ""},
+		{"the other family", "table ip6 filter { chain i { type filter hook input priority 0; policy drop;\n}\n}\n", eth0, ""},
+		{"iptables", "table ip filter { chain INPUT { type filter hook input priority 0; policy drop;\n}\n}\n", eth0, "iptables -I INPUT -p 112 -j ACCEPT; iptables -I INPUT -p udp --dport 9513 -j ACCEPT; iptables -I INPUT -p tcp --dport 9513 -j ACCEPT" + lasting},
+		{"ufw", saved("ufw"), eth0, "ufw allow in on eth0 proto vrrp; ufw allow in on eth0 to any port 9513"},
+		{"ufw over IPv6", saved("ufw"), Path{Interface: "eth0", IPv6: true}, "ufw allow in on eth0 proto vrrp; ufw allow in on eth0 to any port 9513"},
+		{"firewalld", saved("firewalld"), eth0, "firewall-cmd --permanent --zone=public --add-protocol=vrrp --add-port=9513/udp --add-port=9513/tcp; firewall-cmd --reload"},
+		{"firewalld, another zone", saved("firewalld"), Path{Interface: "eth1"}, "firewall-cmd --permanent --zone=internal --add-protocol=vrrp --add-port=9513/udp --add-port=9513/tcp; firewall-cmd --reload"},
+		{"firewalld, the default zone", saved("firewalld"), Path{Interface: "eth10"}, "firewall-cmd --permanent --zone=public --add-protocol=vrrp --add-port=9513/udp --add-port=9513/tcp; firewall-cmd --reload"},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			testenv.NewNetns(t).Do(t, func() {
+				load(t, nft, test.rules)
+				if got, err := HowToOpen(t.Context(), test.path); got != test.want || err != nil {
+					t.Errorf("%q, %v, want %q", got, err, test.want)
+				}
+			})
+		})
+	}
+}
+
+func TestCommandAcceptsAllPacketsThatAChainDrops(t *testing.T) {
+	path, ports := Path{Interface: "eth0"}, []Match{ToPort("tcp", 80), ToPort("udp", 53)}
+	for _, tt := range []struct {
+		blocker Blocker
+		want    string
+	}{
+		{Blocker{Program: "firewalld", Zone: " --zone=public"}, "firewall-cmd --permanent --zone=public --add-port=80/tcp --add-port=53/udp; firewall-cmd --reload"},
+		{Blocker{Program: "ufw"}, "ufw allow in on eth0 to any port 80 proto tcp; ufw allow in on eth0 to any port 53 proto udp"},
+	} {
+		if got := tt.blocker.Command(path, ports...); got != tt.want {
+			t.Errorf("%q, want %q", got, tt.want)
+		}
+	}
+}

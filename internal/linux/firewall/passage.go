@@ -1,0 +1,19 @@
+package firewall
+
+import "github.com/haldir-lb/haldir/internal/linux/nftrace"
+
+// Tables are the tables that can drop packets.
+type Tables struct {
+	NFT []string // the nftables tables, including those of iptables-nft
+	// Legacy lists the tables of the old iptables, as in "ip filter". The kernel does not report their decisions.
+	Legacy []string
+}
+
+// Passage is the path that a packet took through the firewall.
+type Passage struct {
+	nftrace.Trace
+	// Blocker is the chain that dropped the packet. BySource and ByDestination are true if rules in the chains that the
+	// packet passed depend on its source or destination address, respectively.
+	Blocker                 Blocker
+	BySource, ByDestination bool
+}

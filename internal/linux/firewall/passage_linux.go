@@ -1,0 +1,88 @@
+package firewall
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"net"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+
+	"github.com/haldir-lb/haldir/internal/linux/nft"
+	"github.com/haldir-lb/haldir/internal/linux/nftrace"
+)
+
+// ReadTables lists the tables in the network namespace of this thread, except those of haldir. It loads no module.
+func ReadTables() (t Tables, err error) {
+	for _, family := range []string{"ip", "ip6"} {
+		names, err := os.ReadFile("/proc/thread-self/net/" + family + "_tables_names")
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return t, err
+		}
+		for _, name := range strings.Fields(string(names)) {
+			t.Legacy = append(t.Legacy, family+" "+name)
+		}
+	}
+	if !loaded() {
+		return t, nil
+	}
+	conn, err := nft.New()
+	if err != nil {
+		return t, err
+	}
+	tables, err := conn.ListTables()
+	for _, table := range tables {
+		if !strings.HasPrefix(table.Name, "haldir") {
+			t.NFT = append(t.NFT, table.Name)
+		}
+	}
+	if nft.Unsupported(err) {
+		err = nil
+	}
+	return t, err
+}
+
+// Passage returns the path that a traced packet took through the firewall. Only a dropped packet has a Blocker,
+// BySource and ByDestination.
+func (r Rules) Passage(t nftrace.Trace) Passage {
+	p := Passage{Trace: t}
+	by, dropped := t.Dropped()
+	if !dropped {
+		return p
+	}
+	table := &nftables.Table{Name: by.Table, Family: nftables.TableFamily(by.Family)}
+	p.Blocker = Blocker{Program: cmp.Or(r.manager(&nftables.Chain{Name: by.Chain, Table: table}), "nft"), Family: nftrace.Families[by.Family], Table: by.Table, Name: by.Chain}
+	if ifi, err := net.InterfaceByIndex(max(t.In, t.Out)); err == nil {
+		p.Blocker.Zone = r.zone(table, ifi.Name)
+	}
+	for _, step := range t.Steps {
+		for _, rule := range slices.Concat(r.rules[keyOf(table, step.Chain)], r.rules[keyOf(table, step.Jump)]) {
+			p.BySource = p.BySource || asks(rule, 12, 8)
+			p.ByDestination = p.ByDestination || asks(rule, 16, 24)
+		}
+	}
+	return p
+}
+
+// asks reports whether a rule depends on the address at offset4 in the IPv4 header or at offset6 in the IPv6 header.
+// Link-local and multicast addresses do not count, because neither clients nor services have them.
+func asks(rule *nftables.Rule, offset4, offset6 uint32) bool {
+	found := false
+	for _, e := range rule.Exprs {
+		switch e := e.(type) {
+		case *expr.Payload:
+			found = found || e.Base == expr.PayloadBaseNetworkHeader && (e.Offset == offset4 && e.Len <= 4 || e.Offset == offset6 && e.Len > 1)
+		case *expr.Cmp:
+			if addr := e.Data; len(addr) > 2 && (addr[0] >= 224 && len(addr) <= 4 || addr[0] == 0xff || addr[0] == 0xfe && addr[1]&0xc0 == 0x80) {
+				return false
+			}
+		case *expr.Match: // extensions of iptables that can look at any address
+			found = found || slices.Contains([]string{"iprange", "set", "recent", "geoip"}, e.Name)
+		}
+	}
+	return found
+}

@@ -1,0 +1,75 @@
+// Package fwmark makes nftables set firewall marks on packets to virtual addresses, so that a
+// single IPVS service receives them all. It replaces one nftables table of each family in one
+// transaction, and changes no other table.
+package fwmark
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// Rule marks the packets of a protocol to addresses and ports.
+type Rule struct {
+	Mark     uint32 // not zero
+	Protocol uint8  // IP protocol number
+	// FromPort and ToPort are inclusive.
+	FromPort, ToPort uint16
+	Addresses        []Span
+}
+
+// Span is an inclusive range of addresses of one family.
+type Span struct{ From, To netip.Addr }
+
+// ofFamily returns the rules with only their IPv6 or only their IPv4 addresses.
+func ofFamily(rules []Rule, six bool) []Rule {
+	var out []Rule
+	for _, r := range rules {
+		r.Addresses = slicesx.Filter(r.Addresses, func(s Span) bool { return s.From.Is6() == six })
+		if len(r.Addresses) > 0 {
+			out = append(out, r)
+		}
+	}
+	return out
+}
+
+// canonical sorts rules of one family. It joins rules that differ only in their addresses, and
+// adjacent or overlapping spans, because the kernel rejects sets with overlaps.
+func canonical(rules []Rule) []Rule {
+	joined := make(map[string]Rule)
+	for _, r := range rules {
+		r.Addresses = append(joined[r.set()].Addresses, r.Addresses...)
+		joined[r.set()] = r
+	}
+	out := slices.SortedFunc(maps.Values(joined), func(a, b Rule) int {
+		return cmp.Or(cmp.Compare(a.Mark, b.Mark), cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.FromPort, b.FromPort), cmp.Compare(a.ToPort, b.ToPort))
+	})
+	for i := range out {
+		out[i].Addresses = merged(out[i].Addresses)
+	}
+	return out
+}
+
+func merged(spans []Span) []Span {
+	spans = slices.SortedFunc(slices.Values(spans), func(a, b Span) int { return a.From.Compare(b.From) })
+	var out []Span
+	for _, s := range spans {
+		if n := len(out); n > 0 && !out[n-1].To.Next().Less(s.From) {
+			if out[n-1].To.Less(s.To) {
+				out[n-1].To = s.To
+			}
+			continue
+		}
+		out = append(out, s)
+	}
+	return out
+}
+
+// set returns the name of the set with the addresses of a rule.
+func (r Rule) set() string {
+	return fmt.Sprintf("mark-%d-%d-%d-%d", r.Mark, r.Protocol, r.FromPort, r.ToPort)
+}

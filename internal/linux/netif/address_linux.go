@@ -1,0 +1,128 @@
+package netif
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
+	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/util/nldump"
+)
+
+// host is the kernel of the calling process's network namespace.
+type host struct {
+	// Both fields keep their socket open, because opening one takes as long as a request.
+	links   *netlink.Handle
+	sockets map[int]*nl.SocketHandle
+}
+
+func hostKernel() addressKernel {
+	h := host{links: &netlink.Handle{}}
+	if handle, err := netlink.NewHandle(unix.NETLINK_ROUTE); err == nil {
+		h.links = handle
+	}
+	if socket, err := nl.GetNetlinkSocketAt(netns.None(), netns.None(), unix.NETLINK_ROUTE); err == nil {
+		h.sockets = map[int]*nl.SocketHandle{unix.NETLINK_ROUTE: {Socket: socket}}
+	}
+	return h
+}
+
+// read lists links, then addresses. If an address belongs to an unknown link, it reads both
+// again.
+func (h host) read(ctx context.Context) (addressTable, error) {
+	return nldump.Whole(ctx, func() (addressTable, error) {
+		links, err := linksBy(ctx, h.links)
+		if err != nil {
+			return addressTable{}, err
+		}
+		held, err := h.heldAddresses(ctx, links)
+		if err != nil {
+			return addressTable{}, err
+		}
+		table := addressTable{links: make(map[string]Link, len(links)), held: held}
+		for _, l := range links {
+			table.links[l.Name] = l
+		}
+		return table, nil
+	})
+}
+
+func (h host) heldAddresses(ctx context.Context, links []Link) ([]heldAddress, error) {
+	list, err := h.list(ctx, unix.RTM_GETADDR, unix.RTM_NEWADDR, unix.AF_UNSPEC, unix.SizeofIfAddrmsg)
+	if err != nil {
+		return nil, fmt.Errorf("listing addresses: %w", err)
+	}
+	names := namesOf(links)
+	held := make([]heldAddress, 0, len(list))
+	for _, m := range list {
+		a, ok := decodeAddress(m)
+		if !ok {
+			continue
+		}
+		if a.Interface, ok = names[a.index]; !ok {
+			return nil, fmt.Errorf("listing interfaces and addresses: %w", nldump.ErrInterrupted)
+		}
+		held = append(held, a)
+	}
+	return nldump.Unique(held, heldAddress.key), nil
+}
+
+// request sends a message and returns the answers of one type.
+func (h host) request(kind, flags, answer int, message []byte) ([][]byte, error) {
+	r := nl.NewNetlinkRequest(kind, flags)
+	r.Sockets = h.sockets
+	r.AddRawData(message)
+	return r.Execute(unix.NETLINK_ROUTE, uint16(answer))
+}
+
+// list returns all messages of one type and family, without their netlink header. The request consists only of a
+// header, whose length is the parameter size.
+func (h host) list(ctx context.Context, kind, answer int, family uint8, size int) ([][]byte, error) {
+	header := make([]byte, size)
+	header[0] = family
+	return complete(ctx, func() ([][]byte, error) { return h.request(kind, unix.NLM_F_DUMP, answer, header) })
+}
+
+// create adds an address or a route that does not exist yet.
+func (h host) create(kind int, message []byte) error {
+	_, err := h.request(kind, unix.NLM_F_CREATE|unix.NLM_F_EXCL|unix.NLM_F_ACK, 0, message)
+	return err
+}
+
+func (h host) add(link Link, prefix netip.Prefix, with Attributes, tag addressTag) error {
+	err := h.create(unix.RTM_NEWADDR, newAddress(link, prefix, with, tag))
+	switch {
+	case prefix.Addr().Is6() && errors.Is(err, unix.EACCES):
+		return fmt.Errorf("IPv6 is disabled on the interface (net/ipv6/conf/%s/disable_ipv6): %w", link.Name, err)
+	case prefix.Addr().Is6() && errors.Is(err, unix.EEXIST):
+		return fmt.Errorf("the interface has it with a different prefix length: %w", err)
+	}
+	return err
+}
+
+func (h host) remove(held heldAddress) error {
+	_, err := h.request(unix.RTM_DELADDR, unix.NLM_F_ACK, 0, addressBody(held.index, held.Prefix))
+	return err
+}
+
+func (host) promote(ifname string) (func() error, error) {
+	own := "net/ipv4/conf/" + ifname + "/promote_secondaries"
+	for _, path := range []string{"net/ipv4/conf/all/promote_secondaries", own} {
+		value, err := ReadSysctl(path)
+		if err != nil {
+			return nil, err
+		}
+		if value != "0" {
+			return func() error { return nil }, nil
+		}
+	}
+	if err := WriteSysctl(own, "1"); err != nil {
+		return nil, err
+	}
+	return func() error { return WriteSysctl(own, "0") }, nil
+}

@@ -1,0 +1,238 @@
+package netif
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/osthread"
+)
+
+func apply(t *testing.T, desired ...Address) AddressResult {
+	t.Helper()
+	result, err := NewAddresses().Reconcile(context.Background(), desired) // also used in Cleanup
+	must(t, err)
+	return result
+}
+
+func TestKernelAddressesHaveTag(t *testing.T) {
+	link, _ := newVeth(t, "eth0", "eth0p")
+	addForeign(t, link, "192.0.2.1/24")
+	addForeign(t, link, "192.0.2.7/24")
+	vip, adopted := address("eth0", "192.0.2.9/24"), address("eth0", "192.0.2.7/24")
+	before := kernelAddresses(t, link)
+
+	result := apply(t, vip, adopted)
+	must(t, result.Err())
+	if !slices.Equal(result.Added, []Address{vip}) || !slices.Contains(result.Present, PresentAddress{Address: adopted, Scope: "global"}) {
+		t.Errorf("added %v, present %v, want %v, and %v without our tag", result.Added, result.Present, vip, adopted)
+	}
+	added := kernelAddresses(t, link)["192.0.2.9/24"]
+	if added.Protocol != Protocol || added.Scope != unix.RT_SCOPE_UNIVERSE || !added.Broadcast.Equal(net.IPv4(192, 0, 2, 255)) {
+		t.Errorf("protocol %#x, scope %d, broadcast %v, want %#x, %d, 192.0.2.255",
+			added.Protocol, added.Scope, added.Broadcast, Protocol, unix.RT_SCOPE_UNIVERSE)
+	}
+	result = apply(t)
+	must(t, result.Err())
+	if !slices.Equal(result.Removed, []Address{vip}) {
+		t.Errorf("removed %v, want %v", result.Removed, vip)
+	}
+	if diff := cmp.Diff(slices.Sorted(maps.Keys(before)), slices.Sorted(maps.Keys(kernelAddresses(t, link)))); diff != "" {
+		t.Errorf("addresses (-before +after):\n%s", diff)
+	}
+}
+
+func TestKernelAddressesOfCrashAreRemoved(t *testing.T) {
+	link, _ := newVeth(t, "eth0", "eth0p")
+	must(t, apply(t, address("eth0", "192.0.2.8/32")).Err())
+	result := apply(t, address("eth0", "192.0.2.9/32"))
+	must(t, result.Err())
+	if got := slices.Collect(maps.Keys(kernelAddresses(t, link))); !slices.Equal(got, []string{"192.0.2.9/32"}) {
+		t.Errorf("addresses %v, want only 192.0.2.9/32", got)
+	}
+}
+
+// Linux 4.18 to 5.17 store the metric of an address, but not its protocol.
+func TestKernelAddressWithOurMetricIsOurs(t *testing.T) {
+	link, _ := newVeth(t, "eth0", "eth0p")
+	h, prefix := hostKernel().(host), netip.MustParsePrefix("192.0.2.9/24")
+	for _, metric := range [][]byte{ourMetric, binary.NativeEndian.AppendUint32(nil, 100)} {
+		m := append(addressBody(link.Attrs().Index, prefix), nl.NewRtAttr(unix.IFA_RT_PRIORITY, metric).Serialize()...)
+		_, err := h.request(unix.RTM_NEWADDR, unix.NLM_F_CREATE|unix.NLM_F_ACK, 0, m)
+		must(t, err)
+		prefix = netip.MustParsePrefix("198.51.100.9/24")
+	}
+	must(t, apply(t).Err())
+	if got := slices.Collect(maps.Keys(kernelAddresses(t, link))); !slices.Equal(got, []string{"198.51.100.9/24"}) {
+		t.Errorf("addresses %v, want only that with the other metric", got)
+	}
+}
+
+// The kernel reports every change of an address. After the second reconcile it must report only
+// the address that the test then adds.
+func TestKernelSecondReconcileChangesNothing(t *testing.T) {
+	link, _ := newVeth(t, "eth0", "eth0p")
+	addForeign(t, link, "192.0.2.7/24")
+	desired := []Address{address("eth0", "192.0.2.9/24"), address("eth0", "192.0.2.7/24"), address("lo", "192.0.2.10/32")}
+	must(t, apply(t, desired...).Err())
+	t.Cleanup(func() { apply(t) })
+
+	socket, err := nl.Subscribe(unix.NETLINK_ROUTE, unix.RTNLGRP_IPV4_IFADDR)
+	must(t, err)
+	defer socket.Close()
+	must(t, apply(t, desired...).Err())
+	addForeign(t, link, "203.0.113.99/32")
+	msgs, _, err := socket.Receive()
+	must(t, err)
+	h, ok := decodeAddress(msgs[0].Data)
+	if !ok || h.Prefix.String() != "203.0.113.99/32" || h.Ours {
+		t.Errorf("first change after the second apply: %v, want the marker 203.0.113.99/32", h.PresentAddress)
+	}
+}
+
+func TestKernelKeepsForeignSecondaryAddress(t *testing.T) {
+	link, _ := newVeth(t, "eth0", "eth0p")
+	vip := address("eth0", "192.0.2.9/24")
+	must(t, apply(t, vip).Err())
+	addForeign(t, link, "192.0.2.1/24")
+	sysctl := "net/ipv4/conf/eth0/promote_secondaries"
+	must(t, WriteSysctl(sysctl, "0"))
+	must(t, WriteSysctl("net/ipv4/conf/all/promote_secondaries", "0"))
+	if kernelAddresses(t, link)["192.0.2.1/24"].Flags&unix.IFA_F_SECONDARY == 0 {
+		t.Fatal("the foreign address is not secondary, so the test shows nothing")
+	}
+	must(t, apply(t).Err())
+	if got := slices.Collect(maps.Keys(kernelAddresses(t, link))); !slices.Equal(got, []string{"192.0.2.1/24"}) {
+		t.Errorf("addresses %v, want only 192.0.2.1/24", got)
+	}
+	if value, err := ReadSysctl(sysctl); err != nil || value != "0" {
+		t.Errorf("%s = %q, %v, want the earlier 0", sysctl, value, err)
+	}
+}
+
+func TestKernelAddressOnLoopbackIsHostScoped(t *testing.T) {
+	testenv.Root(t)
+	must(t, apply(t, address("lo", "192.0.2.9/32")).Err())
+	t.Cleanup(func() { apply(t) })
+	lo, err := netlink.LinkByName("lo")
+	must(t, err)
+	got := kernelAddresses(t, lo)["192.0.2.9/32"]
+	if got.Scope != unix.RT_SCOPE_HOST || got.Broadcast != nil || got.Protocol != Protocol {
+		t.Errorf("scope %d, broadcast %v, protocol %#x, want %d, none, %#x", got.Scope, got.Broadcast, got.Protocol, unix.RT_SCOPE_HOST, Protocol)
+	}
+}
+
+func TestKernelIPv6AddressIsUsableAtOnce(t *testing.T) {
+	link, _ := newVeth(t, "eth0", "eth0p")
+	must(t, WriteSysctl("net/ipv6/conf/eth0/disable_ipv6", "0"))
+	vip := address("eth0", "2001:db8::9/64")
+	must(t, apply(t, vip).Err())
+	got := kernelAddresses(t, link)["2001:db8::9/64"]
+	if got.Flags&unix.IFA_F_TENTATIVE != 0 || got.Flags&unix.IFA_F_NODAD == 0 || got.Protocol != Protocol {
+		t.Errorf("flags %#x, protocol %#x, want nodad, not tentative, %#x", got.Flags, got.Protocol, Protocol)
+	}
+	// The kernel lists an address before it accepts packets for it. On a very busy machine, add
+	// waits only for usableTimeout.
+	vips := []Address{vip}
+	for i := range 100 {
+		vips = append(vips, address("eth0", fmt.Sprintf("2001:db8::1:%x/64", i)))
+		begun := time.Now()
+		must(t, apply(t, vips...).Err())
+		if last := vips[len(vips)-1]; !local(last.Prefix.Addr()) && time.Since(begun) < usableTimeout {
+			t.Fatalf("the interface has %s, but the host does not accept packets for it", last)
+		}
+	}
+	must(t, apply(t, vip).Err())
+	other := address("eth0", "2001:db8::9/128")
+	err := apply(t, vip, other).Err()
+	if err == nil || !strings.Contains(err.Error(), "the interface has it with a different prefix length") {
+		t.Errorf("error %v, want the prefix length named", err)
+	}
+	must(t, WriteSysctl("net/ipv6/conf/eth0/disable_ipv6", "1"))
+	err = apply(t, vip).Err()
+	if err == nil || !strings.Contains(err.Error(), "IPv6 is disabled on the interface (net/ipv6/conf/eth0/disable_ipv6)") {
+		t.Errorf("error %v, want the sysctl named", err)
+	}
+}
+
+// sourceFor returns the source address that this host would use for a destination.
+func sourceFor(t *testing.T, to string) string {
+	t.Helper()
+	conn, err := net.Dial("udp", "["+to+"]:9")
+	must(t, err)
+	defer func() { _ = conn.Close() }()
+	return conn.LocalAddr().(*net.UDPAddr).IP.String()
+}
+
+// An IPv6 virtual address must be the source of a connection only if the host has no other address.
+func TestKernelDoesNotUseIPv6VIPAsSource(t *testing.T) {
+	link, _ := newVeth(t, "eth0", "eth0p")
+	must(t, apply(t, address("eth0", "2001:db8::9/64")).Err())
+	got := kernelAddresses(t, link)["2001:db8::9/64"]
+	if got.Flags&unix.IFA_F_DEPRECATED == 0 || got.Flags&unix.IFA_F_PERMANENT == 0 {
+		t.Errorf("flags %#x, want deprecated and permanent", got.Flags)
+	}
+	if source := sourceFor(t, "2001:db8::77"); source != "2001:db8::9" {
+		t.Errorf("source %s, want the only address that there is", source)
+	}
+	must(t, netlink.AddrAdd(link, &netlink.Addr{IPNet: ipNet("2001:db8::1/64"), Flags: unix.IFA_F_NODAD}))
+	if source := sourceFor(t, "2001:db8::77"); source != "2001:db8::1" {
+		t.Errorf("source %s, want the host's own 2001:db8::1", source)
+	}
+}
+
+func TestKernelMissingInterfaceAffectsOnlyItsAddress(t *testing.T) {
+	newVeth(t, "eth0", "eth0p")
+	vip := address("eth0", "192.0.2.9/32")
+	result := apply(t, address("eth7", "192.0.2.8/32"), vip)
+	if len(result.Failed) != 1 || !errors.Is(result.Failed[0], ErrNoInterface) || !slices.Equal(result.Added, []Address{vip}) {
+		t.Errorf("failed %v, added %v, want ErrNoInterface for eth7, %v", result.Failed, result.Added, vip)
+	}
+}
+
+func TestKernelReportsMissingPrivilege(t *testing.T) {
+	newVeth(t, "eth0", "eth0p")
+	var result AddressResult
+	var err error
+	onPlainThread(t, func() {
+		result, err = NewAddresses().Reconcile(t.Context(), []Address{address("eth0", "192.0.2.9/32")})
+	})
+	must(t, err)
+	if err := result.Err(); !errors.Is(err, errPrivilege) || !errors.Is(err, fs.ErrPermission) || !strings.Contains(err.Error(), "CAP_NET_ADMIN") {
+		t.Errorf("error %v, want a lack of permission that names CAP_NET_ADMIN", err)
+	}
+}
+
+// onPlainThread runs fn without CAP_NET_ADMIN.
+func onPlainThread(t *testing.T, fn func()) {
+	t.Helper()
+	var err error
+	osthread.Do(func() {
+		header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
+		var data [2]unix.CapUserData
+		err = unix.Capget(&header, &data[0])
+		data[0].Effective &^= 1 << unix.CAP_NET_ADMIN
+		if err == nil {
+			err = unix.Capset(&header, &data[0])
+		}
+		if err == nil {
+			fn()
+		}
+	})
+	must(t, err)
+}

@@ -1,0 +1,95 @@
+package netif
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+var (
+	errNotUnicast = errors.New("not a unicast address with a prefix length")
+	// errExcluded refuses an address on an excluded interface, because a later call would not remove it.
+	errExcluded = errors.New("the interface is reserved for another use")
+)
+
+// addressPlan is the difference between the desired and the actual addresses.
+type addressPlan struct {
+	add    []Address
+	remove []heldAddress  // secondary addresses first
+	failed []*ChangeError // desired, but impossible now
+}
+
+// planAddresses compares the desired and the actual addresses. The plan removes only our own addresses. If another
+// program added a desired address, the plan keeps it.
+func planAddresses(desired []Address, actual addressTable) addressPlan {
+	var plan addressPlan
+	present := make(map[Address]int, len(actual.held)) // indexes of actual.held
+	for i := range actual.held {
+		if h := &actual.held[i]; !h.peer.IsValid() {
+			present[h.Address] = i
+		}
+	}
+	wanted := make([]bool, len(actual.held))
+	for _, want := range sortedSet(desired) {
+		i, there := present[want]
+		if there {
+			wanted[i] = true
+		}
+		addr := want.Prefix.Addr()
+		link, linkExists := actual.links[want.Interface]
+		switch {
+		case !want.Prefix.IsValid() || addr.Is4In6() || addr.IsUnspecified() || addr.IsMulticast():
+			plan.failed = append(plan.failed, NewAddressError(want, "adding", errNotUnicast))
+		case !linkExists:
+			plan.failed = append(plan.failed, NewAddressError(want, "adding", ErrNoInterface))
+		case actual.excludes(want.Interface):
+			plan.failed = append(plan.failed, NewAddressError(want, "adding", errExcluded))
+		case !there:
+			plan.add = append(plan.add, want)
+		case actual.held[i].Ours && !actual.held[i].has.suits(actual.attributes[want], link):
+			wanted[i] = false
+			plan.add = append(plan.add, want)
+		}
+	}
+	for _, secondary := range []bool{true, false} {
+		for i := range actual.held {
+			if held := &actual.held[i]; held.Ours && held.secondary == secondary && !wanted[i] {
+				plan.remove = append(plan.remove, *held)
+			}
+		}
+	}
+	return plan
+}
+
+// suits reports whether an address has the desired attributes.
+func (a Attributes) suits(want Attributes, link Link) bool {
+	if a.Label != "" { // IPv6 has none
+		want.Label = cmp.Or(want.Label, link.Name) // the default of the kernel
+	}
+	return a.NoRoute == want.NoRoute && a.Label == want.Label && (want.Scope == "" || a.Scope == want.Scope) &&
+		(!want.Broadcast.IsValid() || a.Broadcast == want.Broadcast)
+}
+
+// forget removes from the plan the changes that have already failed in this reconciliation.
+func (p *addressPlan) forget(failed map[Address]*ChangeError) {
+	known := func(a Address) bool { return failed[a] != nil }
+	p.add = slices.DeleteFunc(p.add, known)
+	p.remove = slices.DeleteFunc(p.remove, func(h heldAddress) bool { return known(h.Address) })
+	p.failed = slices.DeleteFunc(p.failed, func(e *ChangeError) bool { return known(e.Address) })
+}
+
+func (p *addressPlan) empty() bool { return len(p.add)+len(p.remove)+len(p.failed) == 0 }
+
+// secondariesToKeep returns the secondary addresses that should stay, but that the kernel would remove together with
+// their primary address, which is the parameter held.
+func (p *addressPlan) secondariesToKeep(held heldAddress, actual addressTable) []heldAddress {
+	if held.secondary || !held.Prefix.Addr().Is4() {
+		return nil
+	}
+	return slicesx.Filter(actual.held, func(other heldAddress) bool {
+		return other.secondary && other.index == held.index && other.Prefix.Masked() == held.Prefix.Masked() &&
+			!slices.Contains(p.remove, other)
+	})
+}

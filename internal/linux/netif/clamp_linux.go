@@ -1,0 +1,49 @@
+package netif
+
+import (
+	"fmt"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/linux/nft"
+)
+
+// clampTable returns the table of clamps. Its chain runs after source NAT, so that its rules match the address that the
+// peer sees.
+func clampTable() ruleTable[Clamp] {
+	return ruleTable[Clamp]{
+		family: nftables.TableFamilyINet, name: ClampTable, chain: "postrouting", kind: nftables.ChainTypeFilter,
+		hook: nftables.ChainHookPostrouting, priority: nftables.ChainPriorityRef(*nftables.ChainPriorityNATSource + 10),
+		exprs: clampExprs, parse: clampOf,
+		feature: "lowering the segment size of TCP by nftables", modules: "nf_tables",
+	}
+}
+
+const (
+	tcpSYN, tcpRST = 0x02, 0x04
+	optionMSS      = 2
+)
+
+// clampExprs returns the rule
+//
+//	meta nfproto F F saddr A meta l4proto tcp th sport N tcp flags syn / syn,rst tcp option maxseg size set M
+func clampExprs(c Clamp) ([]expr.Any, error) {
+	if !c.Address.IsValid() || c.MSS == 0 {
+		return nil, fmt.Errorf("invalid clamp %s", c)
+	}
+	exprs := append(nft.MatchIP(c.Address, 12, 8, unix.IPPROTO_TCP),
+		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 13, Len: 1},
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{tcpSYN | tcpRST}, Xor: []byte{0}}, nft.Equals([]byte{tcpSYN}))
+	if c.Port != 0 {
+		exprs = append(exprs, nft.MatchBytes(expr.PayloadBaseTransportHeader, 0, be16(c.Port))...)
+	}
+	return append(exprs, &expr.Immediate{Register: 1, Data: be16(c.MSS)},
+		&expr.Exthdr{SourceRegister: 1, Type: optionMSS, Offset: 2, Len: 2, Op: expr.ExthdrOpTcpopt}), nil
+}
+
+// clampOf decodes such a rule.
+func clampOf(exprs []expr.Any) Clamp {
+	return Clamp{Address: addressAt(exprs, 3), Port: numberAt(exprs, 10), MSS: numberAt(exprs, len(exprs)-2)}
+}

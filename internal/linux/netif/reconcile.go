@@ -1,0 +1,245 @@
+package netif
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+const (
+	// reconcileRounds limits the attempts while other programs change addresses too.
+	reconcileRounds = 3
+	// maxReadingAge is the maximum age of an earlier reading of the addresses that a Change can reuse. A new reading
+	// would take a third of the takeover time, while clients wait.
+	maxReadingAge = 20 * time.Millisecond
+	// addBatch is how many addresses one call of Add adds.
+	addBatch = 100
+)
+
+// Reconcile adds the desired addresses and removes those of our addresses that are not desired. It uses but does not
+// change addresses of other programs. It adds before it removes. It can be repeated at any time.
+//
+// A failure of one address does not affect the others and is listed in Failed. An error means that the addresses could
+// not be changed or read at all. The result is then incomplete.
+func (a *Addresses) Reconcile(ctx context.Context, desired []Address) (AddressResult, error) {
+	c, err := a.Begin(ctx, desired)
+	c.addFirst = true
+	if err == nil {
+		err = c.repair(ctx)
+	}
+	if err != nil {
+		return c.result(), err
+	}
+	return c.Finish(ctx)
+}
+
+// Change is a Reconcile in steps, so that the caller can do other work between them. Call Remove, then Add until it
+// returns no addresses, then Finish.
+type Change struct {
+	addresses *Addresses
+	desired   []Address
+	addFirst  bool // add addresses before removing others
+
+	table   addressTable
+	readAt  time.Time // when table was read
+	reused  bool      // table is from an earlier Change
+	plan    addressPlan
+	missing []Address // for the next calls of Add
+
+	added, removed []Address
+	failed         map[Address]*ChangeError
+}
+
+// Begin plans the change.
+func (a *Addresses) Begin(ctx context.Context, desired []Address) (*Change, error) {
+	c := &Change{
+		addresses: a, desired: desired, failed: map[Address]*ChangeError{},
+		table: a.last, readAt: a.lastAt, reused: time.Since(a.lastAt) < maxReadingAge,
+	}
+	if !c.reused {
+		if err := c.read(ctx); err != nil {
+			return c, err
+		}
+	}
+	c.table.attributes = a.Attributes
+	c.plan = planAddresses(desired, c.table)
+	c.missing = c.plan.add
+	return c, nil
+}
+
+func (c *Change) read(ctx context.Context) (err error) {
+	c.table, err = c.addresses.read(ctx)
+	c.table.attributes, c.readAt = c.addresses.Attributes, time.Now()
+	return err
+}
+
+// Add adds some missing addresses and returns them. It returns none when it is done. It does
+// not verify them, because that would double the time that clients wait for a takeover.
+func (c *Change) Add(ctx context.Context) ([]Address, error) {
+	for before := len(c.added); ; {
+		next := c.missing[:min(addBatch, len(c.missing))]
+		c.missing = c.missing[len(next):]
+		err := c.add(ctx, next)
+		if added := c.added[before:]; err != nil || len(added) > 0 || len(c.missing) == 0 {
+			return added, err
+		}
+	}
+}
+
+// Finish verifies the addresses and repairs them. It returns the same result as Reconcile.
+func (c *Change) Finish(ctx context.Context) (AddressResult, error) {
+	round := 1
+	if c.reused {
+		round = 0
+		clear(c.failed) // the old reading might have caused the failures
+	}
+	for done := !c.reused && c.plan.empty(); !done; round++ {
+		if err := c.read(ctx); err != nil {
+			return c.result(), err
+		}
+		c.checkTags()
+		c.plan = planAddresses(c.desired, c.table)
+		c.plan.forget(c.failed)
+		switch {
+		case c.plan.empty():
+			done = true
+		case round == reconcileRounds:
+			c.giveUp()
+			done = true
+		default:
+			if err := c.repair(ctx); err != nil {
+				return c.result(), err
+			}
+		}
+	}
+	c.addresses.last, c.addresses.lastAt = c.table, c.readAt
+	return c.result(), nil
+}
+
+func (c *Change) fail(op string, addr Address, err error) {
+	c.failed[addr] = NewAddressError(addr, op, err)
+}
+
+// repair carries out the whole plan. It fails only if ctx ends.
+func (c *Change) repair(ctx context.Context) error {
+	if c.addFirst {
+		return cmp.Or(c.add(ctx, c.plan.add), c.Remove(ctx))
+	}
+	return cmp.Or(c.Remove(ctx), c.add(ctx, c.plan.add))
+}
+
+// add adds some addresses of the plan. It fails only if ctx ends.
+func (c *Change) add(ctx context.Context, addrs []Address) error {
+	for _, e := range c.plan.failed {
+		c.failed[e.Address] = e
+	}
+	defer func(before int) {
+		for _, addr := range c.added[before:] {
+			if addr.Prefix.Addr().Is6() {
+				c.addresses.kernel.await(ctx, c.table.links[addr.Interface], addr.Prefix.Addr())
+			}
+		}
+	}(len(c.added))
+	tag := c.table.tag()
+	for _, addr := range addrs {
+		if err := ctx.Err(); err != nil {
+			return fmt.Errorf("adding address %s: %w", addr, err)
+		}
+		err := c.addresses.kernel.add(c.table.links[addr.Interface], addr.Prefix, c.table.attributes[addr], tag)
+		switch {
+		case err == nil:
+			c.added = append(c.added, addr)
+		case errors.Is(err, fs.ErrExist) && addr.Prefix.Addr().Is4():
+			// Another program was faster. The next reading shows it.
+		default:
+			c.fail("adding", addr, err)
+		}
+	}
+	return nil
+}
+
+// Remove removes our addresses that are not desired.
+func (c *Change) Remove(ctx context.Context) error {
+	for _, held := range c.plan.remove {
+		if err := ctx.Err(); err != nil {
+			return fmt.Errorf("removing address %s: %w", held.Address, err)
+		}
+		if err := c.removeOne(held, c.plan.secondariesToKeep(held, c.table)); err != nil {
+			c.fail("removing", held.Address, err)
+			continue
+		}
+		c.removed = append(c.removed, held.Address)
+	}
+	return nil
+}
+
+// removeOne removes an address. The kernel would remove its secondary addresses too, so removeOne preserves the ones
+// that the argument kept lists.
+func (c *Change) removeOne(held heldAddress, kept []heldAddress) (err error) {
+	if len(kept) > 0 {
+		undo, refusal := c.addresses.kernel.promote(held.Interface)
+		foreign := slices.IndexFunc(kept, func(k heldAddress) bool { return !k.Ours })
+		switch {
+		case refusal == nil:
+			defer func() { err = errors.Join(err, undo()) }()
+		case foreign >= 0:
+			return fmt.Errorf("the kernel would remove %s with it: %w", kept[foreign].Prefix, refusal)
+		default:
+			// All these secondary addresses are ours, so the next round adds them again.
+		}
+	}
+	return unlessGone(c.addresses.kernel.remove(held), syscall.EADDRNOTAVAIL)
+}
+
+// checkTags removes new addresses whose tag the kernel did not store, because haldir could not
+// recognise them later.
+func (c *Change) checkTags() {
+	added := make(map[Address]bool, len(c.added))
+	for _, addr := range c.added {
+		added[addr] = c.failed[addr] == nil
+	}
+	for _, held := range c.table.held {
+		if !added[held.Address] || held.Proto != 0 || held.peer.IsValid() {
+			continue
+		}
+		err := error(&UnsupportedError{
+			Feature: "owners of addresses (IFA_PROTO or IFA_RT_PRIORITY)",
+			Remedy:  "run Linux 4.18 or newer",
+		})
+		if undo := c.addresses.kernel.remove(held); undo != nil {
+			err = fmt.Errorf("%w; removing it again failed too: %w", err, undo)
+		}
+		c.fail("adding", held.Address, err)
+	}
+}
+
+func (c *Change) giveUp() {
+	for _, addr := range c.plan.add {
+		c.fail("adding", addr, fmt.Errorf("added %d times, but another program removes it (remedy: stop that program)", reconcileRounds))
+	}
+	for _, held := range c.plan.remove {
+		c.fail("removing", held.Address, fmt.Errorf("removed %d times, but another program adds it (remedy: stop that program)", reconcileRounds))
+	}
+}
+
+func (c *Change) result() AddressResult {
+	result := AddressResult{Present: c.table.present()}
+	there := make(map[Address]bool)
+	if len(c.added)+len(c.removed) > 0 {
+		for _, p := range result.Present {
+			there[p.Address] = true
+		}
+	}
+	result.Added = slicesx.Filter(sortedSet(c.added), func(a Address) bool { return there[a] && c.failed[a] == nil })
+	result.Removed = slicesx.Filter(sortedSet(c.removed), func(a Address) bool { return !there[a] })
+	result.Failed = slices.SortedFunc(maps.Values(c.failed), func(a, b *ChangeError) int { return a.Address.Compare(b.Address) })
+	return result
+}

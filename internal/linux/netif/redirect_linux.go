@@ -1,0 +1,58 @@
+package netif
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/linux/nft"
+)
+
+const redirectChain = "prerouting"
+
+var redirectProtocols = map[string]byte{"tcp": unix.IPPROTO_TCP, "udp": unix.IPPROTO_UDP, "sctp": unix.IPPROTO_SCTP}
+
+func allRedirects() redirectTables {
+	return redirectTables{redirectTable(nftables.TableFamilyINet), redirectTable(nftables.TableFamilyIPv4), redirectTable(nftables.TableFamilyIPv6)}
+}
+
+func redirectTable(family nftables.TableFamily) ruleTable[Redirect] {
+	return ruleTable[Redirect]{
+		family: family, name: RedirectTable, chain: redirectChain, kind: nftables.ChainTypeNAT,
+		hook: nftables.ChainHookPrerouting, priority: nftables.ChainPriorityNATDest,
+		exprs: redirectExprs, parse: redirectOf,
+		feature: "redirects by nftables", modules: "nf_tables, nft_redir and nft_fib_inet (before Linux 5.2 nft_fib_ipv4 and nft_fib_ipv6)",
+	}
+}
+
+// redirectExprs returns the rule
+//
+//	meta nfproto F F daddr A meta l4proto P th dport N fib daddr . iif type != local redirect to :T
+func redirectExprs(r Redirect) ([]expr.Any, error) {
+	protocol, known := redirectProtocols[r.Protocol]
+	if !known || !r.Address.IsValid() || r.Port == 0 || r.To == 0 {
+		return nil, fmt.Errorf("%s cannot be redirected", r)
+	}
+	return slices.Concat(nft.MatchIP(r.Address, 16, 24, protocol), nft.MatchBytes(expr.PayloadBaseTransportHeader, 2, be16(r.Port)), []expr.Any{
+		&expr.Fib{Register: 1, FlagDADDR: true, FlagIIF: true, ResultADDRTYPE: true},
+		&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: binary.NativeEndian.AppendUint32(nil, unix.RTN_LOCAL)},
+		&expr.Immediate{Register: 1, Data: be16(r.To)},
+		&expr.Redir{RegisterProtoMin: 1},
+	}), nil
+}
+
+// redirectOf decodes a rule that redirectExprs built.
+func redirectOf(exprs []expr.Any) Redirect {
+	r := Redirect{Address: addressAt(exprs, 3), Port: numberAt(exprs, 7), To: numberAt(exprs, 10)}
+	for name, number := range redirectProtocols {
+		if bytes.Equal(dataAt(exprs, 5), []byte{number}) {
+			r.Protocol = name
+		}
+	}
+	return r
+}

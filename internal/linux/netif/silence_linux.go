@@ -1,0 +1,58 @@
+package netif
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+
+	"github.com/haldir-lb/haldir/internal/linux/nft"
+)
+
+func silenceTable() ruleTable[Silence] {
+	return ruleTable[Silence]{
+		family: nftables.TableFamilyARP, name: SilenceTable, chain: "output", kind: nftables.ChainTypeFilter,
+		hook: arpOutput, priority: nftables.ChainPriorityFilter,
+		exprs: silenceExprs, parse: silenceOf,
+		feature: "rules for ARP by nftables", modules: "nf_tables with the family arp",
+	}
+}
+
+// arpOutput is NF_ARP_OUT.
+var arpOutput = nftables.ChainHookRef(1)
+
+// CanSilence reports whether the kernel supports ARP rules. It tests that with a transaction that adds and deletes a
+// table.
+func (RealServer) CanSilence() (bool, error) {
+	conn, err := nft.New()
+	if err != nil {
+		return false, err
+	}
+	t := silenceTable()
+	table := conn.AddTable(&nftables.Table{Family: t.family, Name: SilenceTable + "_probe"})
+	conn.AddChain(&nftables.Chain{Name: t.chain, Table: table, Type: t.kind, Hooknum: t.hook, Priority: t.priority})
+	conn.DelTable(table)
+	err = t.commit(conn)
+	if errors.Is(err, errors.ErrUnsupported) {
+		return false, nil
+	}
+	return err == nil, describe(err, "testing nftables rules for ARP")
+}
+
+// silenceExprs returns the rule
+//
+//	arp htype 1 arp ptype ip arp hlen 6 arp plen 4 arp saddr ip A drop
+func silenceExprs(s Silence) ([]expr.Any, error) {
+	if !s.Address.Is4() {
+		return nil, fmt.Errorf("%s: ARP is only for IPv4", s.Address)
+	}
+	return slices.Concat(
+		nft.MatchBytes(expr.PayloadBaseNetworkHeader, 0, []byte{0, 1, 8, 0, 6, 4}),
+		nft.MatchBytes(expr.PayloadBaseNetworkHeader, 14, s.Address.AsSlice()),
+		[]expr.Any{&expr.Verdict{Kind: expr.VerdictDrop}}), nil
+}
+
+// silenceOf decodes a rule that silenceExprs built.
+func silenceOf(exprs []expr.Any) Silence { return Silence{addressAt(exprs, 3)} }

@@ -1,0 +1,217 @@
+package netif
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+	"strconv"
+
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+func (u undo) apply(want []Sysctl) ([]SysctlChange, error) {
+	record, err := u.load()
+	if err != nil {
+		return nil, err
+	}
+	keepLarger := func(want []Sysctl) ([]Sysctl, error) { return u.keepLarger(record, want) }
+	for _, adapt := range []func([]Sysctl) ([]Sysctl, error){u.applicable, u.forwardAll, keepLarger, u.keepAdvertisements} {
+		if want, err = adapt(want); err != nil {
+			return nil, err
+		}
+	}
+	if err := u.plan(record, want); err != nil {
+		return nil, &SysctlError{err}
+	}
+	if len(record.Entries) == 0 {
+		return nil, u.discard()
+	}
+	if err := u.save(record); err != nil {
+		return nil, err
+	}
+	// The previous values are on disk now, so changes can begin.
+	unwanted, kept := record.split(want)
+	if _, err := u.putBack(unwanted); err != nil {
+		return nil, err
+	}
+	changes, err := u.set(want)
+	if err != nil {
+		return changes, &SysctlError{err}
+	}
+	if len(kept) == 0 {
+		return changes, u.discard()
+	}
+	for i := range kept {
+		if w := indexOf(want, kept[i].Path); w >= 0 {
+			kept[i].Ours = []string{want[w].Value}
+		}
+	}
+	record.Entries = kept
+	return changes, u.save(record)
+}
+
+// applicable returns the wanted sysctls, except those of missing interfaces.
+func (u undo) applicable(want []Sysctl) ([]Sysctl, error) {
+	present := map[string][]string{} // interfaces by folder
+	var out []Sysctl
+	for _, s := range want {
+		folder, name := path.Split(path.Dir(s.Path))
+		if folder = path.Clean(folder); folder != "net/ipv4/conf" && folder != "net/ipv6/conf" {
+			out = append(out, s)
+			continue
+		}
+		if present[folder] == nil {
+			names, err := u.sys.interfaces(folder)
+			if err != nil {
+				return nil, err
+			}
+			present[folder] = names
+		}
+		if slices.Contains(present[folder], name) {
+			out = append(out, s)
+		}
+	}
+	return out, nil
+}
+
+// plan adds entries to the record for the wanted sysctls, and for the sysctls that change as a side effect.
+func (u undo) plan(record *undoRecord, want []Sysctl) error {
+	var errs []error
+	for i, s := range want {
+		if indexOf(want, s.Path) < i {
+			errs = append(errs, fmt.Errorf("sysctl %s is wanted twice", s.Path))
+			continue
+		}
+		now, err := u.sys.readSysctl(s.Path)
+		if err != nil {
+			errs = append(errs, err)
+			continue
+		}
+		// Record the effects before their cause: restoring in reverse order starts with the
+		// cause.
+		effects, err := u.effects(s, now)
+		if err != nil {
+			errs = append(errs, err)
+			continue
+		}
+		for _, e := range effects {
+			record.put(e)
+		}
+		record.put(undoEntry{Path: s.Path, Earlier: now, Ours: []string{s.Value}})
+	}
+	return errors.Join(errs...)
+}
+
+// split divides the entries into two lists. An entry is kept if its sysctl or its Cause is still wanted.
+func (r *undoRecord) split(want []Sysctl) (unwanted, kept []undoEntry) {
+	for _, e := range r.Entries {
+		if indexOf(want, e.Path) >= 0 || e.Cause != "" && indexOf(want, e.Cause) >= 0 {
+			kept = append(kept, e)
+		} else {
+			unwanted = append(unwanted, e)
+		}
+	}
+	return unwanted, kept
+}
+
+// passes is how many times undo.set goes through the values to write them. One pass is not enough, because a
+// sysctl can change another that was written earlier.
+const passes = 2
+
+// set writes the values that differ and verifies them.
+func (u undo) set(want []Sysctl) ([]SysctlChange, error) {
+	var changes []SysctlChange
+	failed := map[string]error{}
+	for pass := range passes + 1 {
+		for _, s := range want {
+			if failed[s.Path] != nil {
+				continue
+			}
+			now, err := u.sys.readSysctl(s.Path)
+			switch {
+			case err != nil:
+				failed[s.Path] = err
+			case sameValue(now, s.Value):
+			case pass == passes:
+				failed[s.Path] = fmt.Errorf("setting sysctl %s: the value is still %q", s, now)
+			default:
+				failed[s.Path] = u.sys.writeSysctl(s.Path, s.Value)
+				if failed[s.Path] == nil && !slices.ContainsFunc(changes, func(c SysctlChange) bool { return c.Path == s.Path }) {
+					changes = append(changes, SysctlChange{Path: s.Path, From: now, Value: s.Value})
+				}
+			}
+		}
+	}
+	return changes, errors.Join(slicesx.Map(want, func(s Sysctl) error { return failed[s.Path] })...)
+}
+
+// gradual names a sysctl for which any value above the wanted one works too.
+const gradual = "net/ipv4/vs/conn_reuse_mode"
+
+// keepLarger keeps the administrator's value of conn_reuse_mode (see gradual) if it is larger than the wanted value.
+func (u undo) keepLarger(record *undoRecord, want []Sysctl) ([]Sysctl, error) {
+	i := indexOf(want, gradual)
+	if i < 0 {
+		return want, nil
+	}
+	theirs, err := u.sys.readSysctl(gradual)
+	if err != nil {
+		return nil, err
+	}
+	if e := record.find(gradual); e >= 0 && record.Entries[e].expects(theirs) {
+		theirs = record.Entries[e].Earlier
+	}
+	now, err := strconv.Atoi(theirs)
+	least, errLeast := strconv.Atoi(want[i].Value)
+	if err == nil && errLeast == nil && now > least {
+		want = slices.Clone(want)
+		want[i].Value = theirs
+	}
+	return want, nil
+}
+
+func (u undo) restore() (SysctlRestore, error) {
+	record, err := u.load()
+	if err != nil {
+		return SysctlRestore{}, err
+	}
+	result, err := u.putBack(record.Entries)
+	if err != nil {
+		return result, err
+	}
+	return result, u.discard()
+}
+
+// putBack restores entries in reverse order.
+func (u undo) putBack(entries []undoEntry) (SysctlRestore, error) {
+	var result SysctlRestore
+	var target []Sysctl
+	var errs []error
+	for _, e := range slices.Backward(entries) {
+		now, err := u.sys.readSysctl(e.Path)
+		switch {
+		case errors.Is(err, fs.ErrNotExist): // its interface no longer exists
+		case err != nil:
+			errs = append(errs, err)
+		case e.expects(now):
+			target = append(target, Sysctl{e.Path, e.Earlier})
+		default:
+			// Write this value again if restoring another sysctl changes it.
+			target = append(target, Sysctl{e.Path, now})
+			ours := slices.Concat(e.Along, e.Ours)
+			result.Left = append(result.Left, SysctlLeft{e.Path, e.Earlier, ours[len(ours)-1], now})
+		}
+	}
+	if indexOf(target, Forwarding6) >= 0 {
+		forced, err := u.forced()
+		errs = append(errs, err)
+		target = append(target, slicesx.Filter(forced, func(s Sysctl) bool { return indexOf(target, s.Path) < 0 })...)
+	}
+	changes, err := u.set(target)
+	result.Restored = slicesx.Filter(changes, func(c SysctlChange) bool {
+		return !slices.ContainsFunc(result.Left, func(l SysctlLeft) bool { return l.Path == c.Path })
+	})
+	return result, errors.Join(append(errs, err)...)
+}

@@ -1,0 +1,170 @@
+package netif
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// tunnelKind is a type of tunnel device.
+type tunnelKind struct {
+	link    string // as in Link.Type
+	module  string
+	feature string
+}
+
+// tunnelKinds maps the name of each tunnel device to its type.
+var tunnelKinds = map[string]tunnelKind{
+	DeviceIPIP:   {"ipip", "ipip", "IP-in-IP tunnels"},
+	DeviceSIT:    {"sit", "sit", "tunnels of IPv6 in IPv4"},
+	DeviceIP6:    {"ip6tnl", "ip6_tunnel", "tunnels over IPv6"},
+	DeviceGRE:    {"gre", "ip_gre", "GRE tunnels"},
+	DeviceIP6GRE: {"ip6gre", "ip6_gre", "GRE tunnels over IPv6"},
+}
+
+func kindOf(name string) tunnelKind {
+	if kind, known := tunnelKinds[name]; known {
+		return kind
+	}
+	return tunnelKinds[DeviceIPIP]
+}
+
+// ReadTunnel reads the state of a tunnel device, to be saved before EnsureTunnel changes it.
+func (RealServer) ReadTunnel(ctx context.Context, name string) (Tunnel, error) {
+	link, err := findLink(ctx, name)
+	if errors.Is(err, ErrNoInterface) {
+		return Tunnel{Name: name}, nil
+	}
+	if err != nil {
+		return Tunnel{}, fmt.Errorf("reading tunnel device %s: %w", name, err)
+	}
+	return tunnelOf(link), nil
+}
+
+func tunnelOf(link netlink.Link) Tunnel {
+	l := linkOf(link)
+	t := Tunnel{Name: l.Name, Exists: true, Up: l.Up, MTU: l.MTU}
+	if six, ok := link.(*netlink.Ip6tnl); ok && l.Name == DeviceIP6 {
+		t.Inside = six.Proto
+	}
+	return t
+}
+
+// EnsureTunnel makes a device decapsulate packets from any sender. Afterwards the device exists, is up, does not use
+// ARP, and accepts both IP families if it can. A nonzero mtu becomes its MTU. The name must be listed in TunnelDevices,
+// because for each type the kernel allows only one device that accepts any sender.
+//
+// EnsureTunnel loads the kernel module if that is allowed. The call can be repeated at any time.
+func (RealServer) EnsureTunnel(ctx context.Context, name string, mtu int) error {
+	return describe(ensureTunnel(ctx, name, mtu), "setting up tunnel device %s", name)
+}
+
+func ensureTunnel(ctx context.Context, name string, mtu int) error {
+	kind := kindOf(name)
+	link, err := findLink(ctx, name)
+	if errors.Is(err, ErrNoInterface) {
+		err = netlink.LinkAdd(&netlink.GenericLink{LinkAttrs: netlink.LinkAttrs{Name: name}, LinkType: kind.link})
+		switch {
+		case errors.Is(err, unix.EOPNOTSUPP):
+			return &UnsupportedError{
+				Feature: kind.feature,
+				Remedy:  "load the kernel module " + kind.module + " (modprobe " + kind.module + "), or use a kernel that has it",
+				Err:     err,
+			}
+		case err != nil && !errors.Is(err, fs.ErrExist): // loading the module adds the device
+			return err
+		}
+		link, err = findLink(ctx, name)
+	}
+	if err != nil {
+		return err
+	}
+	if link.Type() != kind.link {
+		return fmt.Errorf("its type is %q, not %q", link.Type(), kind.link)
+	}
+	now := linkOf(link)
+	if !now.NoARP {
+		if err := netlink.LinkSetARPOff(link); err != nil {
+			return fmt.Errorf("switching ARP off: %w", err)
+		}
+	}
+	if six, ok := link.(*netlink.Ip6tnl); ok && six.Proto != 0 {
+		if err := setInside(name, 0); err != nil {
+			return fmt.Errorf("enabling both IPv4 and IPv6: %w", err)
+		}
+	}
+	if mtu != 0 && now.MTU != mtu {
+		if err := netlink.LinkSetMTU(link, mtu); err != nil {
+			return fmt.Errorf("setting its MTU to %d: %w", mtu, err)
+		}
+	}
+	if !now.Up {
+		if err := netlink.LinkSetUp(link); err != nil {
+			return fmt.Errorf("setting it up: %w", err)
+		}
+	}
+	return nil
+}
+
+// RestoreTunnel restores the state that a tunnel device had before EnsureTunnel. The argument ours lists the MTUs that
+// haldir has set. Any other MTU stays, because another program set it. A device that comes with the kernel module
+// cannot be deleted, so it is only set down.
+func (RealServer) RestoreTunnel(ctx context.Context, before Tunnel, ours ...int) error {
+	link, err := findLink(ctx, before.Name)
+	if errors.Is(err, ErrNoInterface) {
+		return nil
+	}
+	if err == nil && link.Type() == kindOf(before.Name).link {
+		err = restoreTunnel(link, before, ours)
+	}
+	return describe(err, "restoring tunnel device %s", before.Name)
+}
+
+func restoreTunnel(link netlink.Link, before Tunnel, ours []int) error {
+	now := tunnelOf(link)
+	if now.Up && !before.Up {
+		if err := netlink.LinkSetDown(link); err != nil {
+			return fmt.Errorf("setting it down: %w", err)
+		}
+	}
+	inside := before.Inside
+	if !before.Exists && before.Name == DeviceIP6 {
+		inside = unix.IPPROTO_IPV6 // the default of the module
+	}
+	if now.Inside != inside && inside != 0 {
+		if err := setInside(before.Name, inside); err != nil {
+			return fmt.Errorf("restoring its inner protocol: %w", err)
+		}
+	}
+	if !before.Exists {
+		// The kernel ignores this for a device that comes with the module.
+		if err := netlink.LinkDel(link); err != nil && !errors.Is(err, unix.EOPNOTSUPP) {
+			return fmt.Errorf("deleting it: %w", err)
+		}
+		return nil
+	}
+	if slices.Contains(ours, now.MTU) && now.MTU != before.MTU && before.MTU != 0 {
+		if err := netlink.LinkSetMTU(link, before.MTU); err != nil {
+			return fmt.Errorf("restoring its MTU of %d: %w", before.MTU, err)
+		}
+	}
+	return nil
+}
+
+func findLink(ctx context.Context, name string) (netlink.Link, error) {
+	list, err := complete(ctx, netlink.LinkList)
+	if err != nil {
+		return nil, fmt.Errorf("listing interfaces: %w", err)
+	}
+	if link, found := slicesx.Find(list, func(l netlink.Link) bool { return l.Attrs().Name == name }); found {
+		return link, nil
+	}
+	return nil, ErrNoInterface
+}

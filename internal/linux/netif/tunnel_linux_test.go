@@ -1,0 +1,148 @@
+package netif
+
+import (
+	"errors"
+	"maps"
+	"net/netip"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// One of the next two tests runs, depending on the kernel.
+
+func TestKernelWithoutTunnelsIsReported(t *testing.T) {
+	testenv.Root(t)
+	if hasIPIP(t) {
+		t.Skip("this kernel has ipip")
+	}
+	err := new(RealServer).EnsureTunnel(t.Context(), "tunl0", 0)
+	var unsupported *UnsupportedError
+	if !errors.As(err, &unsupported) || !errors.Is(err, errors.ErrUnsupported) || !strings.Contains(err.Error(), "modprobe ipip") {
+		t.Errorf("error %v, want an UnsupportedError with the remedy", err)
+	}
+	before, err := new(RealServer).ReadTunnel(t.Context(), "tunl0")
+	if err != nil || before != (Tunnel{Name: "tunl0"}) {
+		t.Errorf("tunnel %+v, %v, want none", before, err)
+	}
+	must(t, new(RealServer).RestoreTunnel(t.Context(), before))
+}
+
+func TestKernelTunnelIsSetUpAndRestored(t *testing.T) {
+	needIPIP(t)
+	for device, kind := range map[string]string{"tunl0": "ipip", "sit0": "sit", "ip6tnl0": "ip6tnl", "gre0": "gre", "ip6gre0": "ip6gre"} {
+		t.Run(device, func(t *testing.T) {
+			// The first call adds the device if necessary.
+			before, err := new(RealServer).ReadTunnel(t.Context(), device)
+			must(t, err)
+			if before.Up {
+				t.Fatal("it is up in a new namespace")
+			}
+			must(t, new(RealServer).EnsureTunnel(t.Context(), device, 0))
+			must(t, new(RealServer).RestoreTunnel(t.Context(), before))
+			before, err = new(RealServer).ReadTunnel(t.Context(), device)
+			must(t, err)
+			if before.Up || !before.Exists || before.MTU < 1280 || (before.Inside != 0) != (device == "ip6tnl0") {
+				t.Fatalf("%+v, want a device that is down", before)
+			}
+			for _, mtu := range []int{1400, 1400, 0} {
+				must(t, new(RealServer).EnsureTunnel(t.Context(), device, mtu))
+				link, err := netlink.LinkByName(device)
+				must(t, err)
+				const want = unix.IFF_UP | unix.IFF_NOARP
+				if flags := link.Attrs().RawFlags; flags&want != want || link.Type() != kind || link.Attrs().MTU != 1400 {
+					t.Errorf("type %s, flags %#x, MTU %d, want %s, up, noarp, 1400", link.Type(), flags, link.Attrs().MTU, kind)
+				}
+				if now, err := new(RealServer).ReadTunnel(t.Context(), device); err != nil || now.Inside != 0 {
+					t.Errorf("%+v (%v), want a tunnel for both IPv4 and IPv6", now, err)
+				}
+			}
+			vips := map[string]Address{"192.0.2.9/32": {device, netip.MustParsePrefix("192.0.2.9/32")}}
+			if device != "tunl0" {
+				vips["2001:db8::9/128"] = Address{device, netip.MustParsePrefix("2001:db8::9/128")}
+			}
+			must(t, WriteSysctl("net/ipv6/conf/"+device+"/disable_ipv6", "0"))
+			must(t, apply(t, slices.Collect(maps.Values(vips))...).Err())
+			link, err := netlink.LinkByName(device)
+			must(t, err)
+			held := kernelAddresses(t, link)
+			for vip := range vips {
+				if got, there := held[vip]; !there || got.Scope != unix.RT_SCOPE_HOST && strings.HasPrefix(vip, "192") {
+					t.Errorf("%s: there %v, scope %d on a tunnel, want %d", vip, there, got.Scope, unix.RT_SCOPE_HOST)
+				}
+			}
+			list, err := NewAddresses().Read(t.Context())
+			must(t, err)
+			for _, p := range list {
+				if p.Interface == device && !p.Ours && !ByKernel(p.Address) {
+					t.Errorf("the kernel added %s, but ByKernel reports false", p.Address)
+				}
+			}
+			must(t, apply(t).Err())
+			must(t, new(RealServer).RestoreTunnel(t.Context(), before, 1400))
+			if after, err := new(RealServer).ReadTunnel(t.Context(), device); err != nil || after != before {
+				t.Errorf("tunnel %+v, %v, want %+v", after, err, before)
+			}
+			// Keep an MTU of another program.
+			must(t, new(RealServer).EnsureTunnel(t.Context(), device, 1300))
+			must(t, new(RealServer).RestoreTunnel(t.Context(), before, 1400))
+			if after, err := new(RealServer).ReadTunnel(t.Context(), device); err != nil || after.MTU != 1300 {
+				t.Errorf("tunnel %+v, %v, want the MTU that another program set", after, err)
+			}
+		})
+	}
+}
+
+func TestKernelReceivesGUE(t *testing.T) {
+	needIPIP(t)
+	if out, err := exec.Command("modprobe", "fou").CombinedOutput(); err != nil {
+		t.Fatalf("loading fou: %v: %s", err, out)
+	}
+	for _, port := range []netip.AddrPort{GUEPort(6080, false), GUEPort(6080, true)} {
+		must(t, new(RealServer).AddGUEPort(t.Context(), port))
+		if got, err := new(RealServer).GUEPorts(t.Context()); err != nil || !slices.Equal(got, []netip.AddrPort{port}) {
+			t.Errorf("GUE is received at %v, %v, want %s", got, err, port)
+		}
+		must(t, new(RealServer).RemoveGUEPort(t.Context(), port))
+	}
+	if got, err := new(RealServer).GUEPorts(t.Context()); err != nil || len(got) != 0 {
+		t.Errorf("GUE is received at %v, %v after it was removed", got, err)
+	}
+}
+
+func TestKernelDeviceOfWrongTypeIsRejected(t *testing.T) {
+	link, _ := newVeth(t, "tunl7", "tunl7p")
+	err := new(RealServer).EnsureTunnel(t.Context(), "tunl7", 0)
+	if err == nil || !strings.Contains(err.Error(), `setting up tunnel device tunl7: its type is "veth", not "ipip"`) {
+		t.Errorf("error %v, want the type named", err)
+	}
+	must(t, new(RealServer).RestoreTunnel(t.Context(), Tunnel{Name: "tunl7"}))
+	if _, err := netlink.LinkByIndex(link.Attrs().Index); err != nil {
+		t.Errorf("a device that is no tunnel was removed: %v", err)
+	}
+}
+
+// needIPIP skips the test on a kernel without tunnels.
+func needIPIP(t *testing.T) {
+	t.Helper()
+	if testenv.Root(t); hasIPIP(t) {
+		return
+	}
+	if testenv.Required("ipvs") {
+		t.Fatal("a kernel with ip_vs is required here, and it has no ipip")
+	}
+	t.Skip("this kernel has no ipip")
+}
+
+func hasIPIP(t *testing.T) bool {
+	t.Helper()
+	probe := &netlink.Iptun{LinkAttrs: netlink.LinkAttrs{Name: "tunl0"}}
+	err := netlink.LinkAdd(probe)
+	return err == nil || errors.Is(err, unix.EEXIST)
+}

@@ -1,0 +1,299 @@
+package netif
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"io/fs"
+	"net"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// virtualGroup is the link group of our links (`ip link show group 1751215204`): "hald".
+const virtualGroup = 0x68616c64
+
+// maxLinkName is IFNAMSIZ without the final NUL.
+const maxLinkName = 15
+
+// VirtualLink is an interface on top of another one, with the MAC address of a virtual router
+// (RFC 9568, section 7.3). It receives frames for that address, and answers ARP for its IP
+// addresses, only while it is up.
+type VirtualLink struct {
+	Name   string
+	Parent string // the interface below it
+	MAC    [6]byte
+	IPv6   bool // the family of its addresses
+	Up     bool
+	Muted  bool // while up, it sends nothing, not even replies of the kernel
+}
+
+// NewVirtualLink returns the link of a virtual router, in the down state. Its name consists of the IP family, the VRID
+// and the parent's name. If the result is too long, a hash replaces the parent's name.
+func NewVirtualLink(parent string, vrid uint8, six bool) VirtualLink {
+	l := VirtualLink{Parent: parent, MAC: [6]byte{0x00, 0x00, 0x5e, 0x00, 0x01, vrid}, IPv6: six}
+	family := 4
+	if six {
+		family, l.MAC[4] = 6, 0x02
+	}
+	start := fmt.Sprintf("vr%d.%d.", family, vrid)
+	if l.Name = start + parent; len(l.Name) > maxLinkName {
+		sum := fnv.New64a()
+		_, _ = sum.Write([]byte(parent))
+		l.Name = (start + fmt.Sprintf("%016x", sum.Sum64()))[:maxLinkName]
+	}
+	return l
+}
+
+// String returns "vr4.51.eth0 (00:00:5e:00:01:33 on eth0)".
+func (l VirtualLink) String() string {
+	return fmt.Sprintf("%s (%s on %s)", l.Name, net.HardwareAddr(l.MAC[:]), l.Parent)
+}
+
+// Director changes the virtual interfaces, routes and rules of a director.
+type Director struct {
+	virtualKernel
+	routingKernel
+}
+
+// NewDirector returns a Director for this process's network namespace.
+func NewDirector() Director { return Director{kernelLinks{}, routingOf{}} }
+
+// VirtualLinkResult lists the changes and failures of a call.
+type VirtualLinkResult struct {
+	Changed []string // "added vr4.51.eth0 (...)", in order
+	Failed  []*ChangeError
+}
+
+// Err returns all failures as one error, nil if there are none.
+func (r VirtualLinkResult) Err() error { return joined(r.Failed) }
+
+func (r *VirtualLinkResult) note(op, past string, l VirtualLink, err error) {
+	if err != nil {
+		r.Failed = append(r.Failed, &ChangeError{Op: op, What: "virtual interface " + l.Name, Address: Address{Interface: l.Name}, Err: explain(err)})
+		return
+	}
+	r.Changed = append(r.Changed, past+" "+l.String())
+}
+
+// virtualKernel is what a Director needs from the kernel for its links.
+type virtualKernel interface {
+	links(ctx context.Context) ([]Link, error)
+	add(parent Link, l VirtualLink) error
+	remove(index int) error
+	setUp(index int, up bool) error
+	// await returns when the kernel accepts packets for the IPv6 addresses of links that came
+	// up, or after a timeout.
+	await(ctx context.Context, raised []int)
+	muted(index int) (bool, error)
+	mute(index int, mute bool) error
+	readSysctl(path string) (string, error)
+	writeSysctl(path, value string) error
+}
+
+var (
+	errTaken = errors.New("another program added an interface with that name (remedy: delete it with ip link delete, or use a " +
+		"different router_id)")
+	errFiltered = errors.New("net.ipv4.conf.all.arp_filter prevents ARP replies for its addresses (remedy: set it to 0, and " +
+		"arp_filter to 1 only for the interfaces that need it)")
+	errOnMacvlan = errors.New("its parent is a macvlan, which would not receive the adverts of a second master with the same MAC " +
+		"address (remedy: use the interface below, or vmac = false)")
+)
+
+// PrepareLinks adds the desired links, removes those of our links that are not desired, and sets links down that should
+// be down. It sets no link up. It skips a link if the link should be down and its parent is missing. A link that is
+// down does not answer for its addresses, so set the link down before you remove the addresses.
+func (v Director) PrepareLinks(ctx context.Context, desired []VirtualLink) (VirtualLinkResult, error) {
+	var result VirtualLinkResult
+	links, err := v.links(ctx)
+	if err != nil {
+		return result, err
+	}
+	for _, l := range links {
+		if l.Virtual && !slices.ContainsFunc(desired, func(d VirtualLink) bool { return d.matches(l, links) }) {
+			result.note("removing", "removed", virtualOf(l, links), v.remove(l.Index))
+		}
+	}
+	// Set links down first, because another node already answers for their addresses.
+	for _, d := range desired {
+		if l, found := find(links, d.Name); found && d.matches(l, links) && l.Up && !d.Up {
+			result.note("lowering", "lowered", d, v.setUp(l.Index, false))
+		}
+	}
+	for _, d := range desired {
+		if _, found := find(links, d.Parent); !found && !d.Up {
+			continue
+		}
+		l, found := find(links, d.Name)
+		switch {
+		case found && d.matches(l, links):
+			if l.Up && d.Up {
+				v.setMuted(d, l, &result)
+			}
+		case found && !l.Virtual:
+			result.note("adding", "", d, errTaken)
+			continue
+		default:
+			result.note("adding", "added", d, v.addTo(d, links))
+		}
+		if err := v.setParameters(d); err != nil {
+			result.note("setting up", "", d, err)
+		}
+	}
+	return result, nil
+}
+
+// setMuted mutes or unmutes a link that is up. If muting fails, it sets the link down.
+func (v Director) setMuted(d VirtualLink, l Link, result *VirtualLinkResult) {
+	switch changed, err := v.ensureMuted(l, d.Muted); {
+	case err == nil && !changed:
+	case err == nil && d.Muted:
+		result.note("", "muted", d, nil)
+	case err == nil:
+		result.note("", "unmuted", d, nil)
+	case d.Muted:
+		result.note("lowering", fmt.Sprintf("lowered, since it cannot be muted (%v),", err), d, v.setUp(l.Index, false))
+	default:
+		result.note("unmuting", "", d, err)
+	}
+}
+
+// ensureMuted mutes or unmutes a link, and reports whether that was necessary.
+func (v Director) ensureMuted(l Link, want bool) (changed bool, err error) {
+	if muted, err := v.muted(l.Index); err != nil || muted == want {
+		return false, err
+	}
+	return true, v.mute(l.Index, want)
+}
+
+func (v Director) addTo(d VirtualLink, links []Link) error {
+	parent, found := find(links, d.Parent)
+	switch {
+	case !found:
+		return fmt.Errorf("%s: %w", d.Parent, ErrNoInterface)
+	case parent.Type == "macvlan" || parent.Type == "macvtap":
+		return errOnMacvlan
+	}
+	return v.add(parent, d)
+}
+
+// RaiseLinks sets the desired links up. When it returns, this host accepts packets for
+// their addresses.
+func (v Director) RaiseLinks(ctx context.Context, desired []VirtualLink) (VirtualLinkResult, error) {
+	var result VirtualLinkResult
+	links, err := v.links(ctx)
+	if err != nil {
+		return result, err
+	}
+	var raised []int // with IPv6 addresses
+	for _, d := range desired {
+		// A muted link has no use while it is down.
+		if l, found := find(links, d.Name); found && d.matches(l, links) && !l.Up && d.Up && !d.Muted {
+			_, err := v.ensureMuted(l, false)
+			if err == nil {
+				err = v.setUp(l.Index, true)
+			}
+			result.note("raising", "raised", d, err)
+			if parent, _ := find(links, d.Parent); err == nil && d.IPv6 && parent.Running() {
+				raised = append(raised, l.Index)
+			}
+		}
+	}
+	if len(raised) > 0 {
+		v.await(ctx, raised)
+	}
+	return result, nil
+}
+
+// matches reports whether the existing link l is the desired link d, regardless of whether it is up.
+func (d VirtualLink) matches(l Link, links []Link) bool {
+	parent, found := find(links, d.Parent)
+	return l.Virtual && l.Name == d.Name && slices.Equal(l.MAC, d.MAC[:]) && found && l.Parent == parent.Index
+}
+
+func find(links []Link, name string) (Link, bool) {
+	return slicesx.Find(links, func(l Link) bool { return l.Name == name })
+}
+
+// virtualOf describes one of our links that is not desired.
+func virtualOf(l Link, links []Link) VirtualLink {
+	out := VirtualLink{Name: l.Name, Parent: cmp.Or(namesOf(links)[l.Parent], fmt.Sprintf("interface %d", l.Parent))}
+	copy(out.MAC[:], l.MAC)
+	return out
+}
+
+// setParameters sets the sysctls that make a link answer only for its own addresses, with its own MAC address. The
+// sysctls disappear with the link.
+func (v Director) setParameters(d VirtualLink) error {
+	want, err := v.parameters(d)
+	if err != nil {
+		return err
+	}
+	for _, s := range want {
+		now, err := v.readSysctl(s.Path)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue // this kernel lacks IPv6 or the sysctl
+		}
+		if err == nil && !sameValue(now, s.Value) {
+			err = v.writeSysctl(s.Path, s.Value)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	// This value overrides arp_filter of the link.
+	if filter, err := v.readSysctl("net/ipv4/conf/all/arp_filter"); err == nil && !d.IPv6 && !sameValue(filter, "0") {
+		return errFiltered
+	}
+	return nil
+}
+
+func (v Director) parameters(d VirtualLink) ([]Sysctl, error) {
+	four, six := "net/ipv4/conf/"+d.Name+"/", "net/ipv6/conf/"+d.Name+"/"
+	conf := "net/ipv4/conf/"
+	if d.IPv6 {
+		conf = "net/ipv6/conf/"
+	}
+	forwarding, err := v.readSysctl(conf + d.Parent + "/forwarding")
+	if err != nil {
+		return nil, err
+	}
+	if !d.IPv6 {
+		return []Sysctl{
+			{six + "disable_ipv6", "1"},
+			// Packets of clients arrive here, but replies leave through the parent.
+			{four + "rp_filter", "2"},
+			{four + "arp_filter", "0"},
+			// Do not answer with this MAC address for addresses of the parent.
+			{four + "arp_ignore", "1"},
+			{four + "arp_announce", "2"},
+			// Package arp announces the addresses.
+			{four + "arp_notify", "0"},
+			{four + "send_redirects", "0"},
+			{four + "forwarding", forwarding},
+		}, nil
+	}
+	return []Sysctl{
+		{four + "arp_ignore", "8"}, // never answer ARP
+		{six + "accept_ra", "0"},
+		{six + "autoconf", "0"},
+		{six + "router_solicitations", "0"},
+		{six + "accept_dad", "0"},
+		{six + "dad_transmits", "0"},
+		{six + "ndisc_notify", "0"},
+		{six + "forwarding", forwarding},
+		{six + "disable_ipv6", "0"},
+	}, nil
+}
+
+// VirtualParentSysctls returns the sysctls for the parent of an IPv4 virtual link. They keep the parent from sending
+// ARP packets for the virtual addresses. Such packets would announce the parent's MAC address.
+func VirtualParentSysctls(parent string) []Sysctl {
+	return []Sysctl{
+		{"net/ipv4/conf/" + parent + "/arp_ignore", "1"},
+		{"net/ipv4/conf/" + parent + "/arp_announce", "2"},
+	}
+}

@@ -1,0 +1,156 @@
+package netif
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/util/nldump"
+)
+
+// routingOf manages routes and rules in the network namespace of this process.
+type routingOf struct{}
+
+var kindNumbers = map[RouteKind]int{
+	Unicast: unix.RTN_UNICAST, Blackhole: unix.RTN_BLACKHOLE, Unreachable: unix.RTN_UNREACHABLE, Prohibit: unix.RTN_PROHIBIT,
+}
+
+// readRouting lists the rules, and the routes of all tables except the "local" table. It leaves out routes and rules
+// that VirtualRoute and VirtualRule cannot describe, because they are not ours.
+func (routingOf) readRouting(ctx context.Context) ([]heldRoute, []heldRule, error) {
+	names, err := linkNames(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	list, err := complete(ctx, func() ([]netlink.Route, error) {
+		return netlink.RouteListFiltered(netlink.FAMILY_ALL, &netlink.Route{Table: unix.RT_TABLE_UNSPEC}, netlink.RT_FILTER_TABLE)
+	})
+	if err != nil {
+		return nil, nil, fmt.Errorf("listing routes: %w", err)
+	}
+	var routes []heldRoute
+	for _, r := range list {
+		if h, ok := heldRouteOf(r, names); ok {
+			routes = append(routes, h)
+		}
+	}
+	var rules []heldRule
+	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
+		list, err := complete(ctx, func() ([]netlink.Rule, error) { return netlink.RuleList(family) })
+		if errors.Is(err, unix.EAFNOSUPPORT) || errors.Is(err, unix.EOPNOTSUPP) {
+			continue // this kernel lacks the family or its rules
+		}
+		if err != nil {
+			return nil, nil, fmt.Errorf("listing rules: %w", err)
+		}
+		for _, r := range list {
+			if h, ok := heldRuleOf(r, family == netlink.FAMILY_V6); ok {
+				rules = append(rules, h)
+			}
+		}
+	}
+	return nldump.Unique(routes, func(r heldRoute) heldRoute { return r }), nldump.Unique(rules, func(r heldRule) heldRule { return r }), nil
+}
+
+// heldRouteOf converts a route, or returns false if it cannot be ours.
+func heldRouteOf(r netlink.Route, names map[int]string) (heldRoute, bool) {
+	if r.Table == unix.RT_TABLE_LOCAL || len(r.MultiPath) > 0 || r.Tos != 0 {
+		return heldRoute{}, false
+	}
+	h := heldRoute{ours: int(r.Protocol) == RouteProtocol}
+	for kind, number := range kindNumbers {
+		if number == r.Type {
+			h.Kind = kind
+		}
+	}
+	dst := prefixOf(r.Dst)
+	if h.Kind == "" || !dst.IsValid() {
+		return heldRoute{}, false
+	}
+	h.Destination, h.Gateway, h.Source = dst, addrOf(r.Gw), addrOf(r.Src)
+	h.Table, h.Metric = r.Table, r.Priority
+	h.OnLink = r.Flags&int(netlink.FLAG_ONLINK) != 0
+	if h.Kind == Unicast {
+		h.Interface = names[r.LinkIndex]
+	}
+	return h, true
+}
+
+func heldRuleOf(r netlink.Rule, isIPv6 bool) (heldRule, bool) {
+	if r.OifName != "" || r.Invert || r.Tos != 0 || r.IPProto != 0 || r.Sport != nil || r.Dport != nil || r.UIDRange != nil || r.Goto > 0 {
+		return heldRule{}, false
+	}
+	h := heldRule{ours: r.Protocol == RouteProtocol}
+	h.From, h.To = prefixOf(r.Src), prefixOf(r.Dst)
+	h.IPv6, h.Interface, h.Mark, h.Table, h.Priority = isIPv6, r.IifName, r.Mark, r.Table, max(r.Priority, 0)
+	return h, true
+}
+
+func (routingOf) setRoute(r VirtualRoute, replace bool) error {
+	route, err := kernelRoute(r)
+	if err != nil {
+		return err
+	}
+	if replace {
+		return netlink.RouteReplace(route)
+	}
+	return netlink.RouteAdd(route)
+}
+
+func (routingOf) removeRoute(r VirtualRoute) error {
+	route, err := kernelRoute(r)
+	if err != nil {
+		return err
+	}
+	return unlessGone(netlink.RouteDel(route), unix.ESRCH)
+}
+
+func kernelRoute(r VirtualRoute) (*netlink.Route, error) {
+	route := &netlink.Route{
+		Protocol: RouteProtocol, Type: kindNumbers[r.Kind], Table: r.Table, Priority: r.Metric,
+		Dst: kernelPrefix(r.Destination), Gw: r.Gateway.AsSlice(), Src: r.Source.AsSlice(),
+	}
+	if r.Destination.Addr().Is4() && !r.Gateway.IsValid() && r.Kind == Unicast {
+		route.Scope = netlink.SCOPE_LINK
+	}
+	if r.OnLink {
+		route.Flags = int(netlink.FLAG_ONLINK)
+	}
+	if r.Interface != "" {
+		link, err := netlink.LinkByName(r.Interface)
+		if err != nil {
+			return nil, fmt.Errorf("%w: %s", ErrNoInterface, r.Interface)
+		}
+		route.LinkIndex = link.Attrs().Index
+	}
+	return route, nil
+}
+
+func kernelPrefix(p netip.Prefix) *net.IPNet {
+	if !p.IsValid() {
+		return nil
+	}
+	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
+}
+
+func (routingOf) addRule(r VirtualRule) error { return netlink.RuleAdd(kernelRule(r)) }
+
+func (routingOf) removeRule(r VirtualRule) error {
+	return unlessGone(netlink.RuleDel(kernelRule(r)), unix.ENOENT)
+}
+
+func kernelRule(r VirtualRule) *netlink.Rule {
+	rule := netlink.NewRule()
+	rule.Protocol, rule.Family = RouteProtocol, netlink.FAMILY_V4
+	if r.IPv6 {
+		rule.Family = netlink.FAMILY_V6
+	}
+	rule.Src, rule.Dst = kernelPrefix(r.From), kernelPrefix(r.To)
+	rule.IifName, rule.Mark, rule.Table, rule.Priority = r.Interface, r.Mark, r.Table, r.Priority
+	return rule
+}

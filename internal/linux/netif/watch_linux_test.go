@@ -1,0 +1,269 @@
+package netif
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"net"
+	"net/netip"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"go.uber.org/goleak"
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// startWatch runs Watch until the test ends and returns its events.
+func startWatch(t *testing.T) <-chan Event {
+	t.Helper()
+	ignore := goleak.IgnoreCurrent()
+	ctx, cancel := context.WithCancel(t.Context())
+	events, ended := make(chan Event, 1000), make(chan error, 1)
+	go func() { ended <- Watch(ctx, func(e Event) { events <- e }) }()
+	t.Cleanup(func() {
+		cancel()
+		select {
+		case err := <-ended:
+			if err != nil {
+				t.Errorf("Watch: %v", err)
+			}
+		case <-time.After(testenv.Patience):
+			t.Error("Watch does not end with its context")
+		}
+		goleak.VerifyNone(t, ignore)
+	})
+	return events
+}
+
+// wait returns the first event that matches, and fails at a forbidden one.
+func wait(t *testing.T, events <-chan Event, what string, match func(Event) bool, never ...EventKind) Event {
+	t.Helper()
+	limit := time.After(testenv.Patience)
+	for {
+		select {
+		case e := <-events:
+			if match(e) {
+				return e
+			}
+			for _, kind := range never {
+				if e.Kind == kind {
+					t.Fatalf("%v of %s while waiting for: %s", e.Kind, e.Link.Name, what)
+				}
+			}
+		case <-limit:
+			t.Fatalf("no event: %s", what)
+		}
+	}
+}
+
+func of(kind EventKind, name string) func(Event) bool {
+	return func(e Event) bool { return e.Kind == kind && e.Link.Name == name }
+}
+
+func TestWatchReportsLinks(t *testing.T) {
+	link, peer := newVeth(t, "eth0", "eth0p")
+	events := startWatch(t)
+	wait(t, events, "what is there", of(LinkUp, "eth0"))
+	wait(t, events, "the end of the first reading", of(Synced, ""))
+
+	must(t, netlink.LinkSetDown(peer))
+	lost := wait(t, events, "loss of carrier", of(LinkDown, "eth0"))
+	if !lost.Link.Up || lost.Link.Carrier {
+		t.Errorf("up %v, carrier %v, want true, false", lost.Link.Up, lost.Link.Carrier)
+	}
+	must(t, netlink.LinkSetUp(peer))
+	wait(t, events, "carrier again", of(LinkUp, "eth0"))
+	must(t, netlink.LinkSetDown(link))
+	off := wait(t, events, "set down", of(LinkDown, "eth0"))
+	if off.Link.Up {
+		t.Error("the link is reported up after it was set down")
+	}
+	must(t, netlink.LinkSetName(link, "lan"))
+	wait(t, events, "renamed: gone", of(LinkGone, "eth0"))
+	wait(t, events, "renamed: new", of(LinkNew, "lan"))
+	must(t, netlink.LinkDel(link))
+	wait(t, events, "deleted", of(LinkGone, "lan"))
+}
+
+func TestWatchReportsANewMACAddressAndMTU(t *testing.T) {
+	link, _ := newVeth(t, "eth0", "eth0p")
+	events := startWatch(t)
+	wait(t, events, "the first reading", of(Synced, ""))
+	mac := net.HardwareAddr{2, 0, 0, 0, 0, 0x77}
+	must(t, netlink.LinkSetHardwareAddr(link, mac))
+	if e := wait(t, events, "another MAC address", of(LinkChanged, "eth0")); e.Link.MAC.String() != mac.String() || !e.Renews() {
+		t.Errorf("got an event with %v, renews %v, want %v, true", e.Link.MAC, e.Renews(), mac)
+	}
+	must(t, netlink.LinkSetMTU(link, 1000))
+	wait(t, events, "another MTU", of(LinkChanged, "eth0"))
+}
+
+// An IPv6 address cannot be a source before duplicate address detection ends.
+func TestWatchReportsEndOfTentativeAddress(t *testing.T) {
+	link, _ := newVeth(t, "eth0", "eth0p")
+	events := startWatch(t)
+	wait(t, events, "the first reading", of(Synced, ""))
+	must(t, netlink.AddrAdd(link, &netlink.Addr{IPNet: ipNet("2001:db8::7/64")}))
+	for _, tentative := range []bool{true, false} {
+		wait(t, events, fmt.Sprintf("tentative: %v", tentative), func(e Event) bool {
+			return e.Kind == AddressNew && e.Address.Prefix.Addr() == netip.MustParseAddr("2001:db8::7") && e.Address.Tentative == tentative
+		})
+	}
+}
+
+func TestWatchIgnoresLeavingBridgePort(t *testing.T) {
+	link, _ := newVeth(t, "eth0", "eth0p")
+	bridge := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br0"}}
+	must(t, netlink.LinkAdd(bridge))
+	t.Cleanup(func() { _ = netlink.LinkDel(bridge) })
+	events := startWatch(t)
+	wait(t, events, "the first reading", of(Synced, ""))
+	must(t, netlink.LinkSetMaster(link, bridge))
+	must(t, netlink.LinkSetNoMaster(link))
+	must(t, netlink.LinkSetDown(bridge))
+	must(t, netlink.LinkDel(bridge))
+	wait(t, events, "only the bridge gone", of(LinkGone, "br0"), LinkGone)
+}
+
+func TestWatchReportsAddresses(t *testing.T) {
+	link, _ := newVeth(t, "eth0", "eth0p")
+	vip := address("eth0", "192.0.2.9/24")
+	events := startWatch(t)
+	wait(t, events, "the first reading", of(Synced, ""))
+	must(t, apply(t, vip).Err())
+	added := wait(t, events, "the address", of(AddressNew, "eth0"))
+	if want := (PresentAddress{Address: vip, Ours: true, Proto: Protocol, Scope: "global"}); added.Address != want {
+		t.Errorf("new address %+v, want %+v", added.Address, want)
+	}
+	must(t, netlink.AddrDel(link, &netlink.Addr{IPNet: ipNet("192.0.2.9/24")}))
+	gone := wait(t, events, "the address gone", of(AddressGone, "eth0"))
+	if gone.Address.Address != vip || !gone.Address.Ours {
+		t.Errorf("gone %+v, want %v, ours", gone.Address, vip)
+	}
+	peerAddr := &netlink.Addr{IPNet: ipNet("198.51.100.1/32"), Peer: ipNet("198.51.100.2/32")}
+	must(t, netlink.AddrAdd(link, peerAddr))
+	wait(t, events, "a point-to-point address", of(AddressNew, "eth0"))
+	must(t, netlink.AddrDel(link, peerAddr))
+	wait(t, events, "the point-to-point address gone", of(AddressGone, "eth0"))
+}
+
+// After a slow sink has lost events, Watch still reports the current state.
+func TestWatchRecoversFromLostEvents(t *testing.T) {
+	link, _ := newVeth(t, "eth0", "eth0p")
+	ctx, cancel := context.WithCancel(t.Context())
+	var mu sync.Mutex
+	present, syncs := map[netip.Prefix]bool{}, 0
+	standstill := make(chan struct{})
+	ended := make(chan error, 1)
+	first := make(chan struct{})
+	go func() {
+		ended <- watch(ctx, 16<<10, func(e Event) {
+			mu.Lock()
+			switch e.Kind {
+			case AddressNew:
+				present[e.Address.Prefix] = true
+			case AddressGone:
+				delete(present, e.Address.Prefix)
+			case Synced:
+				syncs++
+			}
+			count := syncs
+			mu.Unlock()
+			if e.Kind == Synced && count == 1 {
+				close(first)
+				<-standstill
+			}
+		})
+	}()
+	<-first
+	stale, flood := &netlink.Addr{IPNet: ipNet("192.0.2.1/32")}, &netlink.Addr{IPNet: ipNet("192.0.2.2/32")}
+	must(t, netlink.AddrAdd(link, stale))
+	for range 400 {
+		must(t, netlink.AddrAdd(link, flood))
+		must(t, netlink.AddrDel(link, flood))
+	}
+	must(t, netlink.AddrDel(link, stale))
+	must(t, netlink.AddrAdd(link, &netlink.Addr{IPNet: ipNet("192.0.2.3/32")}))
+	close(standstill)
+	testenv.Await(t, "the state after the flood", func() bool {
+		mu.Lock()
+		defer mu.Unlock()
+		has := func(s string) bool { return present[netip.MustParsePrefix(s)] }
+		return syncs > 1 && has("192.0.2.3/32") && !has("192.0.2.1/32") && !has("192.0.2.2/32")
+	})
+	cancel()
+	must(t, <-ended)
+}
+
+func addressMessage(bits uint8, attrs map[uint16][]byte) []byte {
+	data := []byte{unix.AF_INET, bits, 0, 0, 7, 0, 0, 0}
+	for _, kind := range []uint16{unix.IFA_ADDRESS, unix.IFA_LOCAL, unix.IFA_FLAGS, ifaProto, unix.IFA_RT_PRIORITY} {
+		if value, ok := attrs[kind]; ok {
+			data = binary.NativeEndian.AppendUint16(data, uint16(4+len(value)))
+			data = binary.NativeEndian.AppendUint16(data, kind)
+			data = append(data, value...)
+			for len(data)%4 != 0 {
+				data = append(data, 0)
+			}
+		}
+	}
+	return data
+}
+
+func FuzzDecodeAddress(f *testing.F) {
+	f.Add(addressMessage(24, map[uint16][]byte{unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {192, 0, 2, 1}, ifaProto: {Protocol}}))
+	f.Add(addressMessage(32, map[uint16][]byte{unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {192, 0, 2, 2}, unix.IFA_FLAGS: {0x80, 0, 0, 0}}))
+	f.Add([]byte{2, 24, 0, 0, 1, 0, 0, 0, 5, 0, 11, 0, 72})
+	f.Fuzz(func(t *testing.T, data []byte) {
+		h, ok := decodeAddress(data)
+		if ok && (!h.Prefix.IsValid() || h.index < 0 || h.Ours != (h.Proto == Protocol)) {
+			t.Errorf("decoded %+v", h)
+		}
+	})
+}
+
+func TestDecodeAddress(t *testing.T) {
+	tests := []struct {
+		name string
+		data []byte
+		want heldAddress
+		ok   bool
+	}{
+		{"plain", addressMessage(24, map[uint16][]byte{unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {192, 0, 2, 1}, ifaProto: {Protocol}}),
+			heldAddress{PresentAddress: PresentAddress{Address: address("", "192.0.2.1/24"), Ours: true, Proto: Protocol}, index: 7}, true},
+		{"tagged by its metric", addressMessage(24, map[uint16][]byte{unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {192, 0, 2, 1}, unix.IFA_RT_PRIORITY: ourMetric}),
+			heldAddress{PresentAddress: PresentAddress{Address: address("", "192.0.2.1/24"), Ours: true, Proto: Protocol}, index: 7, byMetric: true}, true},
+		{"with the metric of another program", addressMessage(24, map[uint16][]byte{unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {192, 0, 2, 1}, unix.IFA_RT_PRIORITY: {100, 0, 0, 0}}),
+			heldAddress{PresentAddress: PresentAddress{Address: address("", "192.0.2.1/24")}, index: 7}, true},
+		{"secondary", addressMessage(24, map[uint16][]byte{unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {192, 0, 2, 1}, unix.IFA_FLAGS: {1, 0, 0, 0}}),
+			heldAddress{PresentAddress: PresentAddress{Address: address("", "192.0.2.1/24")}, index: 7, secondary: true}, true},
+		{"peer", addressMessage(24, map[uint16][]byte{unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {10, 0, 0, 1}}),
+			heldAddress{PresentAddress: PresentAddress{Address: address("", "192.0.2.1/32")}, index: 7, peer: netip.MustParsePrefix("10.0.0.1/24")}, true},
+		{"no address", addressMessage(24, nil), heldAddress{}, false},
+		{"prefix too long", addressMessage(33, map[uint16][]byte{unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {192, 0, 2, 1}}), heldAddress{}, false},
+		{"cut", addressMessage(24, map[uint16][]byte{unix.IFA_LOCAL: {192, 0, 2, 1}})[:14], heldAddress{}, false},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			got, ok := decodeAddress(test.data)
+			got.has, got.Scope = Attributes{}, ""
+			if ok != test.ok || ok && got != test.want {
+				t.Errorf("got %+v, %v, want %+v, %v", got, ok, test.want, test.ok)
+			}
+		})
+	}
+}
+
+func TestKernelNameOfAnAltname(t *testing.T) {
+	link, _ := newVeth(t, "eth0", "eth0p")
+	must(t, netlink.LinkAddAltName(link, "enp2s0"))
+	for given, want := range map[string]string{"enp2s0": "eth0", "eth0": "eth0", "eth9": "eth9"} {
+		if got := KernelName(given); got != want {
+			t.Errorf("KernelName(%q) = %q, want %q", given, got, want)
+		}
+	}
+}

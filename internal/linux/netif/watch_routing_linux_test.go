@@ -1,0 +1,92 @@
+package netif
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+var virtualRouting = Routing{
+	Routes: []VirtualRoute{
+		{Destination: netip.MustParsePrefix("198.51.100.0/24"), Kind: Blackhole, Table: 100},
+		{Destination: netip.MustParsePrefix("2001:db8:1::/64"), Kind: Blackhole, Table: 100},
+	},
+	Rules: []VirtualRule{{From: netip.MustParsePrefix("192.0.2.100/32"), Table: 100, Priority: 1000}},
+}
+
+func setRouting(t *testing.T, desired Routing) {
+	t.Helper()
+	result, err := NewDirector().SetRouting(t.Context(), desired)
+	must(t, err)
+	must(t, result.Err())
+}
+
+// queuedTypes returns the types of the notifications in the queue.
+func queuedTypes(socket *nl.NetlinkSocket) (types []uint16) {
+	for {
+		messages, _, err := socket.Receive()
+		if err != nil {
+			return types
+		}
+		for _, m := range messages {
+			types = append(types, m.Header.Type)
+		}
+	}
+}
+
+func TestOnlyDeletedRulesAndOurDeletedRoutesPassTheFilter(t *testing.T) {
+	testenv.Root(t)
+	socket, err := subscribeRouting()
+	must(t, err)
+	defer socket.Close()
+	must(t, socket.SetReceiveTimeout(&unix.Timeval{Usec: 1}))
+	queuedTypes(socket)         // from before the filter was set
+	newVeth(t, "eth0", "eth0p") // later, because the kernel adds its routes in the background
+	setRouting(t, virtualRouting)
+	other := &netlink.Route{Dst: ipNet("203.0.113.0/24"), Type: kindNumbers[Blackhole], Table: 100, Protocol: unix.RTPROT_BGP}
+	must(t, netlink.RouteAdd(other))
+	must(t, netlink.RouteDel(other))
+	setRouting(t, Routing{})
+	var got []uint16
+	want := []uint16{unix.RTM_DELRULE, unix.RTM_DELROUTE, unix.RTM_DELROUTE}
+	testenv.Await(t, "notifications", func() bool {
+		got = append(got, queuedTypes(socket)...)
+		return len(got) >= len(want)
+	})
+	if !slices.Equal(got, want) {
+		t.Errorf("received messages of the types %v, want %v", got, want)
+	}
+}
+
+func TestWatchRoutingReportsDeletions(t *testing.T) {
+	newVeth(t, "eth0", "eth0p")
+	ctx, cancel := context.WithCancel(t.Context())
+	deleted, ended := make(chan struct{}, 1), make(chan error, 1)
+	go func() {
+		ended <- WatchRouting(ctx, func() {
+			select {
+			case deleted <- struct{}{}:
+			default:
+			}
+		})
+	}()
+	for limit := time.Now().Add(testenv.Patience); len(deleted) == 0 && time.Now().Before(limit); {
+		setRouting(t, virtualRouting)
+		setRouting(t, Routing{})
+	}
+	if len(deleted) == 0 {
+		t.Error("no deletion is reported")
+	}
+	cancel()
+	if err := <-ended; err != nil {
+		t.Error(err)
+	}
+}

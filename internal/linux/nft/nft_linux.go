@@ -1,0 +1,107 @@
+package nft
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"github.com/mdlayher/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/util/nldump"
+)
+
+// New returns a connection with buffers for the replies to thousands of rules.
+func New(options ...nftables.ConnOption) (*nftables.Conn, error) {
+	const size = 32 << 20 // the kernel allocates what is used
+	return nftables.New(append(options, nftables.WithSockOptions(func(c *netlink.Conn) error {
+		return errors.Join(c.SetReadBuffer(size), c.SetWriteBuffer(size))
+	}))...)
+}
+
+// Read uses the given function to read the rules in the network namespace of this thread. It calls the function again
+// if the rules changed in the meantime, so that the result is consistent.
+func Read[T any](ctx context.Context, read func(*nftables.Conn) (T, error)) (T, error) {
+	return nldump.Whole(ctx, func() (T, error) {
+		var none T
+		conn, err := New()
+		if err != nil {
+			return none, err
+		}
+		before, errBefore := generation()
+		all, err := read(conn)
+		after, errAfter := generation()
+		switch known := errors.Join(errBefore, errAfter); {
+		case known == nil && before != after:
+			return none, nldump.ErrInterrupted
+		case err != nil:
+			return none, err
+		default:
+			return all, known
+		}
+	})
+}
+
+// Chain identifies a chain.
+type Chain struct {
+	Family      nftables.TableFamily
+	Table, Name string
+}
+
+// generation returns the number of the last transaction.
+func generation() (uint32, error) {
+	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = conn.Close() }()
+	const header = 4 // length of the nftables header, which follows the netlink header
+	replies, err := conn.Execute(netlink.Message{
+		Header: netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETGEN, Flags: netlink.Request}, Data: make([]byte, header),
+	})
+	for _, m := range replies {
+		attributes, err := netlink.NewAttributeDecoder(m.Data[min(header, len(m.Data)):])
+		for err == nil && attributes.Next() {
+			if attributes.Type() == unix.NFTA_GEN_ID {
+				attributes.ByteOrder = binary.BigEndian
+				return attributes.Uint32(), attributes.Err()
+			}
+		}
+	}
+	return 0, cmp.Or(err, errors.New("the kernel does not report the generation of the rules"))
+}
+
+// Remove adds the removal of a table to the next transaction of conn. To replace the table, add it again afterwards.
+func Remove(conn *nftables.Conn, table *nftables.Table) {
+	conn.AddTable(table) // deleting a missing table would fail
+	conn.DelTable(table)
+}
+
+// Unsupported reports whether an error means that the kernel lacks nftables, or one of the nftables families.
+func Unsupported(err error) bool {
+	return errors.Is(err, unix.EAFNOSUPPORT) || errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EPROTONOSUPPORT)
+}
+
+// Same reports whether a rule from the kernel has the wanted expressions. It ignores counters and
+// values that the kernel adds.
+func Same(want, read []expr.Any) bool {
+	return slices.EqualFunc(want, read, func(w, r expr.Any) bool {
+		switch r := r.(type) {
+		case *expr.Counter:
+			_, ok := w.(*expr.Counter)
+			return ok
+		case *expr.Redir:
+			// The kernel adds the end of the port range and a flag.
+			_, ok := w.(*expr.Redir)
+			return ok && r.RegisterProtoMin == 1 && (r.RegisterProtoMax == 0 || r.RegisterProtoMax == 1)
+		}
+		x, errWant := expr.Marshal(unix.NFPROTO_INET, w)
+		y, errRead := expr.Marshal(unix.NFPROTO_INET, r)
+		return errWant == nil && errRead == nil && bytes.Equal(x, y)
+	})
+}

@@ -1,0 +1,110 @@
+package nft
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
+
+var must = testenv.Must
+
+// replace replaces a table with one that has a chain with this number of rules.
+func replace(conn *nftables.Conn, table *nftables.Table, rules int) error {
+	Remove(conn, table)
+	chain := conn.AddChain(&nftables.Chain{Name: "rules", Table: conn.AddTable(table)})
+	for range rules {
+		conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: []expr.Any{&expr.Counter{}}})
+	}
+	return conn.Flush()
+}
+
+// Another program changes its rules during two of three readings. Rules that it keeps must neither be missing
+// nor be duplicates.
+func TestReadIsConsistent(t *testing.T) {
+	testenv.Root(t)
+	ns := testenv.NewNetns(t)
+	const rules = 1500
+	busy, err := New(nftables.WithNetNSFd(ns.Fd()))
+	must(t, err)
+	change, changed := make(chan struct{}), make(chan error)
+	defer close(change)
+	go func() {
+		for range change {
+			changed <- replace(busy, &nftables.Table{Family: nftables.TableFamilyINet, Name: "busy"}, 3)
+		}
+	}()
+	readings := 0
+	stays := func(conn *nftables.Conn) (handles map[uint64]int, err error) {
+		if readings++; readings%3 != 0 {
+			change <- struct{}{}
+			defer func() { err = errors.Join(err, <-changed) }()
+		}
+		table := &nftables.Table{Family: nftables.TableFamilyINet, Name: "stays"}
+		list, err := conn.GetRules(table, &nftables.Chain{Name: "rules", Table: table})
+		handles = map[uint64]int{}
+		for _, r := range list {
+			handles[r.Handle]++
+		}
+		if err == nil && len(list) != len(handles) {
+			err = fmt.Errorf("%d rules of %d are there twice", len(list)-len(handles), len(list))
+		}
+		return handles, err
+	}
+	ns.Do(t, func() {
+		conn, err := New()
+		must(t, err)
+		must(t, replace(conn, &nftables.Table{Family: nftables.TableFamilyINet, Name: "stays"}, rules))
+		for range 30 {
+			handles, err := Read(t.Context(), stays)
+			if err != nil || len(handles) != rules {
+				t.Errorf("%d rules, %v, want %d", len(handles), err, rules)
+				return
+			}
+		}
+	})
+	if readings != 90 {
+		t.Errorf("%d readings, want 90, because two of three are interrupted", readings)
+	}
+}
+
+func TestWatchReportsEachTransaction(t *testing.T) {
+	testenv.Root(t)
+	ns := testenv.NewNetns(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	told, ended := make(chan struct{}, 16), make(chan error, 1)
+	go ns.Do(t, func() { ended <- Watch(ctx, func() { told <- struct{}{} }) })
+	wait := func(what string) {
+		t.Helper()
+		select {
+		case <-told:
+		case <-time.After(time.Minute):
+			t.Fatalf("no change was reported for %s", what)
+		}
+	}
+	wait("the beginning")
+	conn, err := New(nftables.WithNetNSFd(ns.Fd()))
+	must(t, err)
+	table := &nftables.Table{Family: nftables.TableFamilyINet, Name: "theirs"}
+	must(t, replace(conn, table, 2000))
+	wait("new rules")
+	conn.FlushRuleset()
+	must(t, conn.Flush())
+	wait("flushing everything")
+	cancel()
+	must(t, <-ended)
+	select {
+	case <-told:
+		t.Error("a transaction was reported more than once")
+	default:
+	}
+}

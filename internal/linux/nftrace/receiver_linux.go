@@ -1,0 +1,64 @@
+package nftrace
+
+import (
+	"encoding/binary"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+)
+
+// receiver is a TAP interface whose packets the kernel treats as received on another interface. It
+// disappears when it is closed.
+type receiver struct {
+	*os.File
+	mac net.HardwareAddr
+}
+
+func newReceiver(ifname string) (*receiver, error) {
+	tap := &netlink.Tuntap{LinkAttrs: netlink.LinkAttrs{Name: "haldir%d"}, Mode: netlink.TUNTAP_MODE_TAP, Flags: netlink.TUNTAP_NO_PI, Queues: 1, NonPersist: true}
+	if err := netlink.LinkAdd(tap); err != nil {
+		return nil, fmt.Errorf("creating a TAP interface: %w", err)
+	}
+	r := &receiver{File: tap.Fds[0]}
+	if err := r.redirect(tap.Name, ifname); err != nil {
+		_ = r.Close()
+		return nil, fmt.Errorf("redirecting packets to %s: %w", ifname, err)
+	}
+	return r, nil
+}
+
+// redirect makes packets from the TAP interface arrive on the interface ifname, and sets the TAP interface up.
+func (r *receiver) redirect(name, ifname string) error {
+	_ = netif.WriteSysctl("net/ipv6/conf/"+name+"/disable_ipv6", "1") // a kernel without IPv6 lacks this
+	tap, err := netlink.LinkByName(name)
+	if err != nil {
+		return err
+	}
+	to, err := netlink.LinkByName(ifname)
+	if err != nil {
+		return err
+	}
+	r.mac = tap.Attrs().HardwareAddr
+	ingress, index := netlink.MakeHandle(0xffff, 0), tap.Attrs().Index
+	if err := netlink.QdiscAdd(&netlink.Ingress{QdiscAttrs: netlink.QdiscAttrs{LinkIndex: index, Handle: ingress, Parent: netlink.HANDLE_INGRESS}}); err != nil {
+		return err
+	}
+	redirect := &netlink.MirredAction{ActionAttrs: netlink.ActionAttrs{Action: netlink.TC_ACT_STOLEN}, MirredAction: netlink.TCA_INGRESS_REDIR, Ifindex: to.Attrs().Index}
+	if err := netlink.FilterAdd(&netlink.U32{
+		FilterAttrs: netlink.FilterAttrs{LinkIndex: index, Parent: ingress, Priority: 1, Protocol: unix.ETH_P_ALL}, Actions: []netlink.Action{redirect},
+	}); err != nil {
+		return err
+	}
+	return netlink.LinkSetUp(tap)
+}
+
+func (r *receiver) input(source [6]byte, etherType uint16, b []byte) error {
+	_, err := r.Write(slices.Concat(r.mac, source[:], binary.BigEndian.AppendUint16(nil, etherType), b))
+	return err
+}

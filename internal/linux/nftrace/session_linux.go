@@ -1,0 +1,176 @@
+package nftrace
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"time"
+
+	"github.com/google/nftables"
+	"github.com/mdlayher/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/linux/nft"
+)
+
+// Session traces packets in one network namespace until Stop.
+type Session struct {
+	signs     signs
+	rules     *nftables.Conn
+	messages  *netlink.Conn
+	events    []event
+	receivers map[string]*receiver // by the interface on which packets seem to arrive
+	refused   map[string]error     // by interface: why no receiver could be created
+	lock      int                  // the descriptor of the socket that is bound to lockName
+}
+
+// lockName names an abstract Unix socket. The name is local to the network namespace, and is released when the process
+// ends.
+const lockName = "@haldir-doctor"
+
+// exclude prevents a second session, which would replace the rules of the first one.
+func (s *Session) exclude() (err error) {
+	if s.lock, err = unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0); err == nil {
+		err = unix.Bind(s.lock, &unix.SockaddrUnix{Name: lockName})
+	}
+	if errors.Is(err, unix.EADDRINUSE) {
+		return errors.New("another haldir doctor is testing this firewall (remedy: wait until it ends)")
+	}
+	return err
+}
+
+// Start begins to trace packets between directors. It works in the network namespace of this thread, like Send.
+func Start() (*Session, error) {
+	s := &Session{receivers: map[string]*receiver{}, refused: map[string]error{}, signs: signs{mac: [6]byte{2}, priority: rand.Uint32() | 1<<31, sequence: rand.Uint32()}}
+	for i := range s.signs.mac[1:] {
+		s.signs.mac[i+1] = byte(rand.Uint32())
+	}
+	err := s.open()
+	if err != nil {
+		s.close()
+	}
+	return s, err
+}
+
+// open subscribes to the traces, and creates the rules.
+func (s *Session) open() (err error) {
+	if err := s.exclude(); err != nil {
+		return err
+	}
+	if s.messages, err = netlink.Dial(unix.NETLINK_NETFILTER, nil); err != nil {
+		return err
+	}
+	var socket *netlink.Conn
+	s.rules, err = nft.New(nftables.AsLasting(), nftables.WithSockOptions(func(c *netlink.Conn) error { socket = c; return nil }))
+	if err := errors.Join(err, s.messages.JoinGroup(unix.NFNLGRP_NFTRACE), s.messages.SetReadBuffer(messageBuffer)); err != nil {
+		return err
+	}
+	return s.signs.load(s.rules, socket)
+}
+
+const messageBuffer = 4 << 20
+
+// Send sends a test packet.
+func (s *Session) Send(number int, p Packet) error {
+	etherType, b := p.encode(number, s.signs.sequence)
+	if p.In == "" {
+		return errors.Join(s.output(p, b), s.collect())
+	}
+	r := s.receivers[p.In]
+	if r == nil {
+		err := s.refused[p.In]
+		if err == nil {
+			r, err = newReceiver(p.In)
+		}
+		if s.refused[p.In] = err; err != nil {
+			return err
+		}
+		s.receivers[p.In] = r
+	}
+	source := s.signs.mac
+	if p.Out != "" {
+		source[5]++
+	}
+	return errors.Join(r.input(source, etherType, b), s.collect())
+}
+
+// Stop ends the session and returns the trace of each packet.
+func (s *Session) Stop() ([]Trace, error) {
+	defer s.close()
+	err := s.collect()
+	return assemble(s.events), err
+}
+
+// patience limits the time for reading events.
+const patience = 5 * time.Second
+
+// collect reads all pending events. To find their end it sends a request, whose reply arrives after the events.
+func (s *Session) collect() error {
+	request := netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETGEN, Flags: netlink.Request}
+	_, err := s.messages.Send(netlink.Message{Header: request, Data: make([]byte, headerLength)})
+	if err := errors.Join(err, s.messages.SetReadDeadline(time.Now().Add(patience))); err != nil {
+		return err
+	}
+	for {
+		messages, err := s.messages.Receive()
+		if err != nil && !errors.Is(err, unix.ENOBUFS) { // after ENOBUFS events are missing, so their packets seem not to arrive
+			return err
+		}
+		for _, m := range messages {
+			if m.Header.Type != unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_TRACE {
+				return nil
+			}
+			if e, err := decode(m.Data); err == nil {
+				s.events = append(s.events, e)
+			}
+		}
+	}
+}
+
+func (s *Session) close() {
+	for _, r := range s.receivers {
+		_ = r.Close()
+	}
+	if s.rules != nil {
+		for _, family := range tableFamilies {
+			_ = remove(s.rules, family)
+		}
+		_ = s.rules.CloseLasting()
+	}
+	if s.messages != nil {
+		_ = s.messages.Close()
+	}
+	_ = unix.Close(s.lock)
+}
+
+// output sends a packet of this host.
+func (s *Session) output(p Packet, b []byte) error {
+	next := cmp.Or(p.Next, p.Destination.Addr())
+	domain, to := unix.AF_INET6, unix.Sockaddr(&unix.SockaddrInet6{Addr: next.As16()})
+	if next.Is4() {
+		domain, to = unix.AF_INET, &unix.SockaddrInet4{Addr: next.As4()}
+	}
+	fd, err := unix.Socket(domain, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_RAW)
+	if err != nil {
+		return os.NewSyscallError("socket", err)
+	}
+	defer func() { _ = unix.Close(fd) }()
+	priority := s.signs.priority
+	if p.Hidden {
+		priority++
+	}
+	err = errors.Join(unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PRIORITY, int(priority)), unix.BindToDevice(fd, p.Out))
+	if next.Is4() { // IPVS does not balance packets from sockets with IP_NODEFRAG
+		err = errors.Join(err, unix.SetsockoptInt(fd, unix.SOL_IP, unix.IP_NODEFRAG, 1))
+	}
+	// The last of our chains drops the packet, which causes EPERM.
+	if sendErr := unix.Sendto(fd, b, 0, to); !errors.Is(sendErr, unix.EPERM) {
+		err = errors.Join(err, sendErr)
+	}
+	if err != nil {
+		return fmt.Errorf("sending a test packet to %s: %w", next, err)
+	}
+	return nil
+}

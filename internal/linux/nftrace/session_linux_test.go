@@ -1,0 +1,182 @@
+package nftrace
+
+import (
+	"errors"
+	"io"
+	"net/netip"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/rawip"
+)
+
+// holdVariable makes a process of this binary hold a session until it is killed.
+const holdVariable = "HALDIR_TEST_HOLD"
+
+func TestMain(m *testing.M) {
+	if os.Getenv(holdVariable) != "" {
+		session, err := Start()
+		if err == nil {
+			err = session.Send(0, Packet{In: "eth0", Destination: at("192.0.2.2:0")})
+		}
+		if err != nil {
+			println(err.Error())
+			os.Exit(1)
+		}
+		_, _ = os.Stdout.Write([]byte{'>'})
+		select {}
+	}
+	os.Exit(testenv.Main(m))
+}
+
+var at = netip.MustParseAddrPort
+
+// host returns a host with an interface.
+func host(t *testing.T) *testenv.Netns {
+	testenv.Root(t)
+	ns, far := testenv.NewNetns(t), testenv.NewNetns(t)
+	var err error
+	ns.Do(t, func() {
+		err = netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}, PeerName: "eth0", PeerNamespace: netlink.NsFd(far.Fd())})
+	})
+	far.Do(t, func() { err = errors.Join(err, testenv.SetUp("eth0")) })
+	ns.Do(t, func() { err = errors.Join(err, testenv.SetUp("eth0", "192.0.2.2/24", "2001:db8::2/64")) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	return ns
+}
+
+// The last chain counts the packets of IPv4 that leave the host.
+const rules = `
+table inet filter {
+	chain input {
+		type filter hook input priority 0; policy drop;
+		ct state invalid drop
+		tcp dport 22 jump ssh
+		tcp dport 23 reject with tcp reset
+		udp dport 53 reject
+	}
+	chain ssh { meta mark set 7 accept
+	}
+	chain output { type filter hook output priority 0; ct state untracked drop
+	}
+	chain leave { type filter hook postrouting priority 2147483647; meta nfproto ipv4 counter
+	}
+}
+`
+
+// The kernel reports which rule decides on each test packet, and neither these nor replies leave the host.
+func TestKernelReportsTheWayOfTestPackets(t *testing.T) {
+	ns := host(t)
+	tests := []struct {
+		packet Packet
+		want   string // what dropped it; empty if it passed
+	}{
+		{Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:80"), Protocol: rawip.TCP}, "policy of chain input"},
+		{Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:22"), Protocol: rawip.TCP}, ""},
+		{Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:23"), Protocol: rawip.TCP}, "of chain input"},
+		{Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:53"), Protocol: rawip.UDP}, "of chain input"},
+		{Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:22"), Protocol: rawip.TCP, Hidden: true}, "rule with handle"},
+		{Packet{In: "eth0", Source: at("[2001:db8::1]:40000"), Destination: at("[2001:db8::2]:22"), Protocol: rawip.TCP}, ""},
+		{Packet{In: "eth0", Destination: at("192.0.2.2:0")}, ""},
+		{Packet{Out: "eth0", Source: at("192.0.2.2:40000"), Destination: at("192.0.2.1:80"), Protocol: rawip.TCP}, ""},
+		{Packet{Out: "eth0", Next: at("192.0.2.1:0").Addr(), Source: at("192.0.2.9:40000"), Destination: at("192.0.2.2:80"), Protocol: rawip.TCP, Hidden: true}, "of chain output"},
+	}
+	ns.Do(t, func() {
+		nft := testenv.Program(t, "firewall", "nft")
+		cmd := exec.Command(nft, "-f", "-")
+		cmd.Stdin = strings.NewReader(rules)
+		out, err := cmd.CombinedOutput()
+		session, startErr := Start()
+		if err != nil || startErr != nil {
+			t.Errorf("%v: %s, %v", err, out, startErr)
+			return
+		}
+		for i, tt := range tests {
+			if err := session.Send(i, tt.packet); err != nil {
+				t.Error(err)
+			}
+		}
+		traces, err := session.Stop()
+		if err != nil || len(traces) != len(tests) {
+			t.Errorf("%d traces, %v, want %d", len(traces), err, len(tests))
+			return
+		}
+		for i, trace := range traces {
+			want := tests[i].want
+			if by, dropped := trace.Dropped(); trace.Test != i || dropped != (want != "") || trace.Arrived() == dropped || dropped && !strings.Contains(by.String(), want) {
+				t.Errorf("packet %d: dropped %v, arrived %v, %s; want %q", i, dropped, trace.Arrived(), by, want)
+			}
+		}
+		if mark, by := traces[1].Mark(); mark != 7 || by.Chain != "ssh" {
+			t.Errorf("mark %d by %s, want 7 by chain ssh", mark, by)
+		}
+		if out, err := exec.Command(nft, "list", "chain", "inet", "filter", "leave").CombinedOutput(); err != nil || !strings.Contains(string(out), "packets 0 ") {
+			t.Errorf("%v, packets left the host: %s", err, out)
+		}
+	})
+}
+
+// leftovers counts our tables and interfaces.
+func leftovers(t *testing.T) int {
+	tables, err := exec.Command(testenv.Program(t, "firewall", "nft"), "list", "tables").Output()
+	if err != nil {
+		t.Error(err)
+	}
+	for _, l := range testenv.List(t, netlink.LinkList) {
+		tables = append(tables, " "+l.Attrs().Name...)
+	}
+	return strings.Count(string(tables), " haldir")
+}
+
+// The kernel removes what a killed process leaves. Before Linux 5.12, the next session removes the tables.
+func TestKilledProcessLeavesNothing(t *testing.T) {
+	ns := host(t)
+	cmd := exec.Command("/proc/self/exe")
+	cmd.Env, cmd.Stderr = append(os.Environ(), holdVariable+"=1"), os.Stderr
+	out, err := cmd.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	ns.Do(t, func() { err = cmd.Start() })
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := io.ReadFull(out, make([]byte, 1)); err != nil {
+		t.Fatal(err)
+	}
+	ns.Do(t, func() {
+		if n := leftovers(t); n != 3 {
+			t.Errorf("%d tables and interfaces during the session, want two tables and an interface", n)
+		}
+		if _, err := Start(); err == nil || !strings.Contains(err.Error(), "another haldir doctor") {
+			t.Errorf("a second session: %v", err)
+		}
+		if n := leftovers(t); n != 3 {
+			t.Errorf("%d tables and interfaces after the second session was refused, want those of the first one", n)
+		}
+	})
+	_ = cmd.Process.Kill()
+	_ = cmd.Wait()
+	testenv.Await(t, "the kernel removed the tables and the interface", func() (gone bool) {
+		ns.Do(t, func() { gone = leftovers(t) == 0 })
+		return gone
+	})
+	ns.Do(t, func() {
+		out, err := exec.Command("nft", "add table inet "+tableName+"; add chain inet "+tableName+" old").CombinedOutput()
+		session, startErr := Start()
+		if err != nil || startErr != nil {
+			t.Errorf("%v: %s, %v", err, out, startErr)
+			return
+		}
+		if _, err := session.Stop(); err != nil || leftovers(t) > 0 {
+			t.Errorf("%v; %d tables and interfaces are left", err, leftovers(t))
+		}
+	})
+}

@@ -1,0 +1,125 @@
+// Package nftrace asks the kernel which rules of nftables decide on a packet. It traces test packets, which
+// never leave this host, and the packets that the directors send one another.
+package nftrace
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/util/rawip"
+)
+
+// Packet is a test packet.
+type Packet struct {
+	// In is the interface on which the packet seems to arrive, and Out is the interface on which it leaves. If both are
+	// set, the packet is forwarded.
+	In, Out string
+	// Next is the next hop of a sent packet, if that differs from its destination, as with DR.
+	Next                netip.Addr
+	Source, Destination netip.AddrPort
+	Protocol            uint8 // the IP protocol; zero means an ARP request, and ICMPv6 means a neighbour solicitation
+	// Hidden marks a packet of a connection that IPVS hides from connection tracking. Such a packet is
+	// untracked when it is sent, and invalid when it is a reply.
+	Hidden bool
+}
+
+// Trace is the path of a packet through the rules.
+type Trace struct {
+	// Test is the number of the test packet, beginning with zero; -1 for a packet between directors.
+	Test int
+	// In and Out are the indexes of the interfaces at the first hook.
+	In, Out            int
+	Network, Transport []byte // the first bytes of the headers
+	Steps              []Step
+}
+
+// Step is a rule that matched, or the policy at the end of a chain.
+type Step struct {
+	Family       uint8 // NFPROTO_INET and so on
+	Table, Chain string
+	Handle       uint64 // of the rule; zero for the policy
+	Jump         string // the chain where the packet continues, if the rule says so
+	Drops        bool
+	Mark         uint32 // of the packet after this step
+}
+
+// Families maps the numbers of the nftables families to their names.
+var Families = map[uint8]string{1: "inet", 2: "ip", 3: "arp", 5: "netdev", 10: "ip6"}
+
+func (s Step) String() string {
+	what := "policy"
+	if s.Handle != 0 {
+		what = fmt.Sprintf("rule with handle %d", s.Handle)
+	}
+	return fmt.Sprintf("%s of chain %s of table %s %s", what, s.Chain, Families[s.Family], s.Table)
+}
+
+// tableName is the name of our tables. The prefixes of our chains show whether a packet is a test packet or
+// a packet between directors, and whether it has passed all rules.
+const (
+	tableName = "haldir-doctor"
+	testOf    = "test-"
+	realOf    = "directors-"
+	endOf     = "end-"
+)
+
+func (t Trace) last() Step {
+	if len(t.Steps) == 0 {
+		return Step{}
+	}
+	return t.Steps[len(t.Steps)-1]
+}
+
+// Arrived reports whether the packet passed all rules.
+func (t Trace) Arrived() bool {
+	return t.last().Table == tableName && strings.HasPrefix(t.last().Chain, endOf)
+}
+
+// Dropped returns the step that dropped the packet.
+func (t Trace) Dropped() (Step, bool) { return t.last(), t.last().Drops && t.last().Table != tableName }
+
+// Mark returns the last mark of the packet and the step that set it.
+func (t Trace) Mark() (mark uint32, by Step) {
+	mark = t.last().Mark
+	for i := len(t.Steps) - 1; i >= 0 && t.Steps[i].Mark == mark; i-- {
+		by = t.Steps[i]
+	}
+	return mark, by
+}
+
+// Ends returns the protocol and the addresses of the packet. The addresses are invalid if it is not an IP packet.
+func (t Trace) Ends() (protocol uint8, source, destination netip.Addr) {
+	p, _ := rawip.Parse(t.Network)
+	return p.Protocol, p.Source, p.Destination
+}
+
+// event is a message of the kernel about one step.
+type event struct {
+	id uint32 // identifies the packet; later packets can reuse the ID
+	// Only the first event at each hook has the interfaces and headers.
+	packet Trace
+	step   Step
+}
+
+// assemble joins the events of each packet. A packet begins in one of our first chains.
+func assemble(events []event) []Trace {
+	var traces []Trace
+	current, begun := map[uint32]int{}, map[uint32]bool{}
+	for _, e := range events {
+		test := strings.HasPrefix(e.step.Chain, testOf)
+		first := e.step.Table == tableName && (test || strings.HasPrefix(e.step.Chain, realOf))
+		if first && !begun[e.id] {
+			e.packet.Test = -1
+			if test {
+				e.packet.Test = numberOf(e.packet.Network)
+			}
+			current[e.id], traces = len(traces), append(traces, e.packet)
+		}
+		if i, known := current[e.id]; known {
+			traces[i].Steps = append(traces[i].Steps, e.step)
+		}
+		begun[e.id] = first
+	}
+	return traces
+}

@@ -1,0 +1,39 @@
+package systemd
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// RuntimeDir is the directory for unit settings that last only until the next reboot.
+const RuntimeDir = "/run/systemd/system"
+
+// OrderShutdown ensures that, when the host shuts down, the node hands over before systemd stops the given units. It
+// writes a drop-in file for haldir-handover.service below dir. If dir is missing, as on a host without systemd, it does
+// nothing. It reports whether the caller must call Systemd.Reload.
+func OrderShutdown(dir string, units []string) (changed bool, err error) {
+	if _, err := os.Stat(dir); err != nil {
+		return false, nil
+	}
+	folder, text := filepath.Join(dir, "haldir-handover.service.d"), ""
+	path := filepath.Join(folder, "units.conf")
+	if len(units) > 0 {
+		text = "# Written by haldir: the units of its virtual routers.\n[Unit]\nAfter=" + strings.Join(units, " ") + "\n"
+	}
+	if before, _ := os.ReadFile(path); string(before) == text {
+		return false, nil
+	}
+	if text == "" {
+		err = os.Remove(path)
+	} else if err = os.MkdirAll(folder, 0o755); err == nil {
+		err = os.WriteFile(path, []byte(text), 0o644)
+	}
+	return err == nil, err
+}
+
+// Reload makes systemd read its settings again.
+func (s Systemd) Reload(ctx context.Context) error {
+	return failure(s.systemctl(ctx, false, "daemon-reload"))
+}

@@ -1,0 +1,40 @@
+package systemd
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestOrderShutdownChangesOnlyWhatDiffers(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, "haldir-handover.service.d/units.conf")
+	for i, step := range []struct {
+		units   []string
+		changed bool
+	}{
+		{nil, false},
+		{[]string{"wg-quick@wg0.service", "dhcpd.service"}, true},
+		{[]string{"wg-quick@wg0.service", "dhcpd.service"}, false},
+		{[]string{"dhcpd.service"}, true},
+		{nil, true},
+		{nil, false},
+	} {
+		changed, err := OrderShutdown(dir, step.units)
+		if changed != step.changed || err != nil {
+			t.Errorf("step %d: changed %v, %v, want %v", i, changed, err, step.changed)
+		}
+		text, err := os.ReadFile(path)
+		if want := "[Unit]\nAfter=" + strings.Join(step.units, " ") + "\n"; len(step.units) > 0 && !strings.HasSuffix(string(text), want) || len(step.units) == 0 && !os.IsNotExist(err) {
+			t.Errorf("step %d: the file has %q, %v", i, text, err)
+		}
+	}
+	without := filepath.Join(dir, "none")
+	if changed, err := OrderShutdown(without, []string{"dhcpd.service"}); changed || err != nil {
+		t.Errorf("without systemd: changed %v, %v", changed, err)
+	}
+	if _, err := os.Stat(without); !os.IsNotExist(err) {
+		t.Errorf("without systemd: its folder exists now (%v)", err)
+	}
+}

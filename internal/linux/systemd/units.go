@@ -1,0 +1,131 @@
+// Package systemd starts and stops systemd units. All its operations are safe to repeat.
+package systemd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/linux/nft"
+	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
+	"github.com/haldir-lb/haldir/internal/util/script"
+)
+
+// notLoaded is the exit status of systemctl stop for a unit that does not run and that systemd does not know.
+const notLoaded = 5
+
+// Systemd runs systemctl, which asks the service manager of the host.
+type Systemd struct {
+	// Run runs a program: script.RunSafe outside tests.
+	Run func(context.Context, script.Command) (script.Result, error)
+	// options and env select a different service manager in tests.
+	options, env []string
+}
+
+// systemctl runs systemctl as root. The result contains only standard error, unless the argument output is true.
+func (s Systemd) systemctl(ctx context.Context, output bool, args ...string) (script.Result, error) {
+	return s.Run(ctx, script.Command{Args: slices.Concat([]string{"/bin/systemctl"}, s.options, args), User: "root", Env: s.env, OnlyErrors: !output})
+}
+
+// failure returns err, or an error for an exit status other than 0.
+func failure(got script.Result, err error) error {
+	if err == nil && got.Exit != 0 {
+		return errors.New(cmp.Or(script.FirstLine(got.Output), fmt.Sprintf("exit status %d", got.Exit)))
+	}
+	return err
+}
+
+// Start starts units in their order, and waits until they are up. It stops at the first one that fails.
+func (s Systemd) Start(ctx context.Context, units []string) error {
+	for _, unit := range units {
+		got, err := s.systemctl(ctx, false, "start", unit)
+		if err != nil {
+			return fmt.Errorf("starting %s: %w", unit, err)
+		}
+		if got.Exit != 0 {
+			return fmt.Errorf("%s did not start: %s", unit, cmp.Or(s.complaint(ctx, unit), script.FirstLine(got.Output), "systemctl does not say why"))
+		}
+	}
+	return nil
+}
+
+// trouble matches lines of a log that report an error.
+var trouble = lazyregexp.New(`(?i)alert|emerg|fatal|error|fail|cannot`)
+
+// complaint returns the first error in the last lines of a unit's log, or else the last line. The unit itself knows
+// better than systemd why it did not start.
+func (s Systemd) complaint(ctx context.Context, unit string) string {
+	args := []string{"/bin/journalctl", "--quiet", "--lines=6", "--output=cat", "--since=-1min", "_SYSTEMD_UNIT=" + unit}
+	got, err := s.Run(ctx, script.Command{Args: args, User: "root", Env: s.env})
+	if err != nil || got.Exit != 0 {
+		return ""
+	}
+	lines := strings.Split(strings.TrimSpace(string(got.Output)), "\n")
+	if i := slices.IndexFunc(lines, trouble().MatchString); i >= 0 {
+		return lines[i]
+	}
+	return lines[len(lines)-1]
+}
+
+// Stop stops units in the reverse order, and waits until they are down. It tries all of them.
+func (s Systemd) Stop(ctx context.Context, units []string) error {
+	args := []string{"stop"}
+	// During a shutdown, systemd might make the units wait for haldir, while haldir waits for the units.
+	if got, _ := s.systemctl(ctx, true, "is-system-running"); script.FirstLine(got.Output) == "stopping" {
+		args = append(args, "--job-mode=ignore-dependencies")
+	}
+	var errs []error
+	for _, unit := range slices.Backward(units) {
+		got, err := s.systemctl(ctx, false, append(slices.Clip(args), unit)...)
+		if err := failure(got, err); err != nil && got.Exit != notLoaded {
+			errs = append(errs, fmt.Errorf("%s did not stop: %w", unit, err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// Cleanup stops the units of a node whose haldir has crashed, and undoes nft.DropRefusals.
+func (s Systemd) Cleanup(ctx context.Context, units []string) error {
+	return errors.Join(s.Stop(ctx, units), nft.DropRefusals(nil))
+}
+
+// States returns the states of units, such as "active", "inactive" or "failed", in their order.
+func (s Systemd) States(ctx context.Context, units []string) ([]string, error) {
+	text, err := s.show(ctx, append([]string{"--property=ActiveState", "--value"}, units...)...)
+	if err != nil {
+		return nil, err
+	}
+	states := strings.Fields(text)
+	if len(states) != len(units) {
+		return nil, fmt.Errorf("cannot ask systemd: %d states of %d units", len(states), len(units))
+	}
+	return states, nil
+}
+
+// show returns properties of units.
+func (s Systemd) show(ctx context.Context, args ...string) (string, error) {
+	got, err := s.systemctl(ctx, true, append([]string{"show"}, args...)...)
+	if err := failure(got, err); err != nil {
+		return "", fmt.Errorf("cannot ask systemd: %w", err)
+	}
+	return string(got.Output), nil
+}
+
+// Problem explains why a unit cannot follow a virtual router. It returns an empty string if it finds no problem.
+func (s Systemd) Problem(ctx context.Context, unit string) string {
+	text, err := s.show(ctx, "--property=LoadState,UnitFileState", unit)
+	switch {
+	case err != nil:
+		return err.Error()
+	case strings.Contains(text, "LoadState=not-found"):
+		return "this host does not have this unit"
+	case strings.Contains(text, "LoadState=masked"):
+		return "this unit is masked, so it cannot start"
+	case strings.Contains(text, "UnitFileState=enabled"):
+		return "systemd starts this unit at boot, also if another node is master (remedy: systemctl disable " + unit + ")"
+	}
+	return ""
+}

@@ -1,0 +1,106 @@
+package systemd
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/script"
+)
+
+// inside is set in a mount namespace with a service manager of its own.
+const inside = "HALDIR_TEST_SYSTEMD"
+
+// manager starts a service manager in a new mount namespace, and then the tests in there.
+const manager = `set -e
+mount -t tmpfs tmpfs /run; mkdir -p /run/systemd/system /run/user/0 /run/config/systemd/user
+mount -t tmpfs tmpfs /sys/fs/cgroup; mkdir /sys/fs/cgroup/systemd
+mount -t cgroup -o none,name=systemd cgroup /sys/fs/cgroup/systemd
+own=/sys/fs/cgroup/systemd/haldir-$$; mkdir $own; echo $$ >$own/cgroup.procs
+export XDG_RUNTIME_DIR=/run/user/0 XDG_CONFIG_HOME=/run/config
+printf '[Service]\nExecStart=/bin/sleep 1000\n' >/run/config/systemd/user/good.service
+printf '[Service]\nExecStart=/bin/sleep 1000\n[Install]\nWantedBy=default.target\n' >/run/config/systemd/user/boot.service
+printf '[Service]\nType=oneshot\nExecStart=/bin/false\n' >/run/config/systemd/user/bad.service
+/lib/systemd/systemd --user >/run/systemd.log 2>&1 & systemd=$!
+until [ -S /run/user/0/systemd/private ]; do kill -0 $systemd; done
+systemctl --user enable boot.service 2>/dev/null
+set +e; "$0" -test.run "$1" -test.v; status=$?
+kill $systemd; wait; echo $$ >/sys/fs/cgroup/systemd/cgroup.procs
+find $own -depth -type d -exec rmdir {} \;
+exit $status`
+
+func TestSystemd(t *testing.T) {
+	if os.Getenv(inside) == "" {
+		testenv.Long(t)
+		testenv.Root(t)
+		testenv.Program(t, "systemd", "/lib/systemd/systemd")
+		ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
+		defer cancel()
+		cmd := exec.CommandContext(ctx, "unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-c", manager, os.Args[0], "^TestSystemd$")
+		cmd.Env = append(os.Environ(), inside+"=1")
+		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "--- PASS: TestSystemd") {
+			t.Errorf("%v\n%s", err, out)
+		}
+		return
+	}
+	s := Systemd{Run: script.Run, options: []string{"--user"}, env: []string{"XDG_RUNTIME_DIR=" + os.Getenv("XDG_RUNTIME_DIR")}}
+	ctx := t.Context()
+	is := func(unit, want string) {
+		t.Helper()
+		if got, err := s.States(ctx, []string{"boot.service", unit}); err != nil || !slices.Equal(got, []string{"inactive", want}) {
+			t.Errorf("%s is %q, %v, want %s", unit, got, err, want)
+		}
+	}
+	for range 2 { // everything can be repeated
+		if err := s.Start(ctx, []string{"good.service"}); err != nil {
+			t.Error(err)
+		}
+		is("good.service", "active")
+	}
+	for range 2 {
+		if err := s.Stop(ctx, []string{"good.service"}); err != nil {
+			t.Error(err)
+		}
+		is("good.service", "inactive")
+	}
+	if err := s.Stop(ctx, []string{"none.service"}); err != nil {
+		t.Errorf("stopping a unit that does not exist: %v", err)
+	}
+	is("bad.service", "inactive")
+	if err := s.Start(ctx, []string{"bad.service", "good.service"}); err == nil || !strings.HasPrefix(err.Error(), "bad.service did not start: Job for bad.service failed") {
+		t.Errorf("starting a unit that fails: %v", err)
+	}
+	is("bad.service", "failed")
+	is("good.service", "inactive")
+	for unit, want := range map[string]string{"good.service": "", "none.service": "does not have this unit", "boot.service": "at boot"} {
+		if got := s.Problem(ctx, unit); !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("problem of %s: %q, want %q", unit, got, want)
+		}
+	}
+	s.env = []string{"XDG_RUNTIME_DIR=/run/none"}
+	if states, err := s.States(ctx, []string{"good.service"}); err == nil {
+		t.Errorf("without a service manager: %q, want an error", states)
+	}
+}
+
+// During a shutdown, the stop of a unit may wait for that of haldir.
+func TestStopDuringAShutdownWaitsForNoOtherUnit(t *testing.T) {
+	var ran []string
+	s := Systemd{Run: func(_ context.Context, c script.Command) (script.Result, error) {
+		ran = append(ran, strings.Join(c.Args[1:], " "))
+		if c.Args[1] == "is-system-running" {
+			return script.Result{Exit: 1, Output: []byte("stopping\n")}, nil
+		}
+		return script.Result{}, nil
+	}}
+	if err := s.Stop(t.Context(), []string{"a.service", "b.service"}); err != nil {
+		t.Error(err)
+	}
+	if got, want := strings.Join(ran, "; "), "is-system-running; stop --job-mode=ignore-dependencies b.service; stop --job-mode=ignore-dependencies a.service"; got != want {
+		t.Errorf("ran %q, want %q", got, want)
+	}
+}

@@ -1,0 +1,205 @@
+package vipprobe
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/mdlayher/packet"
+	"github.com/vishvananda/netlink"
+	"golang.org/x/net/bpf"
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/util/rawip"
+)
+
+const (
+	attempts = 3
+	// lowestPort is above the default range of ephemeral ports.
+	lowestPort = 61000
+	snap       = 128
+)
+
+// probeServer sends SYNs to a real server, addressed to the server's own address and to a virtual address, and waits
+// for the replies. It reads the replies with a packet socket, because the kernel of a director that has the virtual
+// address drops packets with that source.
+func probeServer(ctx context.Context, way Way, virtual, real netip.AddrPort, now time.Time) (replies, error) {
+	if virtual.Addr().Is6() != real.Addr().Is6() {
+		return replies{}, errNotApplicable
+	}
+	p := &probe{virtual: virtual, real: real, number: rand.Uint32()}
+	defer func() { go p.close() }() // closing a packet socket is slow
+	if err := p.open(way); err != nil {
+		return replies{}, err
+	}
+	stop := context.AfterFunc(ctx, func() { _ = p.tap.Close() })
+	defer stop()
+	for i := range attempts {
+		if err := p.send(); err != nil {
+			return p.replies, err
+		}
+		if done, err := p.listen(now.Add(Wait * time.Duration(i+1) / attempts)); done || err != nil {
+			return p.replies, errors.Join(err, ctx.Err())
+		}
+	}
+	p.replies.incomplete = p.forwarded < attempts
+	return p.replies, nil
+}
+
+// probe is one probe of a real server.
+type probe struct {
+	virtual, real netip.AddrPort
+	from          netip.AddrPort   // local address and port
+	number        uint32           // sequence number of the SYNs
+	tap           *packet.Conn     // receives the replies
+	direct        net.Conn         // to the server's own address
+	tunnel        net.Conn         // nil for DR
+	header        []byte           // of the tunnel
+	mac           net.HardwareAddr // of the server, or of the router in front of it
+	forwarded     int              // number of SYNs for the virtual address
+	replies       replies
+}
+
+// open finds the route to the server and opens the sockets. The caller must call close, also after an error.
+func (p *probe) open(way Way) error {
+	real := p.real.Addr()
+	routes, err := netlink.RouteGet(real.AsSlice())
+	if err != nil || len(routes) == 0 {
+		return fmt.Errorf("%w: no route to %s", errNotApplicable, real)
+	}
+	route := routes[0]
+	source, ok := netip.AddrFromSlice(route.Src)
+	ifi, err := net.InterfaceByIndex(route.LinkIndex)
+	if !ok || err != nil || source.Unmap() == p.virtual.Addr() || ifi.Flags&net.FlagLoopback != 0 || way.Tunnel == "" && (route.Gw != nil || len(ifi.HardwareAddr) != 6) {
+		return errNotApplicable
+	}
+	p.replies.routed = route.Gw != nil
+	p.from = netip.AddrPortFrom(source.Unmap(), lowestPort+uint16(rand.N(1<<16-lowestPort)))
+	etherType, network, inner := rawip.EtherIPv4, "ip4:", byte(rawip.IPIP)
+	if real.Is6() {
+		etherType, network, inner = rawip.EtherIPv6, "ip6:", rawip.IPv6
+	}
+	if p.tap, err = rawip.Listen(ifi, packet.Datagram, etherType, repliesTo(p.from)); err != nil {
+		return fmt.Errorf("listening on %s: %w", ifi.Name, err)
+	}
+	to := real.String()
+	if p.direct, err = net.Dial(network+"tcp", to); err != nil {
+		return fmt.Errorf("opening a socket to %s: %w", to, err)
+	}
+	switch way.Tunnel {
+	case "ipip":
+		p.tunnel, err = net.Dial(fmt.Sprint(network, inner), to)
+	case "gre":
+		p.header = binary.BigEndian.AppendUint32(nil, uint32(etherType))
+		p.tunnel, err = net.Dial(fmt.Sprint(network, rawip.GRE), to)
+	case "gue":
+		p.header = []byte{0, inner, 0, 0}
+		p.tunnel, err = net.Dial("udp", netip.AddrPortFrom(real, way.Port).String())
+	}
+	if err != nil {
+		return fmt.Errorf("opening a tunnel to %s: %w", to, err)
+	}
+	return nil
+}
+
+func (p *probe) close() {
+	if p.tap != nil {
+		_ = p.tap.Close()
+	}
+	for _, c := range []net.Conn{p.direct, p.tunnel} {
+		if c != nil {
+			_ = c.Close()
+		}
+	}
+}
+
+// repliesTo returns a filter for TCP segments to a port of this host.
+func repliesTo(here netip.AddrPort) []bpf.Instruction {
+	protocol, port := []bpf.Instruction{bpf.LoadAbsolute{Off: 9, Size: 1}}, []bpf.Instruction{bpf.LoadMemShift{Off: 0}, bpf.LoadIndirect{Off: 2, Size: 2}}
+	if here.Addr().Is6() {
+		protocol, port = []bpf.Instruction{bpf.LoadAbsolute{Off: 6, Size: 1}}, []bpf.Instruction{bpf.LoadAbsolute{Off: rawip.Header6 + 2, Size: 2}}
+	}
+	filter := append(protocol, bpf.JumpIf{Cond: bpf.JumpEqual, Val: rawip.TCP, SkipFalse: uint8(len(port) + 2)})
+	filter = append(filter, port...)
+	return append(filter, bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(here.Port()), SkipFalse: 1}, bpf.RetConstant{Val: snap}, bpf.RetConstant{Val: 0})
+}
+
+// send sends a SYN to an address that has not replied yet. The server's own address comes first:
+// its reply proves that the server is up, and shows the MAC address for the other packets.
+func (p *probe) send() error {
+	var err error
+	if p.replies.own == noReply {
+		_, err = p.direct.Write(segment{from: p.from, to: p.real, seq: p.number, flags: flagSYN}.packet().Payload)
+	} else if p.replies.virtual == noReply {
+		p.forwarded++
+		err = p.forward(segment{from: p.from, to: p.virtual, seq: p.number, flags: flagSYN})
+	}
+	if errors.Is(err, unix.EHOSTUNREACH) || errors.Is(err, unix.ECONNREFUSED) || errors.Is(err, unix.EPROTO) || errors.Is(err, unix.ENOPROTOOPT) {
+		return nil // an ICMP error for an earlier segment
+	}
+	if err != nil {
+		return fmt.Errorf("sending to %s: %w", p.real, err)
+	}
+	return nil
+}
+
+// forward sends a segment like a director: directly to the MAC address, or through the tunnel.
+func (p *probe) forward(s segment) (err error) {
+	if b := s.packet().Encode(); p.tunnel == nil {
+		_, err = p.tap.WriteTo(b, &packet.Addr{HardwareAddr: p.mac})
+	} else {
+		_, err = p.tunnel.Write(slices.Concat(p.header, b))
+	}
+	return err
+}
+
+// listen receives replies until the given time. It returns true once all expected replies have arrived.
+func (p *probe) listen(until time.Time) (done bool, err error) {
+	if err := p.tap.SetReadDeadline(until); err != nil {
+		return false, err
+	}
+	buffer := make([]byte, snap)
+	for {
+		n, from, err := p.tap.ReadFrom(buffer)
+		if errors.Is(err, os.ErrDeadlineExceeded) {
+			return false, nil
+		}
+		if err != nil {
+			return false, err
+		}
+		s, ok := parse(buffer[:n])
+		if !ok || s.to != p.from || s.ack != p.number+1 {
+			continue
+		}
+		got := accepted
+		if s.flags&flagRST != 0 {
+			got = refused
+		}
+		mac := from.(*packet.Addr).HardwareAddr
+		switch {
+		case s.from == p.real && p.replies.own == noReply:
+			p.replies.own, p.mac = got, bytes.Clone(mac)
+			if err := p.send(); err != nil {
+				return false, err
+			}
+		case s.from == p.virtual:
+			if got == accepted { // close the connection
+				_ = p.forward(segment{from: p.from, to: p.virtual, seq: s.ack, flags: flagRST})
+			}
+			if !bytes.Equal(mac, p.mac) {
+				p.replies.fromOther = true
+				continue
+			}
+			p.replies.virtual = got
+			return true, nil
+		}
+	}
+}

@@ -1,0 +1,99 @@
+// Package vipprobe checks whether a real server accepts packets for a virtual address. It sends
+// packets like those that a director forwards with DR or TUN. This host needs neither the IPVS
+// table nor the virtual address for that. To recognise a server that is down, it also sends a
+// packet to the server's own address.
+package vipprobe
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/netip"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+)
+
+// Type is the type of these checks. The Address of a target is the virtual address, and its Real field is the server's
+// own address.
+const Type = "reach"
+
+// Way is how packets reach a real server. The zero value means DR.
+type Way struct {
+	Tunnel string `json:"tunnel,omitempty"` // "ipip", "gre" or "gue"
+	Port   uint16 `json:"port,omitempty"`   // only for GUE
+}
+
+// Options encodes w as the options of a check.
+func (w Way) Options() healthcheck.Options {
+	text, err := json.Marshal(w)
+	if err != nil {
+		panic("encoding a way: " + err.Error()) // impossible for these fields
+	}
+	return healthcheck.Options(text)
+}
+
+// Types returns the checker of this package for healthcheck.Runner.Extend.
+func Types() map[string]func(healthcheck.Options) (healthcheck.Checker, error) {
+	return map[string]func(healthcheck.Options) (healthcheck.Checker, error){Type: checker}
+}
+
+// Wait is how long a check waits for replies. The timeout of a target must be longer, because an
+// unfinished check is inconclusive.
+const Wait = time.Second
+
+func checker(o healthcheck.Options) (healthcheck.Checker, error) {
+	var way Way
+	if err := json.Unmarshal([]byte(o), &way); err != nil {
+		return nil, fmt.Errorf("reading the options: %w", err)
+	}
+	return func(ctx context.Context, now time.Time, t healthcheck.Target) healthcheck.Result {
+		got, err := probeServer(ctx, way, t.Address, t.Real, now)
+		return judge(got, err, t.Address.Addr(), t.Real.Addr())
+	}, nil
+}
+
+// reply is the reply to a SYN.
+type reply uint8
+
+const (
+	noReply reply = iota
+	accepted
+	refused
+)
+
+// replies are the replies from the virtual address and from the server's own address.
+type replies struct {
+	virtual, own reply
+	// fromOther means that another machine replied for the virtual address, because the server
+	// forwarded the packet instead of accepting it.
+	fromOther bool
+	// incomplete means that there was not enough time to wait for a reply from the virtual address.
+	incomplete bool
+	// routed means that there is a router between this host and the server. The router might drop replies from the
+	// virtual address to this host, and still pass replies to clients.
+	routed bool
+}
+
+// errNotApplicable means that this host cannot check the server.
+var errNotApplicable = errors.New("this host cannot check the server")
+
+// judge returns the result of a check. It is a failure only if the cause is certain to be the virtual address.
+func judge(a replies, err error, virtual, real netip.Addr) healthcheck.Result {
+	switch {
+	case err != nil && !errors.Is(err, errNotApplicable) && !errors.Is(err, context.Canceled):
+		return healthcheck.Result{Outcome: healthcheck.Inconclusive, Reason: healthcheck.ReasonCannot, Detail: err.Error()}
+	case err != nil || a.own == noReply:
+		return healthcheck.Result{Outcome: healthcheck.Moot}
+	case a.virtual == accepted, a.virtual == refused && a.own == refused:
+		return healthcheck.Result{Outcome: healthcheck.Pass, Reason: healthcheck.ReasonAnswered}
+	case a.virtual == refused:
+		return healthcheck.Result{Outcome: healthcheck.Fail, Reason: healthcheck.ReasonVIP, Detail: fmt.Sprintf(
+			"%s refuses connections to %s, but accepts those to its own address (remedy: configure its program to listen on all addresses)", real, virtual)}
+	case a.routed || a.fromOther || a.incomplete:
+		return healthcheck.Result{Outcome: healthcheck.Moot}
+	}
+	return healthcheck.Result{Outcome: healthcheck.Fail, Reason: healthcheck.ReasonVIP, Detail: fmt.Sprintf(
+		"%s does not accept packets for %s, probably because it lacks that address (remedy: start haldir-realserver there, or run haldir realserver apply)", real, virtual)}
+}

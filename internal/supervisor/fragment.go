@@ -1,0 +1,64 @@
+package supervisor
+
+import "encoding/binary"
+
+// A message is sent as one or more records of at most recordSize bytes. A record has a header with
+// the number of the message, the index of the record and the count of records, and then the data.
+// A process that starts to read in the middle of a message, or whose peer died in the middle of
+// one, skips to the next message.
+const (
+	headerSize = 12
+	recordSize = 32 << 10
+	// maxRecords limits the memory that one message can take.
+	maxRecords = 64 << 20 / recordSize
+)
+
+// fragments calls write for each record of the message.
+func fragments(number uint32, data []byte, write func([]byte) error) error {
+	const room = recordSize - headerSize
+	count := max(1, (len(data)+room-1)/room)
+	buf := make([]byte, 0, min(recordSize, headerSize+len(data)))
+	for i := range count {
+		part := data[i*room : min(len(data), (i+1)*room)]
+		buf = binary.BigEndian.AppendUint32(buf[:0], number)
+		buf = binary.BigEndian.AppendUint32(buf, uint32(i))
+		buf = binary.BigEndian.AppendUint32(buf, uint32(count))
+		buf = append(buf, part...)
+		if err := write(buf); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// assembler joins records into messages. It discards an incomplete message when a record does not
+// continue it.
+type assembler struct {
+	number, next, count uint32
+	data                []byte
+}
+
+// add adds a record and returns the message that it completes, if it does.
+func (a *assembler) add(record []byte) ([]byte, bool) {
+	if len(record) < headerSize {
+		return nil, false
+	}
+	number := binary.BigEndian.Uint32(record)
+	index := binary.BigEndian.Uint32(record[4:])
+	count := binary.BigEndian.Uint32(record[8:])
+	if index == 0 {
+		*a = assembler{number: number, count: count}
+	}
+	if count == 0 || count > maxRecords || number != a.number || index != a.next || count != a.count {
+		*a = assembler{}
+		return nil, false
+	}
+	a.data = append(a.data, record[headerSize:]...)
+	a.next = index + 1
+	if a.next < a.count {
+		return nil, false
+	}
+	data := a.data
+	*a = assembler{}
+	return data, true
+}

@@ -1,0 +1,74 @@
+package supervisor
+
+import (
+	"errors"
+	"fmt"
+	"os/exec"
+	"runtime"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+func TestProcessThatHangsIsReplacedLikeOneThatDied(t *testing.T) {
+	for _, victim := range []Role{Speaker, Director, Checker} {
+		t.Run(string(victim), func(t *testing.T) {
+			t.Parallel()
+			s := newStage(t)
+			s.play()
+			before := s.started(victim)
+			began := time.Now()
+			if err := syscall.Kill(before[0], syscall.SIGSTOP); err != nil {
+				t.Fatal(err)
+			}
+			next := s.successor(victim, before...)
+			c := s.told("the director to be told of the successor", victim, func(c Child) bool { return c.PID == next })
+			if c.Restarts != 1 || !strings.Contains(c.LastExit, "it hung") {
+				t.Errorf("the director got %+v, want one restart of a process that hung", c)
+			}
+			// The role counts as down since the process was suspended, not since it was killed.
+			if c.Down < 200*time.Millisecond || c.Down > time.Since(began)+time.Second {
+				t.Errorf("the role was down for %v of %v", c.Down, time.Since(began))
+			}
+		})
+	}
+}
+
+func TestActivityOfAProcess(t *testing.T) {
+	runtime.LockOSThread() // ptrace works only on this thread
+	defer runtime.UnlockOSThread()
+	for name, test := range map[string]struct {
+		command []string
+		traced  bool
+		want    activity
+	}{
+		"sleeps":   {[]string{"sleep", "1000"}, false, asleep},
+		"computes": {[]string{"sh", "-c", "while :; do :; done"}, false, busy},
+		"traced":   {[]string{"sleep", "1000"}, true, traced},
+	} {
+		cmd := exec.Command(test.command[0], test.command[1:]...)
+		cmd.SysProcAttr = &syscall.SysProcAttr{Ptrace: test.traced}
+		if err := cmd.Start(); errors.Is(err, syscall.EPERM) {
+			t.Skip("no process may be traced here")
+		} else if err != nil {
+			t.Fatal(err)
+		}
+		end := time.Now().Add(patience)
+		for activityOf(cmd.Process.Pid) != test.want && time.Now().Before(end) {
+			runtime.Gosched()
+		}
+		if got := activityOf(cmd.Process.Pid); got != test.want {
+			t.Errorf("%s: it is %v, want %v", name, got, test.want)
+		}
+		_ = cmd.Process.Kill()
+		stat := fmt.Sprintf("/proc/%d/stat", cmd.Process.Pid)
+		for state := ""; state != "Z" && time.Now().Before(end); state, _ = StateOf(stat) {
+			runtime.Gosched()
+		}
+		if got := activityOf(cmd.Process.Pid); got != busy {
+			t.Errorf("%s: after its end, it is %v, want %v, because nothing hangs", name, got, busy)
+		}
+		_ = cmd.Wait()
+	}
+}

@@ -1,0 +1,99 @@
+package supervisor
+
+import (
+	"testing"
+	"time"
+)
+
+const ms = time.Millisecond
+
+// watched is a process that announced at time 0 that its next heartbeat would follow within a second.
+type watched struct {
+	hang
+	now   time.Duration
+	doing activity
+}
+
+// until checks the process at the required times, until end or until the process is found to hang.
+func (w *watched) until(end time.Duration) (hung bool) {
+	for w.now < end && !hung {
+		w.now = max(w.now+ms, min(w.again, end))
+		hung = w.checkHang(w.now, w.now-time.Second, func() activity { return w.doing })
+	}
+	return hung
+}
+
+func TestIdleProcessWithoutHeartbeatIsHung(t *testing.T) {
+	w := &watched{}
+	if !w.until(time.Minute) || w.now > time.Second+3*lookAgain {
+		t.Errorf("replaced after %v, want soon after a second", w.now)
+	}
+}
+
+func TestSuspendedMachineIsNoHang(t *testing.T) {
+	w := &watched{now: 900 * ms}
+	for range 100 { // the supervisor was suspended too
+		w.now += time.Minute
+		if w.checkHang(w.now, w.now-time.Second, func() activity { return asleep }) {
+			t.Fatal("a process was replaced by a supervisor that has just woken up")
+		}
+	}
+	if w.checkHang(w.now+lookAgain, 0, nil) || w.again != 0 {
+		t.Error("it is still suspected after it showed itself")
+	}
+}
+
+// On a starved machine the supervisor is late as well, and a sleeping process may be about to wake up.
+func TestDelayOfTheSupervisorDoesNotCountAgainstAProcess(t *testing.T) {
+	const delay = 300 * ms
+	for name, looks := range map[string][]time.Duration{ // after the time when the heartbeat was due
+		"at the first look": {delay},
+		"later":             {ms, ms + lookAgain, ms + lookAgain + delay},
+	} {
+		w := &watched{now: time.Second}
+		for _, at := range looks {
+			if w.now = time.Second + at; w.checkHang(w.now, at, func() activity { return asleep }) {
+				t.Fatalf("%s: replaced %v after its heartbeat was due", name, at)
+			}
+		}
+		resumed := w.now
+		if !w.until(time.Minute) || w.now-resumed < delay || w.now-resumed > delay+3*lookAgain {
+			t.Errorf("%s: replaced %v after a delay of %v, want as much time again", name, w.now-resumed, delay)
+		}
+	}
+}
+
+func TestBusyOrTracedProcessIsNotHung(t *testing.T) {
+	for name, test := range map[string]struct {
+		doing activity
+		until time.Duration // zero for never
+	}{
+		"no processor, or a slow disk": {busy, time.Second + busyBound},
+		"a debugger":                   {traced, 0},
+	} {
+		w := &watched{doing: test.doing}
+		hung := w.until(time.Hour)
+		if hung != (test.until > 0) || hung && (w.now < test.until || w.now > test.until+time.Second) {
+			t.Errorf("%s: replaced: %v, after %v, want it after %v", name, hung, w.now, test.until)
+		}
+	}
+}
+
+// If each new process hangs as well, the delays grow.
+func TestPausesBetweenHangsGrow(t *testing.T) {
+	w := &watched{}
+	var last, pause time.Duration
+	for n := range 2 * seriesMost {
+		start := w.now
+		for hung := false; !hung; {
+			w.now += lookAgain
+			hung = w.checkHang(w.now, w.now-start-ms, func() activity { return asleep })
+		}
+		if last, pause = pause, w.now-start; n > 0 && n < seriesMost && pause < last*3/2 {
+			t.Errorf("process %d was replaced after %v, its predecessor after %v", n+1, pause, last)
+		}
+	}
+	if pause < 5*time.Second {
+		t.Errorf("in the end one is replaced every %v", pause)
+	}
+}

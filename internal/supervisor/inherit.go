@@ -1,0 +1,151 @@
+package supervisor
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// execStateVariable is the environment variable that passes an ExecState, in JSON, to the program
+// that a supervisor executes in its own process.
+const execStateVariable = "HALDIR_HERITAGE"
+
+// ExecState is what a supervisor passes to the program that it executes in its own process.
+type ExecState struct {
+	Children []Child `json:"children"`
+	// Files lists these descriptors: the lock, both ends of the lifeline, and both ends of each link between the
+	// director and one of its peers.
+	Files []int `json:"files"`
+	// Pulse is the descriptor of the Pulse; 0 if there is none.
+	Pulse int `json:"pulse,omitempty"`
+	// Deposit is the descriptor of the speaker's deposit (see Inherited.Deposit); 0 if there is none.
+	Deposit int `json:"deposit,omitempty"`
+	// Memory is the descriptor of the director's memory file (see Inherited.Memory); 0 if there is none.
+	Memory int `json:"memory,omitempty"`
+}
+
+// descriptors returns all descriptors that the next program inherits.
+func (e ExecState) descriptors() []int {
+	return slices.DeleteFunc(append([]int{e.Pulse, e.Deposit, e.Memory}, e.Files...), func(fd int) bool { return fd == 0 })
+}
+
+// Upgraded reports whether this process was already a supervisor before it executed this program.
+// Call it before Run.
+func Upgraded() bool { return os.Getenv(execStateVariable) != "" }
+
+// withoutPulse is the value of child.program for processes that an older version of the supervisor started without a
+// Pulse. The value matches no program, so these processes are replaced once more.
+const withoutPulse = -1
+
+// become executes the new program in this process. It returns only if that fails.
+func (s *supervisor) become() error {
+	state := ExecState{
+		Children: s.childStates(), Files: []int{int(s.lock.Fd()), int(s.lifeline.Fd()), int(s.held.Fd())},
+		Pulse: int(s.pulseEnd), Deposit: int(s.deposit), Memory: int(s.memory),
+	}
+	own, err := s.director.descriptor()
+	for _, peer := range peers[Director] {
+		other := own
+		if peer != Supervisor {
+			other = s.ends[peer][Director]
+		}
+		state.Files = append(state.Files, int(s.ends[Director][peer]), int(other))
+	}
+	for _, fd := range state.descriptors() {
+		_, failed := unix.FcntlInt(uintptr(fd), unix.F_SETFD, 0) // keeps it open in the new program
+		err = errors.Join(err, os.NewSyscallError("fcntl", failed))
+		defer syscall.CloseOnExec(fd)
+	}
+	text, failed := json.Marshal(state)
+	if err = errors.Join(err, failed); err == nil {
+		err = s.Become(execStateVariable + "=" + string(text))
+	}
+	return fmt.Errorf("becoming the new program: %w", err)
+}
+
+// adopt takes over the children and descriptors of the previous program. It returns false if there was no previous
+// program.
+func (s *supervisor) adopt() (bool, error) {
+	text, upgraded := os.LookupEnv(execStateVariable)
+	if !upgraded {
+		return false, nil
+	}
+	_ = os.Unsetenv(execStateVariable)
+	var state ExecState
+	err := json.Unmarshal([]byte(text), &state)
+	if want := 3 + 2*len(peers[Director]); err == nil && len(state.Files) != want {
+		err = fmt.Errorf("%d descriptors instead of %d", len(state.Files), want)
+	}
+	if err != nil {
+		return false, fmt.Errorf("taking over from the previous program: %w", err)
+	}
+	for _, fd := range state.descriptors() {
+		syscall.CloseOnExec(fd)
+	}
+	file := func(i int, name string) *os.File { return os.NewFile(uintptr(state.Files[i]), name) }
+	s.lock, s.lifeline, s.held = file(0, "lock"), file(1, "lifeline"), file(2, "lifeline")
+	for i, peer := range peers[Director] {
+		ends := state.Files[3+2*i:]
+		s.ends[Director][peer], s.ends[peer][Director] = descriptor(ends[0]), descriptor(ends[1])
+	}
+	s.pulseEnd, s.deposit, s.memory = descriptor(state.Pulse), descriptor(state.Deposit), descriptor(state.Memory)
+	program := 0
+	if state.Pulse == 0 {
+		s.openPulse()
+		program = withoutPulse
+	} else if s.pulse, err = sharePulse(state.Pulse); err != nil {
+		return false, err
+	}
+	for _, c := range state.Children {
+		if s.children[c.Role] == nil || c.PID == 0 {
+			continue
+		}
+		process, err := os.FindProcess(c.PID)
+		if err != nil {
+			return false, fmt.Errorf("taking over the %s: %w", c.Role, err)
+		}
+		s.children[c.Role].Child, s.children[c.Role].process, s.children[c.Role].program = c, process, program
+		s.await(c.Role, func() error {
+			state, err := process.Wait()
+			if err == nil && !state.Success() {
+				err = &exec.ExitError{ProcessState: state}
+			}
+			return err
+		})
+	}
+	// The previous program waited until the following flags were true.
+	s.children[Director].knowsRoles, s.children[Speaker].knowsRoles = true, true
+	s.children[Director].listens = true
+	if err := s.connect(); err != nil {
+		return false, err
+	}
+	s.sendChildren()
+	return true, nil
+}
+
+// A process with packet sockets ends only when the kernel has closed them, which takes 10 to 20 ms for each. So the
+// speaker deposits its packet sockets with the supervisor, which closes them after it has started the next speaker.
+// Until then their descriptors are queued in a Unix socket that is never read.
+
+// depositVariable names the environment variable that holds the descriptor of that Unix socket.
+const depositVariable = "HALDIR_DEPOSIT"
+
+// Deposit keeps a descriptor open until the successor of this process has started. This process can still close its own
+// copy earlier. If there is no deposit, the only effect is that this process takes longer to exit.
+func (in *Inherited) Deposit(fd int) {
+	if in.deposit != 0 {
+		_ = syscall.Sendmsg(in.deposit, []byte{0}, syscall.UnixRights(fd), nil, syscall.MSG_DONTWAIT)
+	}
+}
+
+// replaceDeposit closes the deposit of the previous process, and keeps the deposit of the next process.
+func (s *supervisor) replaceDeposit(next descriptor) {
+	go s.deposit.close()
+	s.deposit = next
+}

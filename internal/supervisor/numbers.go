@@ -1,0 +1,90 @@
+package supervisor
+
+import (
+	"fmt"
+	"hash/fnv"
+	"os"
+	"sync/atomic"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// mostNumbers is how many sequence numbers fit into the file. The constant probed is how many entries are tried when a
+// number is looked up.
+const (
+	mostNumbers = 8192
+	probed      = 16
+)
+
+// Numbers holds the sequence numbers of signed adverts; see vrrp.Speaker.Remember. The speaker and the director map the
+// same file into memory. The file should be on a tmpfs, so that no write waits for a disk.
+type Numbers []entry
+
+type entry struct {
+	name   atomic.Uint64 // a hash; zero if the entry is free
+	number atomic.Uint64
+}
+
+// OpenNumbers maps the file at path, and creates it if it is missing.
+func OpenNumbers(path string) (Numbers, error) {
+	failed := func(err error) (Numbers, error) {
+		return nil, fmt.Errorf("opening the file with the sequence numbers of signed adverts: %w", err)
+	}
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
+	if err != nil {
+		return failed(err)
+	}
+	defer func() { _ = f.Close() }()
+	info, err := f.Stat()
+	if err != nil {
+		return failed(err)
+	}
+	// Writing reserves the memory. If the tmpfs were full at a later write, the kernel would end this process. Two
+	// processes might write at the same time, and then the file is longer than necessary.
+	const size = mostNumbers * int(unsafe.Sizeof(entry{}))
+	if _, err := f.Write(make([]byte, max(0, size-int(info.Size())))); err != nil {
+		return failed(err)
+	}
+	memory, err := unix.Mmap(int(f.Fd()), 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+	if err != nil {
+		return failed(os.NewSyscallError("mmap", err))
+	}
+	return unsafe.Slice((*entry)(unsafe.Pointer(unsafe.SliceData(memory))), mostNumbers), nil
+}
+
+// Place returns the sequence number that is stored under a name. A new number starts at zero.
+func (n Numbers) Place(name string) *atomic.Uint64 {
+	h := fnv.New64a()
+	_, _ = h.Write([]byte(name))
+	return n.place(max(h.Sum64(), 1))
+}
+
+// place returns the sequence number that is stored under a hash. If the file has no room for it, place returns a number
+// that is not backed by the file.
+func (n Numbers) place(name uint64) *atomic.Uint64 {
+	for i := range uint64(min(probed, len(n))) {
+		if e := &n[(name+i)%mostNumbers]; e.name.Load() == name || e.name.CompareAndSwap(0, name) {
+			return &e.number
+		}
+	}
+	return new(atomic.Uint64)
+}
+
+// All returns the numbers by the hashes of their names, to be saved for the time after a reboot.
+func (n Numbers) All() map[uint64]uint64 {
+	all := make(map[uint64]uint64)
+	for i := range n {
+		if number := n[i].number.Load(); number != 0 {
+			all[n[i].name.Load()] = number
+		}
+	}
+	return all
+}
+
+// Restore adds saved numbers. It keeps numbers that are already in the file, because they are newer.
+func (n Numbers) Restore(saved map[uint64]uint64) {
+	for name, number := range saved {
+		n.place(name).CompareAndSwap(0, number)
+	}
+}

@@ -1,0 +1,72 @@
+package supervisor
+
+import (
+	"os"
+	"path/filepath"
+	"strconv"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+func TestNumbersOutliveTheirProcess(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "adverts")
+	open := func() Numbers {
+		t.Helper()
+		n, err := OpenNumbers(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return n
+	}
+	first := open()
+	var file unix.Stat_t
+	if err := unix.Stat(path, &file); err != nil || file.Blocks*512 < file.Size {
+		t.Errorf("%d of %d bytes are reserved, %v: a full disk would end the speaker", file.Blocks*512, file.Size, err)
+	}
+	own := first.Place("")
+	own.Store(1)
+	next := open()
+	if got := next.Place("").Load(); got != 1 {
+		t.Errorf("the next process reads %d, want 1", got)
+	}
+	own.Store(2)
+	if got := next.Place("").Load(); got != 2 {
+		t.Errorf("another process reads %d while both run, want 2", got)
+	}
+	for i := range uint64(3 * mostNumbers) { // more than fit
+		next.Place(strconv.FormatUint(i, 10)).Store(i + 3)
+	}
+	if got := own.Load(); got != 2 {
+		t.Errorf("a full file has changed a number from 2 to %d", got)
+	}
+	if err := os.Truncate(path, 100); err != nil {
+		t.Fatal(err)
+	}
+	if got := open().Place("unknown").Load(); got != 0 {
+		t.Errorf("a damaged file has %d for a new name", got)
+	}
+}
+
+// A reboot empties the run directory. Saved numbers never replace newer ones.
+func TestNumbersAreRestoredAfterAReboot(t *testing.T) {
+	open := func() Numbers {
+		n, err := OpenNumbers(filepath.Join(t.TempDir(), "adverts"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return n
+	}
+	before, after := open(), open()
+	before.Place("heard").Store(7)
+	before.Place("both").Store(8)
+	after.Place("both").Store(9)
+	after.Restore(before.All())
+	if heard, both := after.Place("heard").Load(), after.Place("both").Load(); heard != 7 || both != 9 {
+		t.Errorf("restored %d and %d, want 7 and 9", heard, both)
+	}
+	Numbers(nil).Restore(before.All()) // the file could not be opened
+	if Numbers(nil).Place("").Load() != 0 {
+		t.Error("without a file, a new place is not zero")
+	}
+}

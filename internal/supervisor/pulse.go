@@ -1,0 +1,69 @@
+package supervisor
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+)
+
+// Applier is the part of the director that applies the desired state to the host. It has its own heartbeat, because the
+// director can stay responsive while the applier is stuck in the kernel.
+const Applier Role = "applier"
+
+// Pulse holds the heartbeats of a node's processes in memory that they share. A heartbeat needs no system call and
+// wakes no process. A nil Pulse ignores heartbeats, and never reports one as late.
+type Pulse struct {
+	beats *beats
+	clock func() time.Duration
+}
+
+// beating lists the roles with heartbeats, in the order of their entries in the beats array.
+var beating = [...]Role{Speaker, Director, Checker, Applier}
+
+// beats holds the last heartbeat of each role. An entry is written only by the role's process, and by the supervisor
+// when it starts that process.
+type beats [len(beating)]beat
+
+type beat struct {
+	at, due atomic.Int64 // clock times of the last heartbeat and of the deadline for the next; 0 before the first
+}
+
+// NewPulse returns a Pulse for the goroutines of this process. The clock must not start at 0.
+func NewPulse(clock func() time.Duration) *Pulse { return &Pulse{beats: new(beats), clock: clock} }
+
+func (p *Pulse) of(role Role) *beat { return &p.beats[slices.Index(beating[:], role)] }
+
+// Beat records a heartbeat of a role, and the time within which the next heartbeat is due.
+func (p *Pulse) Beat(role Role, within time.Duration) {
+	if p == nil {
+		return
+	}
+	now := p.clock()
+	p.of(role).at.Store(int64(now))
+	p.of(role).due.Store(int64(now + within))
+}
+
+// Every returns a channel that delivers a value whenever a heartbeat is due.
+func (p *Pulse) Every(interval time.Duration) <-chan time.Time {
+	if p == nil {
+		return nil
+	}
+	return time.Tick(interval)
+}
+
+// Late returns how long the heartbeat of a role has been overdue. It returns 0 if the heartbeat is not overdue, or if
+// there never was one.
+func (p *Pulse) Late(role Role) time.Duration {
+	if p == nil || p.due(role) == 0 {
+		return 0
+	}
+	return max(0, p.clock()-p.due(role))
+}
+
+// due returns the time at which the next heartbeat is due, or 0 before the first heartbeat.
+func (p *Pulse) due(role Role) time.Duration { return time.Duration(p.of(role).due.Load()) }
+
+// silent returns the time since the last heartbeat of a role.
+func (p *Pulse) silent(role Role) time.Duration {
+	return p.clock() - time.Duration(p.of(role).at.Load())
+}

@@ -1,0 +1,61 @@
+package supervisor
+
+import (
+	"context"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/util/syncx"
+)
+
+// reapAfter is how long a child stays a zombie before it counts as an orphan. The process itself
+// waits for the children that it has started.
+const reapAfter = 100 * time.Millisecond
+
+// reapOrphans runs until ctx ends, and reaps the orphans that this process inherits. Process 1 of a container inherits
+// all orphans, for example the programs that a killed check had started. As zombies they would fill the container's
+// process table.
+func reapOrphans(ctx context.Context) {
+	died := make(chan os.Signal, 1)
+	signal.Notify(died, unix.SIGCHLD)
+	defer signal.Stop(died)
+	for ctx.Err() == nil {
+		for before := zombies(); len(before) > 0; {
+			if syncx.Sleep(ctx, reapAfter) != nil {
+				return
+			}
+			now := zombies()
+			for pid := range now {
+				if before[pid] {
+					_, _ = unix.Wait4(pid, nil, unix.WNOHANG, nil) // fails if it is gone
+					delete(now, pid)
+				}
+			}
+			before = now
+		}
+		select {
+		case <-ctx.Done():
+		case <-died:
+		}
+	}
+}
+
+// zombies returns the children of this process that have ended and were not waited for.
+func zombies() map[int]bool {
+	found := make(map[int]bool)
+	parent := strconv.Itoa(os.Getpid())
+	files, _ := filepath.Glob("/proc/[0-9]*/stat")
+	for _, file := range files {
+		if state, of := StateOf(file); state == "Z" && of == parent {
+			if pid, err := strconv.Atoi(filepath.Base(filepath.Dir(file))); err == nil {
+				found[pid] = true
+			}
+		}
+	}
+	return found
+}

@@ -1,0 +1,201 @@
+package supervisor
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"strconv"
+	"syscall"
+	"time"
+)
+
+// child is the supervisor's record of one role.
+type child struct {
+	Child
+	process    *os.Process
+	program    int  // see upgrade.program
+	replaced   bool // killed, so that its successor runs a different program
+	knowsRoles bool // only for director and speaker: the process knows the roles of the virtual routers
+	listens    bool // only for the director: the process handles SIGHUP
+	hang       hang
+	hung       bool // killed because it hung
+	backoff    backoff
+	retry      <-chan time.Time // when the next start is due; nil if none is planned
+	died       time.Time        // the last death; zero before the first
+}
+
+// exit is the end of a process.
+type exit struct {
+	role Role
+	err  error
+	at   time.Time
+}
+
+// launch starts a process for a role. If the kernel denies the process real-time scheduling, the result refused holds
+// that error.
+func (s *supervisor) launch(role Role, environment []string) (cmd *exec.Cmd, refused, err error) {
+	cmd = s.Command(role, s.program != 0)
+	cmd.ExtraFiles = []*os.File{s.lifeline}
+	cmd.Env = append(append(cmd.Environ(), roleVariable+"="+string(role)), environment...)
+	var passed []descriptor
+	for _, peer := range peers[role] {
+		passed = append(passed, s.ends[role][peer])
+	}
+	// These descriptors come last, so that an older program, which does not know them, finds all other descriptors
+	// where it expects them.
+	pass := func(variable string, d descriptor) {
+		if d != 0 {
+			passed = append(passed, d)
+			cmd.Env = append(cmd.Env, variable+"="+strconv.Itoa(firstDescriptor+len(passed)))
+		}
+	}
+	pass(pulseVariable, s.pulseEnd)
+	switch role {
+	case Speaker:
+		if ours, theirs, failed := socketPair(); failed == nil {
+			pass(depositVariable, theirs)
+			defer s.replaceDeposit(ours)
+			defer theirs.close()
+		}
+	case Director:
+		pass(memoryVariable, s.openMemory())
+	}
+	for _, d := range passed {
+		f, failed := d.file()
+		cmd.ExtraFiles, err = append(cmd.ExtraFiles, f), errors.Join(err, failed)
+		defer f.Close() // does nothing if f is nil
+	}
+	// Ctrl-C in a terminal must reach only the supervisor, which stops the node in order.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	switch {
+	case err != nil:
+	case role == Speaker:
+		refused, err = startSpeaker(cmd)
+	default:
+		err = cmd.Start()
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("starting the %s: %w", role, err)
+	}
+	return cmd, refused, nil
+}
+
+// start starts a process for a role, for the first time or again.
+func (s *supervisor) start(role Role) error {
+	c := s.children[role]
+	c.retry = nil
+	var environment []string
+	if !c.died.IsZero() {
+		environment = append(environment, DiedEnvironment(c.died))
+	}
+	if c.replaced {
+		environment = append(environment, replacedVariable+"=1")
+	}
+	cmd, refused, err := s.launch(role, environment)
+	if err != nil {
+		if s.program != 0 {
+			s.undo(err)
+		}
+		return err
+	}
+	s.pulse.Beat(role, startBound)
+	now := time.Now()
+	if !c.died.IsZero() {
+		c.Down = now.Sub(c.died)
+		if !c.replaced {
+			c.Restarts++
+		}
+	}
+	c.process, c.PID, c.Since = cmd.Process, cmd.Process.Pid, now
+	c.program, c.replaced = s.program, false
+	s.proven = nil
+	c.Scheduling = scheduling(c.PID)
+	if refused != nil {
+		c.Scheduling += fmt.Sprintf(" (real-time scheduling refused: %v)", refused)
+		s.Log.Warn("real-time scheduling refused", "role", role, "error", refused)
+	}
+	s.Log.Debug("process started", "role", role, "pid", c.PID, "restarts", c.Restarts)
+	s.await(role, cmd.Wait)
+	s.sendChildren()
+	return nil
+}
+
+// await waits for a process in the background, and sends its exit to s.exits.
+func (s *supervisor) await(role Role, wait func() error) {
+	go func() {
+		err := wait()
+		s.exits <- exit{role, err, time.Now()}
+	}()
+}
+
+// handleExit starts a successor for a process that ended.
+func (s *supervisor) handleExit(e exit) error {
+	c := s.children[e.role]
+	c.knowsRoles, c.listens = false, false
+	if c.replaced {
+		c.PID, c.Since, c.died = 0, e.at, e.at
+		return s.startAgain(e.role)
+	}
+	if status, ok := errors.AsType[*exec.ExitError](e.err); ok && status.ExitCode() == Refused && e.role == Director && c.died.IsZero() {
+		c.PID = 0
+		return ErrRefused
+	}
+	life := s.recordExit(e)
+	if c.program != 0 && c.program == s.program {
+		s.undo(fmt.Errorf("the %s of the new program died: %s", c.Role, c.LastExit))
+	}
+	return s.restart(c, life)
+}
+
+// recordExit records a death and returns how long the process lived.
+func (s *supervisor) recordExit(e exit) time.Duration {
+	c := s.children[e.role]
+	life := e.at.Sub(c.Since)
+	c.PID, c.Since, c.died, c.LastExit = 0, e.at, e.at, "exit status 0"
+	if e.err != nil {
+		c.LastExit = e.err.Error()
+	}
+	if c.hung { // it has done nothing since its last heartbeat
+		c.died, c.LastExit, c.hung = e.at.Add(-s.pulse.silent(e.role)), "killed: it hung", false
+	}
+	s.Log.Warn("process died", "role", e.role, "exit", c.LastExit, "lived", life.Round(time.Millisecond))
+	return life
+}
+
+// restart starts a role again after a life of the given length. The restart is immediate unless the process keeps
+// dying.
+func (s *supervisor) restart(c *child, life time.Duration) error {
+	delay, looping := c.backoff.died(life)
+	if looping && c.Role != Checker {
+		return fmt.Errorf("the %s died %d times in a row (last: %s): %w", c.Role, c.backoff.unsettledLives, c.LastExit, ErrCrashLoop)
+	}
+	if delay > 0 {
+		s.Log.Warn("process keeps dying", "role", c.Role, "restart_in", delay)
+		c.retry = time.After(delay)
+		s.sendChildren()
+		return nil
+	}
+	return s.startAgain(c.Role)
+}
+
+// startAgain starts a role now. A failure counts as a life of zero length, so that the start is retried. The missing
+// descriptors, memory or file might be available in a moment.
+func (s *supervisor) startAgain(role Role) error {
+	err := s.start(role)
+	if err == nil {
+		return nil
+	}
+	c := s.children[role]
+	s.Log.Warn("restarting a process failed", "error", err)
+	c.LastExit = err.Error()
+	return s.restart(c, 0)
+}
+
+func (s *supervisor) signal(role Role, sig syscall.Signal) {
+	if c := s.children[role]; c.PID != 0 {
+		if err := c.process.Signal(sig); err != nil && !errors.Is(err, os.ErrProcessDone) {
+			s.Log.Warn("signalling a process failed", "role", role, "signal", sig, "error", err)
+		}
+	}
+}

@@ -1,0 +1,82 @@
+package supervisor
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// stoppedBound is how long processes may take to stop, or to end.
+	stoppedBound = 5 * time.Second
+	stoppedLook  = time.Millisecond
+)
+
+// Silence kills all processes of the node that uses a run directory. It stops all of them first, so that none can react
+// to the death of another. The supervisor must be first in the list. It is killed last, because the kernel resumes the
+// stopped children of a dead parent.
+//
+// The directory stays locked until the returned file is closed or this process dies. Until then the
+// node is not started again or cleaned up.
+func Silence(dir string, processes []int) (*os.File, error) {
+	f, err := os.OpenFile(filepath.Join(dir, lockName), os.O_RDWR, 0)
+	if err != nil {
+		return nil, fmt.Errorf("locking the run directory: %w", err)
+	}
+	locked := make(chan error, 1)
+	go func() { // queue for the lock before any program that notices the end of the node
+		lock := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart}
+		for {
+			if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLKW, &lock); !errors.Is(err, unix.EINTR) {
+				locked <- err
+				return
+			}
+		}
+	}()
+	err = signalAll(processes, unix.SIGSTOP)
+	for until := time.Now().Add(stoppedBound); err == nil && !allStopped(processes); time.Sleep(stoppedLook) {
+		if time.Now().After(until) {
+			err = errors.New("they did not stop in time")
+		}
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("stopping the processes of the node: %w", err), signalAll(processes, unix.SIGCONT))
+	}
+	children := slices.Clone(processes)
+	slices.Reverse(children)
+	if err := signalAll(children, unix.SIGKILL); err != nil {
+		return nil, fmt.Errorf("killing the processes of the node: %w", err)
+	}
+	select {
+	case err = <-locked:
+	case <-time.After(stoppedBound):
+		err = ErrLocked
+	}
+	if err != nil {
+		return nil, fmt.Errorf("locking the run directory of the node that was killed: %w", err)
+	}
+	return f, nil
+}
+
+func signalAll(processes []int, signal unix.Signal) error {
+	var errs []error
+	for _, pid := range processes {
+		if err := unix.Kill(pid, signal); err != nil {
+			errs = append(errs, fmt.Errorf("process %d: %w", pid, err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// allStopped reports whether all threads of the processes are stopped.
+func allStopped(processes []int) bool {
+	return !slices.ContainsFunc(processes, func(pid int) bool {
+		return slices.ContainsFunc(threadStates(pid), func(state string) bool { return state != "T" })
+	})
+}

@@ -1,0 +1,73 @@
+package supervisor
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/util/osthread"
+)
+
+// realtimePriority is low among the real-time priorities: it is above all ordinary processes, and
+// below the kernel's threads.
+const realtimePriority = 10
+
+// socketPair returns two connected SOCK_SEQPACKET sockets.
+func socketPair() (a, b descriptor, err error) {
+	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return 0, 0, os.NewSyscallError("socketpair", err)
+	}
+	return descriptor(fds[0]), descriptor(fds[1]), nil
+}
+
+// startSpeaker starts cmd with few capabilities and under SCHED_RR. If the kernel refuses SCHED_RR, cmd starts without
+// it, and the result refused holds the kernel's error. The capabilities and the scheduling policy are set on the thread
+// that forks, so they apply to the child from its first instruction. The thread ends with this function.
+func startSpeaker(cmd *exec.Cmd) (refused, err error) {
+	osthread.Do(func() {
+		refused = unix.SchedSetAttr(0, &unix.SchedAttr{
+			Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: realtimePriority,
+		}, 0)
+		confine()
+		err = cmd.Start()
+	})
+	return refused, err
+}
+
+// scheduling reads the policy of a process from the kernel.
+func scheduling(pid int) string {
+	attr, err := unix.SchedGetAttr(pid, 0)
+	switch {
+	case err != nil:
+		return fmt.Sprintf("unknown (%v)", err)
+	case attr.Policy == unix.SCHED_RR:
+		return fmt.Sprintf("round robin, real-time priority %d", attr.Priority)
+	case attr.Policy == unix.SCHED_FIFO:
+		return fmt.Sprintf("fifo, real-time priority %d", attr.Priority)
+	}
+	return fmt.Sprintf("ordinary, nice %d", attr.Nice)
+}
+
+// confine restricts this thread and the processes that it starts, because the speaker parses packets from anyone on the
+// network. It keeps the capabilities to open raw sockets, to join multicast groups and to use real-time scheduling. No
+// program that these processes execute can regain the dropped capabilities. Errors are ignored, because dropping
+// capabilities fails only in a process that has no privileges.
+func confine() {
+	for capability := uintptr(0); capability <= unix.CAP_LAST_CAP; capability++ {
+		switch capability {
+		case unix.CAP_NET_ADMIN, unix.CAP_NET_RAW, unix.CAP_SYS_NICE:
+		default:
+			_ = unix.Prctl(unix.PR_CAPBSET_DROP, capability, 0, 0, 0)
+		}
+	}
+	_ = unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
+}
+
+// newMemory returns the descriptor of an empty file that exists only in memory. The name appears in /proc.
+func newMemory(name string) (fd int, err error) {
+	fd, err = unix.MemfdCreate(name, unix.MFD_CLOEXEC)
+	return fd, os.NewSyscallError("memfd_create", err)
+}

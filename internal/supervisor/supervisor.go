@@ -1,0 +1,309 @@
+package supervisor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/exec"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// ErrCrashLoop is returned by Run if the speaker or the director kept dying.
+var ErrCrashLoop = errors.New("crash loop")
+
+// ErrRefused is returned by Run if the first director exited with the status Refused. Nothing
+// was changed on the host.
+var ErrRefused = errors.New("the director refuses to start")
+
+// Refused is the exit status of a director that has reported why it does not start.
+const Refused = 78 // EX_CONFIG of sysexits.h
+
+// Config configures a supervisor.
+type Config struct {
+	// RunDir is the run directory, which must exist. Only one node can use it at a time.
+	RunDir string
+	// Command returns the command that starts the process of a role. The command runs this program or, if the argument
+	// next is true, the program that is now installed in its place. Run adds the links.
+	Command func(role Role, next bool) *exec.Cmd
+	// Become executes the new program in this process, with one more environment variable. It returns only on failure.
+	// The error is ErrAsked if a signal must be handled first.
+	Become func(variable string) error
+	// Cleanup removes from the host what a director left there. It is called after all processes
+	// have ended, and only if the director did not stop properly.
+	Cleanup func(context.Context) error
+	// Alive is called at the interval AliveEvery while the supervisor works. It is never called if AliveEvery is 0.
+	Alive      func()
+	AliveEvery time.Duration
+	// Stop delivers a value to request a planned stop, and Reload delivers a value for each reload request.
+	Stop, Reload <-chan os.Signal
+	Log          *slog.Logger
+}
+
+// Run starts the three processes and keeps them running until a planned stop. Then the director hands over and removes
+// its addresses, and the other processes end. Run returns ErrCrashLoop if it could not keep the node running,
+// ErrRefused if the director refuses to start, and ErrLocked if another node uses the run directory. After an upgrade
+// of the supervisor, Run adopts the existing children.
+func Run(cfg Config) error { return newSupervisor(cfg).run() }
+
+type supervisor struct {
+	Config
+	began        time.Time
+	directorStop time.Duration
+	othersStop   time.Duration
+	children     map[Role]*child
+	exits        chan exit
+	lock         *os.File                     // of the run directory
+	lifeline     *os.File                     // the end that children read
+	held         *os.File                     // the end that is closed by the death of the supervisor
+	ends         map[Role]map[Role]descriptor // ends[a][b] is a's end of the link between a and b
+	director     *Conn                        // the supervisor's own link
+	pulse        *Pulse
+	pulseEnd     descriptor       // the descriptor of pulse that children inherit
+	deposit      descriptor       // of the speaker; 0 if there is none
+	memory       descriptor       // of the director, see Inherited.Memory; 0 if there is none
+	alive        <-chan time.Time // when to call Alive; nil for never
+	upgrade
+}
+
+func newSupervisor(cfg Config) *supervisor {
+	return &supervisor{
+		Config: cfg, began: time.Now(), directorStop: directorStop, othersStop: othersStop,
+		children: map[Role]*child{
+			Speaker:  {Child: Child{Role: Speaker}},
+			Director: {Child: Child{Role: Director}},
+			Checker:  {Child: Child{Role: Checker}},
+		},
+		upgrade: upgrade{provenAfter: provenAfter, upgradeBound: upgradeBound, silentBound: silentBound},
+		exits:   make(chan exit),
+		ends:    map[Role]map[Role]descriptor{Supervisor: {}, Speaker: {}, Director: {}, Checker: {}},
+	}
+}
+
+func (s *supervisor) run() error {
+	defer s.close()
+	if os.Getpid() == 1 {
+		ctx, end := context.WithCancel(context.Background())
+		defer end()
+		go reapOrphans(ctx)
+	}
+	if s.AliveEvery > 0 {
+		ticker := time.NewTicker(s.AliveEvery)
+		defer ticker.Stop()
+		s.alive = ticker.C
+	}
+	adopted, err := s.adopt()
+	if err == nil && !adopted {
+		err = s.open()
+	}
+	if err != nil {
+		return err
+	}
+	// The director comes first: it reads the configuration, for which the others wait.
+	for _, role := range []Role{Director, Speaker, Checker} {
+		if s.children[role].PID != 0 {
+			continue
+		}
+		if err := s.start(role); err != nil {
+			return errors.Join(err, s.stop())
+		}
+	}
+	if err = s.supervise(); errors.Is(err, ErrRefused) {
+		s.abandon()
+		return err
+	}
+	return errors.Join(err, s.stop())
+}
+
+func (s *supervisor) open() (err error) {
+	if s.lock, err = Lock(s.RunDir); err != nil {
+		return err
+	}
+	if s.lifeline, s.held, err = os.Pipe(); err != nil {
+		return fmt.Errorf("making the lifeline: %w", err)
+	}
+	s.openPulse()
+	for _, peer := range peers[Director] {
+		a, b, err := socketPair()
+		if err != nil {
+			return fmt.Errorf("connecting director and %s: %w", peer, err)
+		}
+		s.ends[Director][peer], s.ends[peer][Director] = a, b
+	}
+	return s.connect()
+}
+
+// openPulse creates the memory for heartbeats. If the kernel refuses it, only the detection of
+// hung processes is missing.
+func (s *supervisor) openPulse() {
+	var err error
+	if s.pulse, s.pulseEnd, err = newSharedPulse(); err != nil {
+		s.Log.Warn("no heartbeats: hung processes will not be detected", "error", err)
+	}
+}
+
+// openMemory returns the director's memory file, and creates it if necessary. If the kernel refuses to create it, the
+// only effect is that a new director reads the secrets from their files again.
+func (s *supervisor) openMemory() descriptor {
+	if s.memory == 0 {
+		fd, err := newMemory("haldir-director")
+		if err != nil {
+			s.Log.Warn("secrets are read from their files again if the director dies", "error", err)
+			return 0
+		}
+		s.memory = descriptor(fd)
+	}
+	return s.memory
+}
+
+// connect opens the supervisor's own link to the director.
+func (s *supervisor) connect() (err error) {
+	own := os.NewFile(uintptr(s.ends[Supervisor][Director]), "director")
+	delete(s.ends[Supervisor], Director)
+	s.director, err = NewConn(own, s.Log)
+	return err
+}
+
+func (s *supervisor) close() {
+	if s.director != nil {
+		_ = s.director.Close()
+	}
+	s.pulseEnd.close()
+	s.memory.close()
+	s.replaceDeposit(0)
+	for _, f := range []*os.File{s.held, s.lifeline, s.lock} {
+		_ = f.Close() // does nothing if f is nil
+	}
+	for _, ends := range s.ends {
+		for _, e := range ends {
+			e.close()
+		}
+	}
+}
+
+func (s *supervisor) childStates() []Child {
+	return slicesx.Map(childRoles, func(role Role) Child { return s.children[role].Child })
+}
+
+// sendChildren sends the state of all children to the director.
+func (s *supervisor) sendChildren() {
+	state := Children{Supervisor: os.Getpid(), Since: s.began, Problem: s.problem, Children: s.childStates()}
+	if err := s.director.Send(KindChildren, "", state); err != nil {
+		s.Log.Warn("sending the state of the processes to the director failed", "error", err)
+	}
+}
+
+// supervise restarts processes that die, until a stop is requested or a crash loop is detected.
+func (s *supervisor) supervise() error {
+	messages := s.director.Receive()
+	hangs := time.NewTimer(0)
+	defer hangs.Stop()
+	for {
+		reload := s.Reload
+		if !s.children[Director].listens {
+			reload = nil // the signal would kill a director that has just started
+		}
+		var err error
+		select {
+		case <-s.Stop:
+			return nil
+		case <-s.alive:
+			s.Alive()
+		case <-hangs.C:
+			hangs.Reset(s.killHung())
+			s.lock = relock(s.lock, s.RunDir)
+		case <-reload:
+			s.signal(Director, syscall.SIGHUP)
+		case m, ok := <-messages:
+			if !ok {
+				messages = nil
+			} else {
+				s.handleMessage(m)
+			}
+		case e := <-s.exits:
+			err = s.handleExit(e)
+		case <-s.proven:
+			s.proven = nil
+			if err := s.become(); !errors.Is(err, ErrAsked) {
+				s.undo(err)
+			}
+		case <-s.silent:
+			s.undo(fmt.Errorf("the new speaker was not ready within %v", s.silentBound))
+		case <-s.late:
+			s.handleLate()
+		case <-s.children[Speaker].retry:
+			err = s.startAgain(Speaker)
+		case <-s.children[Director].retry:
+			err = s.startAgain(Director)
+		case <-s.children[Checker].retry:
+			err = s.startAgain(Checker)
+		}
+		if err != nil {
+			return err
+		}
+		s.advanceUpgrade()
+	}
+}
+
+// handleMessage handles a message from the director.
+func (s *supervisor) handleMessage(m Message) {
+	switch m.Kind {
+	case KindHello:
+		var from Hello
+		if m.Decode(&from) == nil && from.PID == s.children[Director].PID {
+			s.children[Director].listens = true
+		}
+		s.sendChildren()
+	case KindReady:
+		s.handleReady(m)
+	case KindUpgrade:
+		s.beginUpgrade()
+	}
+}
+
+// ErrAsked is returned by Signals.Exec if a signal has arrived that this program must handle first.
+var ErrAsked = errors.New("a signal came first")
+
+// Signals delivers the signals to a supervisor.
+type Signals struct {
+	Stop   chan os.Signal
+	Reload chan os.Signal // SIGHUP, which the supervisor passes on to the director
+}
+
+// Listen starts the delivery of signals. Close ends it.
+func Listen() Signals {
+	s := Signals{Stop: make(chan os.Signal, 1), Reload: make(chan os.Signal, 1)}
+	s.listen()
+	return s
+}
+
+func (s Signals) listen() {
+	signal.Notify(s.Stop, syscall.SIGTERM, syscall.SIGINT)
+	signal.Notify(s.Reload, syscall.SIGHUP)
+}
+
+// Close ends the delivery.
+func (s Signals) Close() {
+	signal.Stop(s.Stop)
+	signal.Stop(s.Reload)
+}
+
+// Exec executes another program in this process. It returns only if that fails.
+//
+// No request to stop is lost. If a signal has already arrived, Exec returns ErrAsked and this program handles the
+// signal. If a stop signal arrives before the new program listens, it ends the process, and the children then hand
+// over. A reload request during these milliseconds is ignored.
+func (s Signals) Exec(path string, args, env []string) error {
+	signal.Ignore(syscall.SIGHUP)
+	signal.Stop(s.Stop)
+	defer s.listen()
+	if len(s.Stop) > 0 || len(s.Reload) > 0 {
+		return ErrAsked
+	}
+	return os.NewSyscallError("execve", syscall.Exec(path, args, env))
+}

@@ -1,0 +1,138 @@
+package supervisor
+
+import (
+	"fmt"
+	"syscall"
+	"time"
+)
+
+// Protocol is the version of everything that the old and the new binary share during an upgrade:
+// the messages on their links, the files in the run directory, the descriptors that a child
+// inherits, and the ExecState. Increase it if the meaning of one of these changes, or if something
+// that the other program needs is removed. Additions need no new version.
+const Protocol = 1
+
+// KindUpgrade is the kind of the message by which the director asks the supervisor to switch all processes, including
+// the supervisor, to the program that is installed now. It has no body.
+const KindUpgrade = "upgrade"
+
+// KindReady is the kind of the message by which the director reports that it and the speaker
+// both know the roles of the virtual routers. Its body is Ready.
+const KindReady = "ready"
+
+// Ready names the two processes that know the roles.
+type Ready struct {
+	Director int `json:"director"` // process ids
+	Speaker  int `json:"speaker"`
+}
+
+const (
+	// provenAfter is how long all other processes must have run the new program together before the
+	// supervisor switches to it too.
+	provenAfter = time.Second
+	// upgradeBound limits the duration of an upgrade, and of undoing it. A director is ready
+	// within seconds, even with thousands of services.
+	upgradeBound = time.Minute
+	// silentBound is how long a new speaker may take to start working. The node sends no adverts until then. At an
+	// advert interval of one second, this leaves enough time: the old program is back before the backup takes over.
+	silentBound = 2 * time.Second
+)
+
+// upgrade replaces the processes one by one. Each is restarted as if it had died, and gets its state from the others.
+// The supervisor comes last. While the supervisor still runs the old program, it can undo the upgrade in the same way.
+type upgrade struct {
+	// program is the program that all processes should run: 0 for the program of the supervisor,
+	// otherwise the number of the upgrade.
+	program int
+	begun   int              // number of upgrades so far
+	proven  <-chan time.Time // when the supervisor switches too; nil until all other processes have switched
+	late    <-chan time.Time // when the upgrade has taken too long; nil unless one is in progress
+	silent  <-chan time.Time // when a new speaker has taken too long; nil unless one is starting
+	problem string           // why the last upgrade was undone
+	// These hold the constants above. Tests set other values.
+	provenAfter, upgradeBound, silentBound time.Duration
+}
+
+// beginUpgrade makes the installed program the one that all processes should run.
+func (s *supervisor) beginUpgrade() {
+	s.Log.Info("upgrading")
+	s.begun++
+	s.program, s.late, s.problem = s.begun, time.After(s.upgradeBound), ""
+}
+
+// advanceUpgrade kills the next process that does not run the right program.
+func (s *supervisor) advanceUpgrade() {
+	var next *child
+	pending := false
+	for _, role := range []Role{Director, Speaker, Checker} {
+		c := s.children[role]
+		if c.PID == 0 || c.program == s.program {
+			continue // a process that is yet to start will run the right program
+		}
+		if c.replaced {
+			return // its successor has not started yet
+		}
+		pending = true
+		if next == nil && s.replaceable(role) {
+			next = c
+		}
+	}
+	switch {
+	case next != nil:
+		next.replaced = true
+		if next.Role == Speaker && s.program != 0 {
+			s.silent = time.After(s.silentBound)
+		}
+		s.signal(next.Role, syscall.SIGKILL)
+	case pending: // until the director and the speaker both know the roles
+	case s.program == 0:
+		s.late = nil
+	case s.proven == nil && s.children[Director].knowsRoles && s.children[Speaker].knowsRoles:
+		s.proven = time.After(s.provenAfter)
+	}
+}
+
+// replaceable reports whether a process may be killed now. A new director gets the roles of the virtual routers from
+// the speaker, and a new speaker gets them from the director. If only one of the two knows the roles, that process must
+// stay.
+func (s *supervisor) replaceable(role Role) bool {
+	director, speaker := s.children[Director].knowsRoles, s.children[Speaker].knowsRoles
+	switch role {
+	case Director:
+		return speaker || !director
+	case Speaker:
+		return director || !speaker
+	}
+	return director && speaker // the director sends the verdicts to the next checker
+}
+
+// handleReady records that director and speaker know the roles.
+func (s *supervisor) handleReady(m Message) {
+	director, speaker := s.children[Director], s.children[Speaker]
+	var ready Ready
+	// The message might come from, or name, a process that has died since.
+	if m.Decode(&ready) == nil && ready.Director == director.PID && ready.Speaker == speaker.PID {
+		director.knowsRoles, speaker.knowsRoles = true, true
+		s.silent = nil
+	}
+}
+
+// handleLate ends an upgrade, or its undoing, that takes too long.
+func (s *supervisor) handleLate() {
+	if s.program != 0 {
+		s.undo(fmt.Errorf("the new program was not ready within %v", s.upgradeBound))
+		return
+	}
+	// The only process that knows the roles did not pass them on in time, so it may be replaced
+	// as well.
+	for _, c := range s.children {
+		c.knowsRoles = false
+	}
+}
+
+// undo returns all processes to the supervisor's program.
+func (s *supervisor) undo(reason error) {
+	s.Log.Error("upgrade undone", "reason", reason)
+	s.program, s.proven, s.late, s.silent, s.problem = 0, nil, time.After(s.upgradeBound), nil, reason.Error()
+	s.sendChildren()
+}

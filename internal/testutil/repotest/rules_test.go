@@ -1,0 +1,191 @@
+package repotest
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// domain packages do not depend on configuration, processes or each other.
+var domain = []string{"vrrp", "arp", "ipvsctl", "healthcheck", "internal/linux/netif"}
+
+// groups lists the folders from the bottom to the top. A package may import packages of its own group and of lower groups.
+// A test may also import the helpers of tests, and compare its results with the desired state.
+var groups = []string{
+	"internal/util", "vrrp", "arp", "ipvsctl", "healthcheck", "internal/peer", "internal/supervisor", "internal/linux", "realserver", "internal/track",
+	"internal/config", "internal/api", "internal/drill", "internal/doctor", "internal/daemon", "internal/testutil", "lab", "internal/cli", "cmd",
+}
+
+func groupOf(dir string) int {
+	return slices.IndexFunc(groups, func(group string) bool { return under(dir, group) })
+}
+
+func TestImportsPointDownward(t *testing.T) {
+	for _, f := range tree(t) {
+		from := groupOf(f.dir)
+		if from < 0 {
+			t.Errorf("%s: package %s is in no group: move it into one", f.name, f.dir)
+			continue
+		}
+		for _, p := range f.imports() {
+			to, ours := strings.CutPrefix(p, module+"/")
+			if ours && groupOf(to) > from && !(f.test && under(to, "internal/testutil", "internal/daemon/desired")) {
+				t.Errorf("%s imports %s, which is in a higher group", f.name, to)
+			}
+		}
+	}
+}
+
+func TestDomainPackagesDoNotImportOneAnother(t *testing.T) {
+	for _, f := range tree(t) {
+		if f.test || !under(f.dir, domain...) {
+			continue
+		}
+		for _, p := range f.imports() {
+			to, ours := strings.CutPrefix(p, module+"/")
+			if !ours || !under(to, domain...) {
+				continue
+			}
+			own := slices.IndexFunc(domain, func(d string) bool { return under(f.dir, d) })
+			if !under(to, domain[own]) {
+				t.Errorf("%s imports %s: domain packages stand alone", f.name, to)
+			}
+		}
+	}
+}
+
+// TestClockIsReadInLoopsOnly checks that pure functions get the time as an argument. Only loops read the clock.
+func TestClockIsReadInLoopsOnly(t *testing.T) {
+	loops := map[string]bool{
+		"vrrp/loop.go": true, "vrrp/speaker.go": true, "vrrp/interface.go": true, "vrrp/timer.go": true,
+		"arp/announcer.go":      true,
+		"healthcheck/runner.go": true, "healthcheck/once.go": true,
+		"internal/drill/run.go": true, "internal/drill/guard.go": true, "internal/drill/death.go": true, "internal/drill/measure.go": true,
+	}
+	shells := []string{
+		"cmd", "lab", "internal/supervisor", "internal/daemon/director", "internal/daemon/apply", "internal/daemon/speaker", "internal/api", "internal/daemon/notify",
+		"internal/linux/netif", "internal/api/journal", "internal/util/statefile", "ipvsctl/ipvsnl", "vrrp/vrrpsock", "vrrp/vrrptest", "realserver",
+		"internal/drill/probe", "internal/util/syncx", "internal/testutil/testenv",
+	}
+	pure := map[string]bool{
+		"internal/daemon/director/roles.go": true, "internal/daemon/director/removed_router.go": true, "internal/daemon/director/splitbrain_evidence.go": true,
+		"internal/daemon/director/tracking.go": true, "internal/daemon/director/notify_events.go": true,
+		"internal/drill/probe/account.go": true, "internal/supervisor/backoff.go": true,
+		"internal/linux/netif/address_plan.go": true,
+	}
+	clock := []string{"Now", "Since", "Until", "After", "AfterFunc", "NewTimer", "NewTicker", "Sleep", "Tick"}
+	for _, f := range tree(t) {
+		allowed := f.test || loops[f.name] || under(f.dir, shells...) && !pure[f.name] || strings.HasSuffix(f.name, "_linux.go")
+		if where, reads := f.calls("time", clock...); reads && !allowed {
+			t.Errorf("%s: the clock is read outside a loop; take the time as an argument", where)
+		}
+	}
+}
+
+func TestProgramsAreRunByNamedPackagesOnly(t *testing.T) {
+	for _, f := range tree(t) {
+		if f.test || under(f.dir, "internal/supervisor", "internal/util/script", "internal/testutil/testenv", "lab") || f.name == "cmd/haldir/run.go" || f.name == "cmd/haldir/successor.go" {
+			continue
+		}
+		if slices.Contains(f.imports(), "os/exec") {
+			t.Errorf("%s imports os/exec", f.name)
+		}
+	}
+}
+
+func TestSystemCallsAreMadeByNamedPackagesOnly(t *testing.T) {
+	walled := []string{
+		"golang.org/x/sys/unix", "github.com/vishvananda/netlink", "github.com/mdlayher/netlink",
+		"github.com/mdlayher/genetlink", "github.com/mdlayher/packet", "github.com/mdlayher/arp", "github.com/vishvananda/netns",
+	}
+	allowed := []string{
+		"vrrp/vrrpsock", "arp", "ipvsctl/ipvsnl", "internal/linux/netif", "internal/supervisor", "internal/testutil/testenv",
+		"internal/util/script", "internal/peer", "internal/doctor/facts", "internal/linux/firewall", "internal/linux/nftrace", "internal/linux/fwmark", "internal/util/nldump", "internal/linux/nft", "internal/util/rawip", "internal/doctor/trace", "internal/linux/vipprobe", "healthcheck", "internal/api", "internal/drill/probe", "internal/drill/wire", "lab", "cmd",
+	}
+	for _, f := range tree(t) {
+		if f.test || under(f.dir, allowed...) {
+			continue
+		}
+		for _, p := range f.imports() {
+			if slices.Contains(walled, p) {
+				t.Errorf("%s imports %s", f.name, p)
+			}
+		}
+	}
+}
+
+func TestOnlyCommandsEndTheProcess(t *testing.T) {
+	for _, f := range tree(t) {
+		main := f.syntax.Name.Name == "main"
+		if where, exits := f.calls("os", "Exit"); exits && !main && !f.test {
+			t.Errorf("%s outside a command", where)
+		}
+		if where, exits := f.calls("log", "Fatal", "Fatalf", "Fatalln", "Panic", "Panicf"); exits {
+			t.Errorf("%s: return the error", where)
+		}
+	}
+}
+
+func TestOnePackageCommentEach(t *testing.T) {
+	comments := make(map[string][]string)
+	for _, f := range tree(t) {
+		if f.test {
+			continue
+		}
+		comments[f.dir] = append(comments[f.dir], "")
+		if f.syntax.Doc != nil {
+			comments[f.dir] = append(comments[f.dir], f.name)
+		}
+	}
+	for dir, list := range comments {
+		documented := slices.DeleteFunc(list, func(s string) bool { return s == "" })
+		if len(documented) != 1 {
+			t.Errorf("%s has %d package comments, want 1: %v", dir, len(documented), documented)
+		}
+	}
+}
+
+func TestFilesAreSmall(t *testing.T) {
+	const most = 600
+	for _, f := range tree(t) {
+		if lines := bytes.Count(f.source, []byte("\n")); lines > most {
+			t.Errorf("%s has %d lines, more than %d", f.name, lines, most)
+		}
+	}
+}
+
+func TestTestsDoNotSleep(t *testing.T) {
+	files := tree(t)
+	fake := make(map[string]bool) // packages whose tests run on fake time
+	for _, f := range files {
+		fake[f.dir] = fake[f.dir] || slices.Contains(f.imports(), "testing/synctest")
+	}
+	for _, f := range files {
+		if !f.test || fake[f.dir] {
+			continue
+		}
+		if where, sleeps := f.calls("time", "Sleep"); sleeps {
+			t.Errorf("%s in a test: wait for a condition, or use testing/synctest", where)
+		}
+	}
+}
+
+func TestNoPromisesOfLaterWork(t *testing.T) {
+	promises := []string{"TO" + "DO", "FIX" + "ME", "XX" + "X", "not " + "implemented"}
+	for _, f := range tree(t) {
+		for _, p := range promises {
+			if bytes.Contains(f.source, []byte(p)) {
+				t.Errorf("%s contains %q", f.name, p)
+			}
+		}
+	}
+}
+
+func TestErrorsDoNotSayFailedTo(t *testing.T) {
+	for _, f := range tree(t) {
+		if !f.test && bytes.Contains(f.source, []byte(`"failed`+` to`)) {
+			t.Errorf("%s: an error begins with what was being done, not with %q", f.name, "failed to")
+		}
+	}
+}

@@ -1,0 +1,139 @@
+package testenv
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"runtime"
+	"slices"
+	"syscall"
+	"testing"
+
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/util/osthread"
+)
+
+// insideVariable marks the re-executed test process of Main.
+const insideVariable = "HALDIR_TEST_INSIDE_NETNS"
+
+// Main runs a package's tests in a new network namespace. Call it from TestMain as
+// os.Exit(testenv.Main(m)). The namespace contains every goroutine and child process of the
+// tests, and ends with them. Without root there is no new namespace, and tests that call Root
+// skip.
+func Main(m *testing.M) int {
+	if os.Getenv(insideVariable) != "" {
+		if err := SetUp("lo"); err != nil {
+			println("setting up lo:", err.Error())
+			return 1
+		}
+		return m.Run()
+	}
+	if os.Geteuid() != 0 {
+		return m.Run()
+	}
+	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
+	cmd.Env = append(os.Environ(), insideVariable+"=1")
+	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
+	// Pdeathsig is tied to the thread that starts the child.
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	if err := cmd.Run(); cmd.ProcessState == nil {
+		println("starting the tests in a new network namespace:", err.Error())
+		return 1
+	}
+	return cmd.ProcessState.ExitCode()
+}
+
+// SetUp sets an interface of the current network namespace up and adds addresses, such as
+// "192.0.2.1/24". The kernel uses them at once, without duplicate address detection.
+func SetUp(name string, addresses ...string) error {
+	link, err := netlink.LinkByName(name)
+	if err == nil {
+		err = netlink.LinkSetUp(link)
+	}
+	for _, text := range addresses {
+		address, parseErr := netlink.ParseAddr(text)
+		if err = errors.Join(err, parseErr); err != nil {
+			break
+		}
+		address.Flags = unix.IFA_F_NODAD
+		err = netlink.AddrAdd(link, address)
+	}
+	return err
+}
+
+// Running reports whether an interface of the current network namespace can send and receive.
+func Running(name string) bool {
+	link, err := netlink.LinkByName(name)
+	return err == nil && link.Attrs().OperState == netlink.OperUp
+}
+
+// Netns is a network namespace that exists until its test ends.
+type Netns struct {
+	handle netns.NsHandle
+}
+
+// NewNetns creates a namespace with lo up. It skips the test without root.
+func NewNetns(tb testing.TB) *Netns {
+	tb.Helper()
+	Root(tb)
+	n := &Netns{}
+	var err error
+	osthread.Do(func() {
+		if n.handle, err = netns.New(); err == nil {
+			err = SetUp("lo")
+		}
+	})
+	if err != nil {
+		tb.Fatalf("creating a network namespace: %v", err)
+	}
+	tb.Cleanup(func() { _ = n.handle.Close() })
+	return n
+}
+
+// Connect joins the namespaces n and other with a veth pair. Both ends get the same name, and are down.
+func (n *Netns) Connect(tb testing.TB, name string, other *Netns) {
+	tb.Helper()
+	attrs := netlink.NewLinkAttrs()
+	attrs.Name = name
+	var err error
+	n.Do(tb, func() {
+		err = netlink.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: name, PeerNamespace: netlink.NsFd(other.Fd())})
+	})
+	Must(tb, err)
+}
+
+// Settle waits until the namespace's IPv6 addresses are usable, which takes a moment on a busy machine. It considers
+// only addresses that skip duplicate address detection.
+func (n *Netns) Settle(tb testing.TB) {
+	tb.Helper()
+	const pending = unix.IFA_F_NODAD | unix.IFA_F_TENTATIVE
+	Await(tb, "the kernel to use the IPv6 addresses", func() bool {
+		var addresses []netlink.Addr
+		var err error
+		n.Do(tb, func() { addresses, err = netlink.AddrList(nil, netlink.FAMILY_V6) })
+		return err == nil && !slices.ContainsFunc(addresses, func(a netlink.Addr) bool { return a.Flags&pending == pending })
+	})
+}
+
+// Fd returns the descriptor of the namespace, valid until the test ends.
+func (n *Netns) Fd() int { return int(n.handle) }
+
+// Do runs fn on a thread in the namespace. Sockets and processes that fn creates stay in the namespace, but goroutines
+// that fn starts run outside it.
+func (n *Netns) Do(tb testing.TB, fn func()) {
+	tb.Helper()
+	var err error
+	osthread.Do(func() {
+		if err = netns.Set(n.handle); err == nil {
+			fn()
+		}
+	})
+	if err != nil {
+		tb.Fatalf("entering a network namespace: %v", err)
+	}
+}

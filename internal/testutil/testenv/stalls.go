@@ -1,0 +1,58 @@
+package testenv
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/util/syncx"
+)
+
+// Stalls records the periods in which the machine was too busy to run a thread that was due. A test that measures how
+// long other processes take should not blame them for these periods.
+type Stalls struct {
+	mu  sync.Mutex
+	all []stall // in order
+}
+
+type stall struct{ from, to time.Time }
+
+// stallBound is the shortest delay that counts as a stall.
+const stallBound = 3 * time.Millisecond
+
+// Watch measures the stalls until the end of the test.
+func (s *Stalls) Watch(tb testing.TB) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() {
+		for {
+			due := time.Now().Add(stallBound)
+			if syncx.Sleep(ctx, stallBound) != nil {
+				return
+			}
+			if now := time.Now(); now.Sub(due) > stallBound {
+				s.Add(due, now)
+			}
+		}
+	})
+	tb.Cleanup(func() { cancel(); running.Wait() })
+}
+
+// Add records a stall.
+func (s *Stalls) Add(from, to time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.all = append(s.all, stall{from, to})
+}
+
+// Within returns how long the machine stalled between two times.
+func (s *Stalls) Within(from, to time.Time) (sum time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, one := range s.all {
+		// The overlap of two periods is the shortest time from a beginning to an end.
+		sum += max(0, min(one.to.Sub(one.from), one.to.Sub(from), to.Sub(one.from), to.Sub(from)))
+	}
+	return sum
+}

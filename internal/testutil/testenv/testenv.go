@@ -1,0 +1,117 @@
+// Package testenv provides what tests need from their environment: privileges, kernel features
+// and network namespaces.
+//
+// A test skips if a requirement is missing, and names that requirement. The environment variable HALDIR_TEST_REQUIRE
+// lists requirements, separated by commas ("root,ipvs"). If one of these is missing, the test fails, so that continuous
+// integration cannot pass by skipping.
+package testenv
+
+import (
+	"context"
+	"errors"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/util/nldump"
+)
+
+// Patience is how long a test waits for the kernel, the network or another process, even on a
+// slow and busy machine.
+const Patience = time.Minute
+
+// Await waits until a condition is met. It fails the test if that takes longer than Patience.
+func Await(tb testing.TB, what string, met func() bool) {
+	tb.Helper()
+	for limit := time.Now().Add(Patience); !met(); time.Sleep(2 * time.Millisecond) {
+		if time.Now().After(limit) {
+			tb.Fatalf("waited %v for %s", Patience, what)
+		}
+	}
+}
+
+// Must fails the test if err is not nil.
+func Must(tb testing.TB, err error) {
+	tb.Helper()
+	if err != nil {
+		tb.Fatal(err)
+	}
+}
+
+// List returns a whole list from the kernel, even while the list is changing.
+func List[T any](tb testing.TB, read func() ([]T, error)) []T {
+	tb.Helper()
+	list, err := nldump.Whole(context.Background(), read)
+	Must(tb, err)
+	return list
+}
+
+// requireVariable names the environment variable that turns skips into failures.
+const requireVariable = "HALDIR_TEST_REQUIRE"
+
+// lack skips the test, or fails it if HALDIR_TEST_REQUIRE lists the given requirement.
+func lack(tb testing.TB, need, what string) {
+	tb.Helper()
+	if Required(need) {
+		tb.Fatalf("%s is required here (%s=%s): %s", need, requireVariable, os.Getenv(requireVariable), what)
+	}
+	tb.Skipf("needs %s: %s", need, what)
+}
+
+// Required reports whether HALDIR_TEST_REQUIRE lists the given requirement.
+func Required(need string) bool {
+	return slices.Contains(strings.Split(os.Getenv(requireVariable), ","), need)
+}
+
+// Root skips the test unless it runs with user id 0.
+func Root(tb testing.TB) {
+	tb.Helper()
+	if os.Geteuid() != 0 {
+		lack(tb, "root", "the effective user id is not 0")
+	}
+}
+
+// Lacks skips the test if err means that this kernel does not support an operation.
+func Lacks(tb testing.TB, need string, err error) {
+	tb.Helper()
+	if errors.Is(err, syscall.EOPNOTSUPP) {
+		lack(tb, need, "this kernel does not support it")
+	}
+}
+
+// IPVS skips the test unless it runs as root on a kernel with ip_vs, built in or loaded. The
+// guest kernel of the lab always has it.
+func IPVS(tb testing.TB) {
+	tb.Helper()
+	Root(tb)
+	if _, err := os.Stat("/proc/net/ip_vs"); err != nil {
+		lack(tb, "ipvs", "this kernel has no ip_vs (no /proc/net/ip_vs)")
+	}
+}
+
+// Suspension skips the test unless it runs in the lab's guest, the only machine that tests may
+// suspend.
+func Suspension(tb testing.TB) {
+	tb.Helper()
+	Root(tb)
+	if os.Getenv("HALDIR_GUEST") == "" {
+		lack(tb, "suspension", "this is not a guest of the lab")
+	}
+}
+
+// Program returns the path of a program. It also searches /usr/sbin, which is not in an ordinary user's PATH on Debian.
+// It skips the test if the program is missing.
+func Program(tb testing.TB, need, name string) string {
+	tb.Helper()
+	for _, name := range []string{name, "/usr/sbin/" + name} {
+		if path, err := exec.LookPath(name); err == nil {
+			return path
+		}
+	}
+	lack(tb, need, name+" is not installed")
+	return ""
+}

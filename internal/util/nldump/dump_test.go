@@ -1,0 +1,45 @@
+package nldump
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+)
+
+func TestWholeRetriesInterruptedReads(t *testing.T) {
+	calls := 0
+	got, err := Whole(t.Context(), func() ([]int, error) {
+		if calls++; calls < 5 {
+			return []int{calls}, fmt.Errorf("listing: %w", ErrInterrupted)
+		}
+		return []int{calls, calls}, nil
+	})
+	if err != nil || len(got) != 2 {
+		t.Errorf("got %v, %v, want the fifth list", got, err)
+	}
+	calls = 0
+	got, err = Whole(t.Context(), func() ([]int, error) { calls++; return []int{1}, ErrInterrupted })
+	if !errors.Is(err, ErrInterrupted) || got != nil || calls != Attempts {
+		t.Errorf("got %v, %v after %d calls, want an error after %d", got, err, calls, Attempts)
+	}
+}
+
+func TestWholeEndsWithOtherErrorsAndTheContext(t *testing.T) {
+	broken, calls := errors.New("broken"), 0
+	if got, err := Whole(t.Context(), func() ([]int, error) { calls++; return []int{1}, broken }); !errors.Is(err, broken) || got != nil || calls != 1 {
+		t.Errorf("got %v, %v after %d calls, want %v after one", got, err, calls, broken)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	if _, err := Whole(ctx, func() ([]int, error) { cancel(); return nil, ErrInterrupted }); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v after a cancellation", err)
+	}
+}
+
+func TestUniqueKeepsTheFirst(t *testing.T) {
+	got := Unique([]string{"a1", "b1", "a2", "c1", "b2"}, func(s string) byte { return s[0] })
+	if !slices.Equal(got, []string{"a1", "b1", "c1"}) {
+		t.Errorf("got %v", got)
+	}
+}

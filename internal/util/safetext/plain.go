@@ -1,0 +1,68 @@
+// Package safetext decodes text files as editors save them, and makes untrusted text safe to store and print. Text from
+// servers, scripts, operators and other directors ends up on terminals, and in logs, metrics and files.
+package safetext
+
+import (
+	"fmt"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+)
+
+// Line returns text as one printable line. The argument most is a limit in bytes. Longer text is cut and ends with an
+// ellipsis.
+func Line(text string, most int) string {
+	text = strings.TrimRight(text, "\r\n")
+	if len(text) <= most {
+		return strings.Map(visible, text)
+	}
+	end := most
+	for end > 0 && !utf8.RuneStart(text[end]) {
+		end--
+	}
+	return strings.Map(visible, text[:end]) + "…"
+}
+
+// Lines cuts text to the given number of bytes, and makes each line printable.
+func Lines(text string, most int) string {
+	lines := strings.Split(strings.TrimRight(text[:min(len(text), most)], "\r\n"), "\n")
+	for i, line := range lines {
+		lines[i] = strings.Map(visible, line)
+	}
+	return strings.Join(lines, "\n")
+}
+
+// IsLine reports whether text is one printable line.
+func IsLine(text string) bool {
+	return !strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) })
+}
+
+// visible returns r, or a dot if r is not printable.
+func visible(r rune) rune {
+	if r == utf8.RuneError || !unicode.IsPrint(r) {
+		return '.'
+	}
+	return r
+}
+
+// List returns the first twelve names, followed by the number of omitted names.
+func List(names []string) string {
+	const most = 12
+	if len(names) > most {
+		return strings.Join(names[:most], ", ") + fmt.Sprintf(" and %d more", len(names)-most)
+	}
+	return strings.Join(names, ", ")
+}
+
+// Duration formats a duration without the zero units that Duration.String appends: "1h", not "1h0m0s".
+func Duration(d time.Duration) string {
+	text := d.String()
+	if strings.HasSuffix(text, "m0s") {
+		text = strings.TrimSuffix(text, "0s")
+	}
+	if strings.HasSuffix(text, "h0m") {
+		text = strings.TrimSuffix(text, "0m")
+	}
+	return text
+}

@@ -1,0 +1,52 @@
+package safetext
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestLine(t *testing.T) {
+	for _, c := range []struct {
+		in, want string
+		most     int
+	}{
+		{"plain", "plain", 5},
+		{"two\r\nlines\r\n", "two..lines", 20},
+		{"\x1b[31mred\xff\x00", ".[31mred..", 20},
+		{"a\u202eb\u2028c", "a.b.c", 20},
+		{"äää", "ä…", 3},
+		{"", "", 0},
+	} {
+		got := Line(c.in, c.most)
+		if got != c.want || !IsLine(got) {
+			t.Errorf("Line(%q, %d) = %q, want %q", c.in, c.most, got, c.want)
+		}
+	}
+	if !IsLine("what JSON has for a broken character: \ufffd") {
+		t.Error("a text that another version sends is refused")
+	}
+	if IsLine("a\nb") || IsLine("\x1b") {
+		t.Error("control characters are taken for a line")
+	}
+	if got := Lines("a\x1b\nb\n", 100); got != "a.\nb" {
+		t.Errorf("Lines = %q", got)
+	}
+	if got := Lines(strings.Repeat("x", 100), 10); len(got) != 10 {
+		t.Errorf("Lines has %d bytes, want 10", len(got))
+	}
+}
+
+func TestDuration(t *testing.T) {
+	for d, want := range map[time.Duration]string{
+		0: "0s", 90 * time.Second: "1m30s", time.Minute: "1m", 20 * time.Minute: "20m", time.Hour: "1h", 10 * time.Hour: "10h",
+		time.Hour + time.Second: "1h0m1s", 61 * time.Minute: "1h1m", 1500 * time.Millisecond: "1.5s",
+	} {
+		if got := Duration(d); got != want {
+			t.Errorf("Duration(%v) = %q, want %q", int64(d), got, want)
+		}
+		if again, err := time.ParseDuration(want); err != nil || again != d {
+			t.Errorf("%q is %v, %v", want, again, err)
+		}
+	}
+}

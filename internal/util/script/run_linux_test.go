@@ -1,0 +1,245 @@
+package script
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"go.uber.org/goleak"
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/osthread"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// shell runs a shell command as the user nobody.
+func shell(t *testing.T, timeout time.Duration, text string, args ...string) (Result, time.Duration, error) {
+	t.Helper()
+	testenv.Root(t)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	defer cancel()
+	begun := time.Now()
+	r, err := Run(ctx, Command{Args: append([]string{"/bin/sh", "-c", text, "sh"}, args...), Env: []string{"A=1"}, User: "nobody"})
+	return r, time.Since(begun), err
+}
+
+func TestResults(t *testing.T) {
+	t.Setenv("SECRET", "of the parent")
+	tests := []struct {
+		name, text string
+		want       Result
+	}{
+		{"success", "exit 0", Result{}},
+		{"status", "exit 7", Result{Exit: 7}},
+		{"signal", "kill -SEGV $$", Result{Exit: -1, Signal: "segmentation fault"}},
+		{"both outputs", "echo a; echo b >&2", Result{Output: []byte("a\nb\n")}},
+		{"environment", "/usr/bin/env | /usr/bin/sort | /bin/grep -v -e ^PWD -e ^_ -e ^OLDPWD -e ^SHLVL", Result{Output: []byte("A=1\nHOME=/nonexistent\nLOGNAME=nobody\n" + path + "\nSHELL=/bin/sh\nUSER=nobody\n")}},
+		{"user and groups", "/usr/bin/id -un; /usr/bin/id -Gn", Result{Output: []byte("nobody\nnogroup\n")}},
+		{"folder and input", "pwd; /bin/cat", Result{Output: []byte("/\n")}},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			got, _, err := shell(t, testenv.Patience, tt.text)
+			if err != nil || got.Exit != tt.want.Exit || got.Signal != tt.want.Signal || !bytes.Equal(got.Output, tt.want.Output) {
+				t.Errorf("result = %+v (output %q), error %v, want %+v", got, got.Output, err, tt.want)
+			}
+		})
+	}
+}
+
+func TestOnlyErrorsAreKept(t *testing.T) {
+	testenv.Root(t)
+	got, err := Run(t.Context(), Command{Args: []string{"/bin/sh", "-c", "echo out; echo wrong >&2"}, User: "nobody", OnlyErrors: true})
+	if err != nil || string(got.Output) != "wrong\n" {
+		t.Errorf("output %q, %v, want only the standard error", got.Output, err)
+	}
+}
+
+// A program gets the environment of a login, in which its author probably tried it.
+func TestProgramRunsAsFromLogin(t *testing.T) {
+	testenv.Root(t)
+	t.Run("without an interpreter", func(t *testing.T) {
+		plain := filepath.Join(t.TempDir(), "plain")
+		if err := os.WriteFile(plain, []byte("echo \"$0 $1\"; exit 3\n"), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		got, err := Run(t.Context(), Command{Args: []string{plain, "--full"}, User: "root"})
+		if err != nil || got.Exit != 3 || string(got.Output) != plain+" --full\n" {
+			t.Errorf("result = %+v (output %q), error %v, want status 3 and its arguments", got, got.Output, err)
+		}
+	})
+	t.Run("groups", func(t *testing.T) {
+		users, err := os.ReadFile("/etc/passwd")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for line := range strings.Lines(string(users)) {
+			name, _, _ := strings.Cut(line, ":")
+			want, err := exec.Command("id", "-G", name).Output()
+			if err != nil {
+				t.Fatal(err)
+			}
+			got, err := Run(t.Context(), Command{Args: []string{"/usr/bin/id", "-G"}, User: name})
+			if err != nil || !bytes.Equal(got.Output, want) {
+				t.Errorf("%s: groups %q, error %v, want %q", name, got.Output, err, want)
+			}
+		}
+	})
+}
+
+func TestProgramIsNotProtectedFromOOMKiller(t *testing.T) {
+	testenv.Root(t)
+	if _, err := os.Stat("/bin/sh"); err != nil {
+		t.Skipf("needs a shell: %v", err)
+	}
+	const own = "/proc/self/oom_score_adj"
+	before, err := os.ReadFile(own)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(own, []byte("-900"), 0); err != nil {
+		t.Skipf("needs CAP_SYS_RESOURCE: %v", err)
+	}
+	t.Cleanup(func() { _ = os.WriteFile(own, before, 0) })
+	if got, _, err := shell(t, testenv.Patience, "until /bin/grep -qx 0 "+own+"; do :; done"); err != nil || got.Exit != 0 {
+		t.Errorf("the kernel spares the program too: %+v, %v", got, err)
+	}
+}
+
+func TestOutputIsBounded(t *testing.T) {
+	got, _, err := shell(t, testenv.Patience, "/usr/bin/head -c 3000000 /dev/zero; exit 3")
+	if err != nil || got.Exit != 3 || len(got.Output) != OutputLimit {
+		t.Errorf("exit %d with %d bytes, error %v, want 3 with %d", got.Exit, len(got.Output), err, OutputLimit)
+	}
+	if _, took, err := shell(t, 300*time.Millisecond, "while :; do echo flood; done"); !errors.Is(err, context.DeadlineExceeded) || took > testenv.Patience {
+		t.Errorf("error %v after %s, want the end of the context", err, took)
+	}
+}
+
+// alive reports whether the process exists whose ID is in file.
+func alive(t *testing.T, file string) bool {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	// A zombie is dead, even if its new parent has not reaped it yet.
+	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
+	return err == nil && unix.Kill(pid, 0) == nil && !bytes.Contains(stat, []byte(") Z "))
+}
+
+func gone(t *testing.T, file string) {
+	t.Helper()
+	deadline := time.After(testenv.Patience)
+	for alive(t, file) {
+		select {
+		case <-deadline:
+			t.Fatal("a process of the group lives on")
+		case <-time.After(5 * time.Millisecond):
+		}
+	}
+}
+
+func TestEndOfContextKillsProcessGroup(t *testing.T) {
+	testenv.Root(t)
+	folder := t.TempDir()
+	if err := os.Chmod(folder, 0o777); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Chmod(filepath.Dir(folder), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	child := filepath.Join(folder, "child")
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	ended := make(chan error, 1)
+	go func() {
+		const text = `trap "" TERM INT HUP; /bin/sleep 1000 & echo $! >"$1"; /bin/sleep 1000`
+		_, err := Run(ctx, Command{Args: []string{"/bin/sh", "-c", text, "sh", child}, User: "nobody"})
+		ended <- err
+	}()
+	testenv.Await(t, "the child", func() bool {
+		pid, _ := os.ReadFile(child)
+		return bytes.HasSuffix(pid, []byte("\n"))
+	})
+	cancel()
+	if err := <-ended; !errors.Is(err, context.Canceled) {
+		t.Errorf("error %v, want the end of the context", err)
+	}
+	gone(t, child)
+}
+
+func TestLeftoverProcessesAreKilled(t *testing.T) {
+	folder := t.TempDir()
+	if err := os.Chmod(folder, 0o777); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Chmod(filepath.Dir(folder), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	child := filepath.Join(folder, "child")
+	got, took, err := shell(t, testenv.Patience, `/bin/sleep 1000 & echo $! >"$1"; exit 4`, child)
+	if err != nil || got.Exit != 4 || took > testenv.Patience {
+		t.Errorf("exit %d after %s, error %v, want 4 at once", got.Exit, took, err)
+	}
+	gone(t, child)
+}
+
+func TestEscapedProcessDoesNotBlock(t *testing.T) {
+	got, took, err := shell(t, testenv.Patience, `/usr/bin/setsid /bin/sleep 20 & exit 5`)
+	if err != nil || got.Exit != 5 || took > 15*time.Second {
+		t.Errorf("exit %d after %s, error %v, want 5 at once", got.Exit, took, err)
+	}
+}
+
+func TestMissingCapabilitiesAreNamed(t *testing.T) {
+	testenv.Root(t)
+	var err error
+	osthread.Do(func() {
+		header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
+		var data [2]unix.CapUserData
+		if err = unix.Capget(&header, &data[0]); err != nil {
+			return
+		}
+		data[0].Effective &^= 1<<unix.CAP_SETUID | 1<<unix.CAP_SETGID
+		if err = unix.Capset(&header, &data[0]); err != nil {
+			return
+		}
+		_, err = Run(t.Context(), Command{Args: []string{"/bin/true"}, User: "nobody"})
+	})
+	if !errors.Is(err, ErrNotStarted) || !strings.Contains(err.Error(), "requires CAP_SETUID and CAP_SETGID") {
+		t.Errorf("error %v, want one that names the missing capabilities", err)
+	}
+}
+
+func TestProgramsThatCannotBeStarted(t *testing.T) {
+	testenv.Root(t)
+	for name, c := range map[string]Command{
+		"nothing":   {User: "nobody"},
+		"missing":   {Args: []string{"/does/not/exist"}, User: "nobody"},
+		"no script": {Args: []string{"/etc/passwd"}, User: "nobody"},
+		"no user":   {Args: []string{"/bin/true"}, User: "nobody-of-that-name"},
+	} {
+		if _, err := Run(t.Context(), c); !errors.Is(err, ErrNotStarted) {
+			t.Errorf("%s: error %v, want one that it was not started", name, err)
+		}
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := Run(ctx, Command{Args: []string{"/bin/true"}, User: "nobody"}); !errors.Is(err, context.Canceled) {
+		t.Errorf("error %v, want that of the context", err)
+	}
+}

@@ -1,0 +1,155 @@
+package script
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/util/fileowner"
+)
+
+// ErrUnsafe means that users other than root could replace a program. It is wrapped in other errors.
+var ErrUnsafe = errors.New("users other than root can modify it")
+
+// maxLinks is how many symbolic links a path may contain.
+const maxLinks = 40
+
+// Safe returns nil if only root can change or replace a program. The program must be an executable regular file. That
+// file, and every folder and symbolic link on its path, must belong to root and be writable only by root. Otherwise the
+// error names the first unsafe component. A sticky folder such as /tmp is not safe, because all users can create files
+// there.
+func Safe(path string) error {
+	at, info, err := resolve(path)
+	switch {
+	case err != nil:
+		return err
+	case !info.Mode().IsRegular():
+		return fmt.Errorf("%s: not a regular file", at)
+	case info.Mode().Perm()&0o111 == 0:
+		return fmt.Errorf("%s: not executable (mode %04o)", at, info.Mode().Perm())
+	}
+	return nil
+}
+
+// interpreters lists programs that run the first file among their arguments.
+var interpreters = []string{"ash", "bash", "dash", "env", "ksh", "lua", "node", "perl", "php", "python", "ruby", "sh", "tclsh", "zsh"}
+
+// SafeCommand is Safe for a whole command. If an interpreter runs as root, its script must be as safe as a program, but
+// need not be executable. Other arguments name data, which any user may own.
+func SafeCommand(args []string, user string) error {
+	if len(args) == 0 {
+		return nil
+	}
+	if err := Safe(args[0]); err != nil {
+		return err
+	}
+	if as, err := lookUp(user); err != nil || as.uid != 0 || !slices.Contains(interpreters, strings.TrimRight(filepath.Base(args[0]), ".0123456789")) {
+		return nil
+	}
+	for _, arg := range args[1:] {
+		if strings.HasPrefix(arg, "-") && strings.HasSuffix(arg, "c") {
+			return nil // the next argument is the text of the script
+		}
+		if !filepath.IsAbs(arg) {
+			continue
+		}
+		if info, err := os.Stat(arg); err == nil && info.Mode().IsRegular() {
+			_, _, err := resolve(arg)
+			return err
+		}
+	}
+	return nil
+}
+
+// Runnable returns an error if a user does not exist or may not run a program. It ignores a missing
+// file, which Safe reports.
+func Runnable(program, user string) error {
+	who, err := lookUp(user)
+	if err != nil || who.uid == 0 {
+		return err
+	}
+	for at := filepath.Clean(program); ; at = filepath.Dir(at) {
+		info, err := os.Stat(at)
+		if err != nil {
+			return nil
+		}
+		owner, group := fileowner.Of(info)
+		may := info.Mode().Perm() & 0o001
+		switch {
+		case owner == who.uid:
+			may = info.Mode().Perm() & 0o100
+		case group == who.gid || slices.Contains(who.groups, group):
+			may = info.Mode().Perm() & 0o010
+		}
+		if may == 0 {
+			return fmt.Errorf("%s: user %s has no permission to enter or execute it (mode %04o)", at, user, info.Mode().Perm())
+		}
+		if at == filepath.Dir(at) {
+			return nil
+		}
+	}
+}
+
+// resolve follows the symbolic links of a path. Its error names the first component that users
+// other than root can modify.
+func resolve(path string) (at string, info fs.FileInfo, err error) {
+	if !filepath.IsAbs(path) {
+		return "", nil, fmt.Errorf("%s: not an absolute path", path)
+	}
+	links := 0
+	at = "/"
+	rest := strings.Split(filepath.Clean(path), "/")[1:]
+	for {
+		info, err := os.Lstat(at)
+		if err != nil {
+			return "", nil, fmt.Errorf("%s: %w", at, errors.Unwrap(err)) // without the operation
+		}
+		if info.Mode()&fs.ModeSymlink != 0 {
+			if owner, _ := fileowner.Of(info); owner != 0 {
+				return "", nil, fmt.Errorf("%s: %w: the link belongs to user %d", at, ErrUnsafe, owner)
+			}
+			if links++; links > maxLinks {
+				return "", nil, fmt.Errorf("%s: more than %d symbolic links", path, maxLinks)
+			}
+			to, err := os.Readlink(at)
+			if err != nil {
+				return "", nil, fmt.Errorf("%s: %w", at, errors.Unwrap(err))
+			}
+			if !filepath.IsAbs(to) {
+				to = filepath.Join(filepath.Dir(at), to)
+			}
+			at, rest = "/", append(strings.Split(filepath.Clean(to), "/")[1:], rest...)
+			continue
+		}
+		if err := safeComponent(at, info); err != nil {
+			return "", nil, err
+		}
+		for len(rest) > 0 && rest[0] == "" {
+			rest = rest[1:]
+		}
+		if len(rest) == 0 {
+			return at, info, nil
+		}
+		if !info.IsDir() {
+			return "", nil, fmt.Errorf("%s: not a folder", at)
+		}
+		at, rest = filepath.Join(at, rest[0]), rest[1:]
+	}
+}
+
+func safeComponent(path string, info fs.FileInfo) error {
+	owner, group := fileowner.Of(info)
+	switch mode := info.Mode().Perm(); {
+	case owner != 0:
+		return fmt.Errorf("%s: %w: it belongs to user %d", path, ErrUnsafe, owner)
+	case mode&0o002 != 0:
+		return fmt.Errorf("%s: %w: all users can write there (mode %04o)", path, ErrUnsafe, mode)
+	case mode&0o020 != 0 && group != 0:
+		return fmt.Errorf("%s: %w: group %d can write there (mode %04o)", path, ErrUnsafe, group, mode)
+	}
+	return nil
+}

@@ -1,0 +1,62 @@
+package secret
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"github.com/haldir-lb/haldir/internal/util/fileowner"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+)
+
+// maxFile is the largest size of a file with secrets, in bytes.
+const maxFile = 64 << 10
+
+// credentials is the environment variable in which systemd passes the folder of a unit's credentials.
+const credentials = "CREDENTIALS_DIRECTORY"
+
+// credentialsFolder returns the folder of haldir.service's credentials. While the service runs, commands that an
+// operator starts can find the folder too.
+func credentialsFolder() string {
+	return cmp.Or(os.Getenv(credentials), "/run/credentials/haldir.service")
+}
+
+// ReadFile returns the text of a private file, decoded from the encoding that an editor saved it in. If other users can
+// read the file, ReadFile returns an error that names the command to correct this. The check is skipped for systemd
+// credentials, because systemd protects them.
+func ReadFile(path string) (Text, error) { return readFile(path, true) }
+
+func readFile(path string, private bool) (Text, error) {
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // a pipe must not block
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return "", err
+	}
+	if !info.Mode().IsRegular() {
+		return "", fmt.Errorf("%s is not a regular file", path)
+	}
+	if private && filepath.Dir(path) != credentialsFolder() {
+		if user, _ := fileowner.Of(info); user != 0 && int(user) != os.Geteuid() {
+			return "", fmt.Errorf("%s belongs to another user, so it is not used (remedy: chown root %s)", path, path)
+		}
+		if info.Mode().Perm()&0o077 != 0 {
+			return "", fmt.Errorf("other users can access %s, so it is not used (remedy: chmod 600 %s)", path, path)
+		}
+	}
+	text, err := io.ReadAll(io.LimitReader(f, maxFile+1))
+	if err == nil && len(text) > maxFile {
+		err = errors.New("the file is too large")
+	}
+	if err != nil {
+		return "", fmt.Errorf("reading %s: %w", path, err)
+	}
+	return Text(safetext.Decode(string(text))), nil
+}

@@ -1,0 +1,140 @@
+// Package statefile reads and writes small files with state that outlives a process. A file is
+// replaced as a whole or not at all, is on disk when the call returns, and can be read only by its
+// owner. Callers choose the directory: the state directory survives a reboot, the run directory does not.
+//
+// The disk of the state directory may be slow or stuck. Goroutines that adverts or addresses depend on must not use
+// that disk. A goroutine that serves a request may use it.
+package statefile
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"github.com/haldir-lb/haldir/internal/util/fileowner"
+)
+
+// DefaultDir is the default state directory.
+const DefaultDir = "/var/lib/haldir"
+
+// Save replaces a file with v as JSON. It creates the folder if it is missing.
+func Save(path string, v any) error {
+	return Write(path, func(w io.Writer) error {
+		encoder := json.NewEncoder(w)
+		encoder.SetIndent("", "\t")
+		return encoder.Encode(v)
+	})
+}
+
+// Write replaces a file with the output of fn. It creates the folder if it is missing.
+func Write(path string, fn func(io.Writer) error) error {
+	err := os.MkdirAll(filepath.Dir(path), 0o755)
+	if err == nil {
+		err = replace(path, func(f *os.File) error { return fn(f) })
+	}
+	if err != nil {
+		return fmt.Errorf("writing %s: %w", path, err)
+	}
+	return nil
+}
+
+// Replace replaces a file with data. Its mode is 0600, because it may contain a password.
+func Replace(path string, data []byte) error {
+	return replace(path, func(f *os.File) error { _, err := f.Write(data); return err })
+}
+
+// Update replaces the content of a file, which keeps its owner, group and mode.
+func Update(path string, data []byte) error {
+	info, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	return replace(path, func(f *os.File) error {
+		_, err := f.Write(data)
+		if user, group := fileowner.Of(info); err == nil {
+			err = f.Chown(int(user), int(group))
+		}
+		return errors.Join(err, f.Chmod(info.Mode().Perm()))
+	})
+}
+
+func replace(path string, fn func(*os.File) error) error {
+	next := unfinished(path)
+	// A file left by a crash may have a different mode, and opening a pipe could block.
+	if err := os.Remove(next); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	f, err := os.OpenFile(next, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	err = fn(f)
+	if err == nil {
+		err = f.Sync()
+	}
+	if err = errors.Join(err, f.Close()); err == nil {
+		err = os.Rename(next, path)
+	}
+	if errors.Is(err, syscall.EISDIR) || errors.Is(err, syscall.EEXIST) { // a folder is in its place
+		if _, err = SetAside(path); err == nil {
+			err = os.Rename(next, path)
+		}
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(next))
+	}
+	return syncFolder(filepath.Dir(path))
+}
+
+// Overwrite writes data over the content of a file, which works on a full disk. It returns an error
+// if data is longer than the file. A crash during the call can damage the file.
+func Overwrite(path string, data []byte) error {
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	info, err := f.Stat()
+	if err == nil && info.Size() < int64(len(data)) {
+		err = syscall.ENOSPC
+	}
+	if err == nil {
+		_, err = f.WriteAt(data, 0)
+	}
+	if err == nil {
+		err = errors.Join(f.Truncate(int64(len(data))), f.Sync())
+	}
+	return errors.Join(err, f.Close())
+}
+
+// Remove removes a file, if it exists, and any unfinished replacement that a crash left behind.
+func Remove(path string) error {
+	removed := false
+	for _, p := range []string{unfinished(path), path} {
+		switch err := os.Remove(p); {
+		case err == nil:
+			removed = true
+		case !errors.Is(err, fs.ErrNotExist):
+			return fmt.Errorf("removing %s: %w", path, err)
+		}
+	}
+	if !removed {
+		return nil
+	}
+	return syncFolder(filepath.Dir(path))
+}
+
+func unfinished(path string) string { return path + ".new" }
+
+// syncFolder writes the entries of a folder to the disk.
+func syncFolder(path string) error {
+	d, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(d.Sync(), d.Close())
+}
