@@ -78,7 +78,7 @@ bench-vrrp: build
 # HALDIR_BENCH_RELOADS, HALDIR_BENCH_SETTLE and HALDIR_BENCH_ALONE shorten it.
 bench-ipvs: build
 	scripts/install-test-tools
-	$(GO) test -run '^$$' -bench 'Plan|Load$$|Reload' -benchtime 20x ./ipvsctl ./internal/config ./internal/daemon/director
+	$(GO) test -run '^$$' -bench 'Plan|Load$$|Reload' -benchtime 20x ./ipvsctl ./internal/config/load ./internal/daemon/director
 	$(GO) run ./lab/guest/guestrun -timeout 30m -with keepalived -file /data/haldir=$(BIN) -env HALDIR_BINARY=/data/haldir \
 		$(foreach v,HALDIR_BENCH_RELOADS HALDIR_BENCH_SETTLE HALDIR_BENCH_ALONE,$(if $($v),-env $v=$($v))) \
 		-test ./ipvsctl/ipvsnl -test ./lab/ipvsbench -- -test.run '^$$' -test.bench 'Load|IPVS|Takeover' -test.benchtime 2x

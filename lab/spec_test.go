@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/config/simulate"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 )
@@ -127,7 +127,7 @@ func TestGeneratedConfigurationsAreLegal(t *testing.T) {
 			if err := os.WriteFile(path, []byte(spec.Configuration()), 0o644); err != nil {
 				t.Fatal(err)
 			}
-			cfg, err := config.Load(path, config.Options{Node: "d2"})
+			cfg, err := load.Files(path, load.Options{Node: "d2"})
 			if err != nil {
 				t.Fatalf("%v\n%s", err, spec.Configuration())
 			}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/config/simulate"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
@@ -78,7 +79,7 @@ invalid.`,
 			return fmt.Errorf("--as %s needs the file to check (usage: %s)", s.as, usageOf(cmd))
 		}
 		s.candidate = args[0]
-		s.as, err = config.CandidatePath(s.config, s.as)
+		s.as, err = load.CandidatePath(s.config, s.as)
 		return err
 	}
 	cmd.Flags().BoolVar(&probe, "probe", false, "run every health check once and show which real servers would be in the pools")
@@ -101,9 +102,9 @@ type checkReport struct {
 
 func (s *settings) check(ctx context.Context, probe bool) error {
 	options := s.options(s.director)
-	options.Interfaces = config.HostInterfaces
+	options.Interfaces = load.HostInterfaces
 	options.Candidate, options.As, options.Ahead = s.candidate, s.as, true
-	cfg, err := config.Load(s.config, options)
+	cfg, err := load.Files(s.config, options)
 	if wrong, ok := errors.AsType[config.Diagnostics](err); ok {
 		return s.invalidConfig(wrong)
 	}
@@ -258,7 +259,7 @@ func (s *settings) dryRunReload(ctx context.Context, cfg *config.Config) *reload
 
 func sameFile(a, b string) bool {
 	real := func(path string) string {
-		path = config.Main(path)
+		path = load.Main(path)
 		if found, err := filepath.EvalSymlinks(path); err == nil {
 			path = found
 		}

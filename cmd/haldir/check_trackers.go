@@ -14,10 +14,12 @@ import (
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/spelling"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -95,7 +97,7 @@ func explainFailure(t config.Tracker, r healthcheck.Result, servers []facts.Serv
 		programs := slicesx.Map(servers, func(s facts.Server) string { return s.Program })
 		names := slicesx.Filter(programs, func(name string) bool { return name != "" })
 		slices.Sort(names)
-		if near := config.Nearest(t.Subject, slices.Compact(names)); near != t.Subject {
+		if near := spelling.Nearest(t.Subject, slices.Compact(names)); near != t.Subject {
 			remedy = ifSet("did you mean %q?", near)
 		}
 	case t.Kind != config.TrackCheck || !t.Address.IsLoopback():
@@ -214,7 +216,7 @@ func (s *settings) tryNewTrackers(ctx context.Context) (trackers []string, warni
 	}
 	options := s.options(false)
 	options.Node = status.Node
-	cfg, err := config.Load(status.Config.Path, options)
+	cfg, err := load.Files(status.Config.Path, options)
 	if err != nil {
 		return nil, nil
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/track"
@@ -139,7 +140,7 @@ func TestCheckTriesScriptsOnRequest(t *testing.T) {
 // haldir reload names the new and changed trackers that fail, and does not try those that the daemon has.
 func TestReloadTriesNewTrackers(t *testing.T) {
 	path := write(t, router+`track = [{ process = "no-such-program" }, { process = "nor-this-one" }, { process = "same" }, { process = "changed", at_least = 2 }]`+"\n")
-	cfg, err := config.Load(path, config.Options{Node: "lvs1"})
+	cfg, err := load.Files(path, load.Options{Node: "lvs1"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
@@ -40,7 +41,7 @@ address = "2001:db8::11"
 
 func sick(t *testing.T, node string, host *facts.Host) doctor.Input {
 	t.Helper()
-	cfg, err := config.LoadTexts([]config.Text{{Name: "haldir.toml", Text: sickCluster}}, config.Options{Node: node})
+	cfg, err := load.Texts([]config.Text{{Name: "haldir.toml", Text: sickCluster}}, load.Options{Node: node})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/config/simulate"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -16,8 +17,8 @@ import (
 // of other nodes, the error goes into the result doubts instead.
 func elect(cfg *config.Config) (outcomes []simulate.Outcome, wrong, doubts config.Diagnostics) {
 	var own []netip.Addr
-	if addresses, err := config.HostAddresses(); err == nil && cfg.Directs() {
-		own = slicesx.Map(addresses, func(a config.HostAddress) netip.Addr { return a.Prefix.Addr() })
+	if addresses, err := load.HostAddresses(); err == nil && cfg.Directs() {
+		own = slicesx.Map(addresses, func(a load.HostAddress) netip.Addr { return a.Prefix.Addr() })
 	}
 	wrong = slices.Clone(cfg.Faults)
 	outcomes, problems := simulate.Elections(cfg, own, desired.Routers)

@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/keepalived"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/util/script"
 )
 
@@ -96,7 +96,7 @@ func (s *settings) importKeepalived(args []string) error {
 
 // addressesOf returns the addresses of an interface in the kernel's order, or none if it does not exist.
 func addressesOf(ifname string) (all []netip.Prefix) {
-	addresses, _ := config.HostAddresses()
+	addresses, _ := load.HostAddresses()
 	for _, a := range addresses {
 		if a.Interface.Name == ifname {
 			all = append(all, a.Prefix)

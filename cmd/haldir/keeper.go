@@ -12,7 +12,7 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 	"github.com/spf13/cobra"
 
-	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/realserver"
@@ -50,7 +50,7 @@ leaves the host unchanged, and the next run continues from there.`,
 
 func (s *settings) keep(ctx context.Context, leave bool, drain time.Duration) error {
 	options := s.lenientOptions()
-	if _, err := config.Load(s.config, options); err != nil {
+	if _, err := load.Files(s.config, options); err != nil {
 		return usage(err)
 	}
 	unlock, err := s.ownRealserver()
@@ -73,7 +73,7 @@ func (s *settings) keep(ctx context.Context, leave bool, drain time.Duration) er
 	keeper := &realserver.Keeper{
 		Runner: runner,
 		Load: func() (realserver.Cluster, error) {
-			c, err := config.Load(s.config, options)
+			c, err := load.Files(s.config, options)
 			options.Begins = false
 			if err != nil {
 				return realserver.Cluster{}, err
@@ -83,7 +83,7 @@ func (s *settings) keep(ctx context.Context, leave bool, drain time.Duration) er
 			}
 			return realserverCluster(c), nil
 		},
-		Stamp:     func() (string, error) { return config.Stamp(s.config) },
+		Stamp:     func() (string, error) { return load.Stamp(s.config) },
 		Leave:     leave,
 		Drain:     drain,
 		Ready:     func() { notify(daemon.SdNotifyReady) },

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/util/script"
 )
@@ -13,11 +14,11 @@ import (
 func (s *settings) load() (*config.Config, error) {
 	options := s.options(false)
 	options.Ahead = true
-	return config.Load(s.config, options)
+	return load.Files(s.config, options)
 }
 
 // lenientOptions are the options for a configuration that has been accepted before and must keep working.
-func (s *settings) lenientOptions() config.Options {
+func (s *settings) lenientOptions() load.Options {
 	options := s.options(false)
 	options.Begins = true
 	return options
@@ -25,10 +26,10 @@ func (s *settings) lenientOptions() config.Options {
 
 // options returns the options for reading a configuration. If director is set, the configuration must name this node,
 // and the configured interfaces must exist.
-func (s *settings) options(director bool) config.Options {
-	options := config.Options{Node: s.node, Addresses: ownAddresses, Program: script.SafeCommand, Runnable: script.Runnable, KernelName: netif.KernelName}
+func (s *settings) options(director bool) load.Options {
+	options := load.Options{Node: s.node, Addresses: ownAddresses, Program: script.SafeCommand, Runnable: script.Runnable, KernelName: netif.KernelName}
 	if director {
-		options.Interfaces, options.RequireDirector = config.HostInterfaces, true
+		options.Interfaces, options.RequireDirector = load.HostInterfaces, true
 	}
 	return options
 }
@@ -37,7 +38,7 @@ func (s *settings) options(director bool) config.Options {
 // configuration, or nil at the start. The director waits for missing interfaces. But if a reload names a missing
 // interface for the first time, that is an error. The name is probably a typo, which would stop a virtual router that
 // works on its present interface.
-func (s *settings) directorOptions(before *config.Config) config.Options {
+func (s *settings) directorOptions(before *config.Config) load.Options {
 	options := s.options(true)
 	options.Begins = before == nil
 	options.Awaited = func(ifname string) bool { return before == nil || before.Uses(ifname) }
@@ -46,8 +47,8 @@ func (s *settings) directorOptions(before *config.Config) config.Options {
 
 // ownAddresses lists the addresses that templates can use: all addresses of this host, except for the temporary ones
 // that haldir added.
-func ownAddresses() ([]config.HostAddress, error) {
-	all, err := config.HostAddresses()
+func ownAddresses() ([]load.HostAddress, error) {
+	all, err := load.HostAddresses()
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +56,7 @@ func ownAddresses() ([]config.HostAddress, error) {
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(all, func(a config.HostAddress) bool {
+	return slices.DeleteFunc(all, func(a load.HostAddress) bool {
 		return slices.ContainsFunc(tagged, func(p netif.PresentAddress) bool {
 			return p.Ours && p.Interface == a.Interface.Name && p.Prefix == a.Prefix
 		})

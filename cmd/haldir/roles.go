@@ -15,6 +15,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/checker"
 	"github.com/haldir-lb/haldir/internal/daemon/director"
@@ -100,7 +101,7 @@ func newDirector(s *settings) *cobra.Command {
 			LoadTexts: func(texts []config.Text, known config.HostValues) (*config.Config, error) {
 				options := s.lenientOptions()
 				options.Known = known
-				return config.LoadTexts(texts, options)
+				return load.Texts(texts, options)
 			},
 			Restarted:       supervisor.Restarted(),
 			RunDir:          s.runDir,
@@ -140,9 +141,9 @@ func newDirector(s *settings) *cobra.Command {
 // instead of the files on disk.
 func (s *settings) loadForDirector(before *config.Config, files []config.Text, log *slog.Logger) (c *config.Config, err error) {
 	if files == nil {
-		c, err = config.Load(s.config, s.directorOptions(before))
-	} else if files, err = config.Placed(s.config, files); err == nil {
-		c, err = config.LoadTexts(files, s.directorOptions(before))
+		c, err = load.Files(s.config, s.directorOptions(before))
+	} else if files, err = load.Placed(s.config, files); err == nil {
+		c, err = load.Texts(files, s.directorOptions(before))
 	}
 	if err != nil {
 		return c, err
@@ -179,4 +180,4 @@ func (s *settings) readAdvertKeys() ([]secret.Key, error) {
 }
 
 // configFolder returns the folder of the configuration, which also contains the keys of the pair.
-func (s *settings) configFolder() string { return filepath.Dir(config.Main(s.config)) }
+func (s *settings) configFolder() string { return filepath.Dir(load.Main(s.config)) }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 )
 
@@ -48,7 +48,7 @@ func newSuccessor(s *settings) *cobra.Command {
 				return usage(errors.New("its processes are not compatible with the running ones: " +
 					"hand over with haldir failover, then restart haldir"))
 			}
-			cfg, err := config.Load(s.config, s.directorOptions(nil))
+			cfg, err := load.Files(s.config, s.directorOptions(nil))
 			if err == nil {
 				err = s.checkHost(cmd.Context(), cfg)
 			}

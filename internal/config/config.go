@@ -1,23 +1,24 @@
-// Package config reads the configuration: TOML files with templates. It checks them, reports errors
-// with their position, fills in defaults, and computes the digest by which directors compare their
-// configurations.
+// Package config is the model of the configuration: its values, and what follows from them. Package load reads them
+// from files.
 //
-// The result consists of plain values, except for the options of health checks, which use the format of package
-// healthcheck. Other packages convert the values to their own types. This package changes nothing on the host.
+// The values are plain, except for the options of health checks, which use the format of package healthcheck. Other
+// packages convert the values to their own types.
 package config
 
 import (
 	"maps"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/util/secret"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// Config is a validated configuration. It is never changed after Load.
+// Config is a validated configuration. It is never changed after Freeze.
 type Config struct {
-	// Node is this machine's name in the cluster: Options.Node, or else [node] name, or else the
+	// Node is this machine's name in the cluster: load.Options.Node, or else [node] name, or else the
 	// short host name. NamedByHost is true in the last case.
 	Node        string
 	NamedByHost bool
@@ -33,7 +34,7 @@ type Config struct {
 	Files []string
 	// LeftOut is the reason why the files of conf.d were omitted, or empty if they were not.
 	LeftOut string
-	// Texts holds the contents of the files, for LoadTexts. HostValues holds the host-specific values that were used.
+	// Texts holds the contents of the files, for load.Texts. HostValues holds the host-specific values that were used.
 	Texts      []Text
 	HostValues HostValues
 	// Faults are errors that do not prevent a start. haldir check and a reload refuse them. A node
@@ -43,18 +44,43 @@ type Config struct {
 	Warnings Diagnostics
 	// Secrets maps placeholders to the secrets that were read from files. It omits secrets that could not be read.
 	Secrets secret.Values
+	// Heads holds the position of each [[vrrp]] block, for AboutVRRP.
+	Heads []Diagnostic
+	// Digester computes the digest, which depends on the keys of the files. The loader sets it to load.Digest.
+	Digester func(*Config) string `json:"-"`
 
-	// These functions cache their results. They are nil unless the Config came from Load.
+	// These functions cache their results. They are nil until Freeze.
 	digest func() string
 	nodes  func() []string
-	heads  []Diagnostic // the position of each [[vrrp]] block
+}
+
+// Freeze declares that c will not change again, so that Digest and Nodes compute their results only once.
+func (c *Config) Freeze() {
+	c.digest, c.nodes = sync.OnceValue(c.makeDigest), sync.OnceValue(c.findNodes)
+}
+
+// Digest returns the SHA-256, in hexadecimal, of the canonical configuration. Directors use it to compare their
+// configurations. The first call computes it. The loader does not, because a reload need not wait for the digest.
+// Without a Digester it is empty.
+func (c *Config) Digest() string {
+	if c.digest != nil {
+		return c.digest()
+	}
+	return c.makeDigest()
+}
+
+func (c *Config) makeDigest() string {
+	if c.Digester == nil {
+		return ""
+	}
+	return c.Digester(c)
 }
 
 // AboutVRRP returns a finding about a [[vrrp]] block as a whole.
 func (c *Config) AboutVRRP(block, message, legal string) Diagnostic {
 	var d Diagnostic
-	if i := slices.IndexFunc(c.VRRP, func(v VRRP) bool { return v.Name == block }); i >= 0 && i < len(c.heads) {
-		d = c.heads[i]
+	if i := slices.IndexFunc(c.VRRP, func(v VRRP) bool { return v.Name == block }); i >= 0 && i < len(c.Heads) {
+		d = c.Heads[i]
 	}
 	d.Message, d.Legal = message, legal
 	return d
@@ -74,7 +100,7 @@ type VRRP struct {
 	// empty for one that moves on its own.
 	Group string
 	// Interface is the interface for the adverts and the addresses. It is empty if a template does not yield exactly
-	// one interface, which is an error with Options.RequireDirector.
+	// one interface, which is an error with load.Options.RequireDirector.
 	Interface string
 	// InterfaceTemplate is the template for Interface, or empty.
 	InterfaceTemplate string
@@ -142,7 +168,7 @@ func (c *Config) UsesHMAC() bool {
 
 // VIPs returns all addresses of the block, advertised or not, without prefix length.
 func (v VRRP) VIPs() []netip.Addr {
-	return append(each(v.Addresses, netip.Prefix.Addr), each(v.Also, func(e ExtraAddress) netip.Addr { return e.Prefix.Addr() })...)
+	return append(slicesx.Map(v.Addresses, netip.Prefix.Addr), slicesx.Map(v.Also, func(e ExtraAddress) netip.Addr { return e.Prefix.Addr() })...)
 }
 
 // Secret is a text that must not be printed.
@@ -321,8 +347,37 @@ func (c *Config) Uses(ifname string) bool {
 }
 
 // VIPs returns the addresses of all virtual routers in the order of the files.
-func (c *Config) VIPs() []netip.Addr { return slices.Concat(each(c.VRRP, VRRP.VIPs)...) }
+func (c *Config) VIPs() []netip.Addr { return slices.Concat(slicesx.Map(c.VRRP, VRRP.VIPs)...) }
 
 // Timeouts are how long the kernel keeps idle connections: whole seconds up to 31 days. Zero keeps the
 // kernel's value.
 type Timeouts struct{ TCP, TCPFin, UDP time.Duration }
+
+// API is where the node answers requests.
+type API struct {
+	Socket string // absolute path; empty means haldir.sock in the run directory
+	// Group names a user group whose members get read-only access through Socket. It may be empty.
+	Group string
+	// Listen is where HTTP serves metrics and status. The zero value disables it.
+	Listen netip.AddrPort
+}
+
+// ConnectionSync configures the kernel's daemons that copy connections between directors.
+type ConnectionSync struct {
+	// Interface is the interface for the messages. InterfaceTemplate is the template that yields it, or empty.
+	Interface, InterfaceTemplate string
+	ID                           uint8         // 1..255, the same on both directors
+	Group                        netip.Addr    // IPv4 multicast
+	Port                         uint16        // UDP
+	TTL                          uint8         // 1..255
+	Refresh                      time.Duration // whole seconds between messages about a connection in use
+	Retries                      uint8         // 0..3 repetitions of a message between two refreshes
+	Queue                        uint32        // messages that may wait to be sent; zero means the kernel's choice
+}
+
+// HostValues are the values of a host on which a configuration depends.
+type HostValues struct {
+	Node      string            `json:"node"`
+	Templates map[string]string `json:"templates,omitempty"` // results by template
+	Secrets   secret.Values     `json:"-"`                   // read from files; never written to a file
+}

@@ -1,10 +1,10 @@
 package config
 
 import (
-	"cmp"
 	"fmt"
-	"slices"
 	"strings"
+
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // Diagnostic is a problem in a configuration. Only File and Message are always set.
@@ -18,7 +18,7 @@ type Diagnostic struct {
 	Legal      string `json:"legal,omitempty"`      // the legal values
 	Suggestion string `json:"suggestion,omitempty"` // what the user probably meant
 
-	file int // rank of File in the order of reading
+	Rank int `json:"-"` // of File in the order of reading
 }
 
 // Error formats d on one line:
@@ -53,7 +53,7 @@ const MostShown = 100
 
 // Error formats each problem on its own line. After the first MostShown problems, it prints only how many remain.
 func (ds Diagnostics) Error() string {
-	lines := each(ds[:min(len(ds), MostShown)], Diagnostic.Error)
+	lines := slicesx.Map(ds[:min(len(ds), MostShown)], Diagnostic.Error)
 	if more := len(ds) - MostShown; more > 0 {
 		lines = append(lines, fmt.Sprintf("… and %d more", more))
 	}
@@ -61,10 +61,13 @@ func (ds Diagnostics) Error() string {
 }
 
 // Unwrap lets errors.As find each Diagnostic.
-func (ds Diagnostics) Unwrap() []error { return each(ds, func(d Diagnostic) error { return d }) }
+func (ds Diagnostics) Unwrap() []error { return slicesx.Map(ds, func(d Diagnostic) error { return d }) }
 
-func (ds Diagnostics) sort() {
-	slices.SortStableFunc(ds, func(a, b Diagnostic) int {
-		return cmp.Or(cmp.Compare(a.file, b.file), cmp.Compare(a.Line, b.Line), cmp.Compare(a.Column, b.Column), cmp.Compare(a.Message, b.Message))
-	})
+// given formats an optional part of a text. It returns an empty string if the
+// argument set is false.
+func given(set bool, name, value string) string {
+	if !set {
+		return ""
+	}
+	return " " + name + " " + value
 }

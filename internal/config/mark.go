@@ -1,14 +1,12 @@
 package config
 
 import (
-	"cmp"
-	"fmt"
 	"iter"
-	"net"
 	"net/netip"
 	"slices"
 	"strconv"
-	"strings"
+
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // Range is a range of addresses and ports, including both ends.
@@ -35,9 +33,9 @@ func (r Range) String() string {
 
 // Addresses returns every virtual address of s once, sorted.
 func (s Service) Addresses() []netip.Addr {
-	all := each(s.Listen, netip.AddrPort.Addr)
+	all := slicesx.Map(s.Listen, netip.AddrPort.Addr)
 	for _, r := range s.Marked {
-		all = slices.AppendSeq(all, r.addresses())
+		all = slices.AppendSeq(all, r.Addresses())
 	}
 	slices.SortFunc(all, netip.Addr.Compare)
 	return slices.Compact(all)
@@ -46,7 +44,7 @@ func (s Service) Addresses() []netip.Addr {
 // MarkedAt returns the ranges of s that belong to a listener, which are those of the listener's
 // family. Packets to them get the mark of s.
 func (s Service) MarkedAt(listen netip.AddrPort) []Range {
-	return only(s.Marked, func(r Range) bool { return r.From.Is4() == listen.Addr().Is4() })
+	return slicesx.Filter(s.Marked, func(r Range) bool { return r.From.Is4() == listen.Addr().Is4() })
 }
 
 // Endpoints returns the addresses and ports that s listens on. For a firewall-mark service, it returns the first
@@ -55,71 +53,21 @@ func (s Service) Endpoints() []netip.AddrPort {
 	if s.FWMark == 0 {
 		return s.Listen
 	}
-	return each(s.Marked, func(r Range) netip.AddrPort { return netip.AddrPortFrom(r.From, r.FromPort) })
+	return slicesx.Map(s.Marked, func(r Range) netip.AddrPort { return netip.AddrPortFrom(r.From, r.FromPort) })
 }
 
-const (
-	rangeLegal = `addresses and ports, as in "192.0.2.100:80", "192.0.2.100-192.0.2.109:80", "192.0.2.100:8000-8099"`
-	// maxListen limits the number of listeners in one element of the key "listen".
-	maxListen = 64
-	// maxRange limits the number of addresses in one element.
-	maxRange = 4096
-)
-
-// parseRange reads an element of listen, which may be a range.
-func parseRange(text string) (Range, problem) {
-	hosts, ports, ok := cutPort(text)
-	fromHost, toHost, manyHosts := strings.Cut(hosts, "-")
-	fromPort, toPort, manyPorts := strings.Cut(ports, "-")
-	if !ok || !manyHosts && !manyPorts {
-		at, what := parseListen(text)
-		return Range{at.Addr(), at.Addr(), at.Port(), at.Port()}, what
-	}
-	if !manyHosts {
-		toHost = fromHost
-	}
-	if !manyPorts {
-		toPort = fromPort
-	}
-	from, wrongFrom := parseListen(net.JoinHostPort(fromHost, fromPort))
-	to, wrongTo := parseListen(net.JoinHostPort(toHost, toPort))
-	r := Range{from.Addr(), to.Addr(), from.Port(), to.Port()}
-	switch wrong := cmp.Or(wrongFrom, wrongTo); {
-	case wrong.message != "":
-		return r, problem{message: wrong.message, legal: rangeLegal}
-	case r.From.BitLen() != r.To.BitLen() || r.To.Less(r.From) || r.ToPort < r.FromPort:
-		return r, problem{message: "the range ends before it begins", legal: rangeLegal}
-	case !r.bounded():
-		return r, problem{message: fmt.Sprintf("the range has more than %d addresses", maxRange), legal: rangeLegal}
-	}
-	return r, problem{}
-}
-
-// cutPort splits text at the colon before the ports.
-func cutPort(text string) (hosts, ports string, ok bool) {
-	i := strings.LastIndexByte(text, ':')
-	if i < 0 || strings.HasSuffix(text, "]") {
-		return text, "", false
-	}
-	return strings.TrimSuffix(strings.TrimPrefix(text[:i], "["), "]"), text[i+1:], true
-}
-
-// addresses yields all addresses of the range in order.
-func (r Range) addresses() iter.Seq[netip.Addr] {
+// Addresses yields all addresses of the range in order.
+func (r Range) Addresses() iter.Seq[netip.Addr] {
 	return func(yield func(netip.Addr) bool) {
 		for a := r.From; a.IsValid() && yield(a) && a != r.To; a = a.Next() {
 		}
 	}
 }
 
-// bounded reports whether r has at most maxRange addresses. It counts them as the listeners of a range
-// with a single port.
-func (r Range) bounded() bool { return Range{From: r.From, To: r.To}.listeners(maxRange) != nil }
-
-// listeners returns every address and port of r, or nil if there are more than limit.
-func (r Range) listeners(limit int) []netip.AddrPort {
+// Listeners returns every address and port of r, or nil if there are more than limit.
+func (r Range) Listeners(limit int) []netip.AddrPort {
 	var all []netip.AddrPort
-	for a := range r.addresses() {
+	for a := range r.Addresses() {
 		for port := int(r.FromPort); port <= int(r.ToPort); port++ {
 			if len(all) == limit {
 				return nil
@@ -128,96 +76,4 @@ func (r Range) listeners(limit int) []netip.AddrPort {
 		}
 	}
 	return all
-}
-
-// decodeListeners reads the key listen. Without a mark, each address and port becomes a listener.
-// With a mark, the ranges stay whole, and there is a listener for each address.
-func (l *loader) decodeListeners(t *table, b *serviceBlock) {
-	listen, _ := t.strings("listen", listenLegal)
-	for _, f := range only(listen, field[string].isGood) {
-		switch r, ok := resolve(l, f, parseRange); {
-		case !ok:
-		case b.has("fwmark"):
-			b.marked = append(b.marked, r)
-			for a := range r.addresses() {
-				b.listen = append(b.listen, listenField{field: f, at: netip.AddrPortFrom(a, r.FromPort), to: r.ToPort})
-			}
-		default:
-			all := r.listeners(maxListen)
-			if all == nil {
-				l.found.add(f.place, problem{message: fmt.Sprintf("more than %d addresses and ports", maxListen), legal: "a firewall-mark service: fwmark = 1"})
-			}
-			for _, at := range all {
-				b.listen = append(b.listen, listenField{field: f, at: at, to: at.Port()})
-			}
-		}
-	}
-}
-
-// finishMark gives a firewall-mark service the form that the kernel needs: one listener for each
-// family, without a port. Checks still need a port. If the key "listen" names only one port, the checks use that port.
-func (b *serviceBlock) finishMark() {
-	s := &b.Service
-	if !b.isSet("fwmark") || len(b.listen) == 0 {
-		return
-	}
-	s.Marked = sortedBy(b.marked, Range.String)
-	s.Listen = nil
-	for _, six := range []bool{false, true} {
-		if i := slices.IndexFunc(b.listen, func(f listenField) bool { return f.at.Addr().Is6() == six }); i >= 0 {
-			s.Listen = append(s.Listen, netip.AddrPortFrom(b.listen[i].at.Addr(), 0))
-		}
-	}
-	port := b.marked[0].FromPort
-	if slices.ContainsFunc(b.marked, func(r Range) bool { return r.FromPort != port || r.ToPort != port }) {
-		port = 0
-	}
-	setPorts := func(checks []Check, mapped bool) {
-		for i := range checks {
-			c := &checks[i]
-			if c.Port != 0 || mapped || kindOfCheck(c.Type).portless {
-				continue
-			}
-			if c.Port = port; port == 0 {
-				b.withoutPort = c.Type
-			}
-		}
-	}
-	setPorts(s.Checks, !slices.ContainsFunc(s.Real, func(r Real) bool { return r.Port == 0 && len(r.Checks) == 0 }))
-	for i := range s.Real {
-		setPorts(s.Real[i].Checks, s.Real[i].Port != 0)
-	}
-}
-
-// checkMark checks a firewall-mark service.
-func (doc *document) checkMark(b *serviceBlock) {
-	if !b.isSet("fwmark") {
-		return
-	}
-	base := int64(doc.config.MarkBase)
-	if own := int64(b.FWMark); own >= base && own < base+MarkCount {
-		doc.report.add(b.at("fwmark"), problem{
-			message: fmt.Sprintf("the marks from %#x to %#x are reserved for checks through a virtual address", base, base+MarkCount-1),
-			legal:   "a different mark, or a different mark_base in [checks]",
-		})
-	}
-	if b.Service.Redirect {
-		doc.report.add(b.at("receive"), problem{message: "a redirect needs the ports of the service, and a service by fwmark has none", legal: receiveAddress})
-	} else if b.withoutPort != "" {
-		doc.report.add(b.place, problem{message: fmt.Sprintf("a check of type %s needs a port, because the service has several", b.withoutPort), legal: "port in [service.check]"})
-	}
-	through := func(c Check) bool { return c.ThroughVIP }
-	if slices.ContainsFunc(b.Service.Real, func(r Real) bool { return slices.ContainsFunc(b.Service.ChecksOf(r), through) }) {
-		doc.report.add(b.at("fwmark"), problem{message: `a check with via = "vip" does not work for a service by fwmark`, legal: `listen without fwmark, or via = "real"`})
-	}
-}
-
-// checkMarks finds services with the same mark.
-func (doc *document) checkMarks() {
-	seen := firsts[uint32]{}
-	for _, b := range doc.services {
-		if b.isSet("fwmark") {
-			seen.claim(b.FWMark, b.at("fwmark"), &doc.report, problem{message: "another [[service]] block has this mark", legal: "a mark for each service"})
-		}
-	}
 }

@@ -1,27 +1,13 @@
 package config
 
 import (
-	"fmt"
-	"slices"
-	"strconv"
-	"strings"
-
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
-
-// schedulerFlags are the legal values of scheduler_flags. Each begins with the name of its scheduler.
-var schedulerFlags = oneOf{"sh-fallback", "sh-port", "mh-fallback", "mh-port"}
 
 // schedulerBits maps flag names to the kernel's bits.
 var schedulerBits = map[string]ipvsctl.SchedFlags{
 	"sh-fallback": ipvsctl.SchedFallback, "mh-fallback": ipvsctl.SchedFallback,
 	"sh-port": ipvsctl.SchedPort, "mh-port": ipvsctl.SchedPort,
-}
-
-var schedulerFlagsKey = key{
-	name: "scheduler_flags", kind: special(schedulerFlags.legal()), traits: brief, sample: `["mh-fallback", "mh-port"]`, digest: "Flags",
-	value: valueOf(func(s *Service) any { return s.Attributes.SchedulerFlags }),
-	help:  "Flags of the schedulers sh and mh. sh-fallback and mh-fallback skip real servers that accept no connections. sh-port and mh-port include the client's port in the hash.",
 }
 
 // SchedulerBits returns the flags of the service's scheduler for the kernel.
@@ -31,15 +17,4 @@ func (s *Service) SchedulerBits() ipvsctl.SchedFlags {
 		bits |= schedulerBits[flag]
 	}
 	return bits
-}
-
-// schedulerFlags reads the flags and checks that the scheduler has them.
-func (b *serviceBlock) schedulerFlags() []string {
-	flags, _ := readList(b.table, "scheduler_flags", schedulerFlags, func(f listed[string], before []listed[string]) problem {
-		if scheduler, _, _ := strings.Cut(f.is, "-"); b.sound("scheduler") && scheduler != b.Scheduler {
-			return problem{message: fmt.Sprintf("scheduler %s does not have this flag", b.Scheduler), legal: "only with scheduler = " + strconv.Quote(scheduler)}
-		}
-		return once[string]("this flag is already in the list", "each flag once")(f, before)
-	})
-	return slices.Sorted(slices.Values(meanings(flags)))
 }

@@ -3,16 +3,13 @@ package config
 import (
 	"fmt"
 	"hash/fnv"
-	"maps"
 	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/track"
-	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
-	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
 // Kinds of trackers.
@@ -63,35 +60,6 @@ func (t Tracker) Name() string {
 	return t.Kind + " " + t.Subject
 }
 
-// ordinary matches paths of plain words. Any other path might contain a secret token.
-var ordinary = lazyregexp.New(`^(/(v[0-9]+|[a-z._-]{0,16}))+$`)
-
-// subject describes a check and its destination without secrets.
-func (c Check) subject(address netip.Addr) string {
-	options, err := c.Options.Keys()
-	if err != nil {
-		return c.Type
-	}
-	where := c.Type + " " + netip.AddrPortFrom(address, c.Port).String()
-	path, _ := options["path"].(string)
-	switch c.Type {
-	case "ping":
-		return c.Type + " " + address.String()
-	case "file":
-		return c.Type + " " + path
-	case "exec":
-		if command, _ := options["command"].([]any); len(command) > 0 {
-			return fmt.Sprintf("%s by %s", where, command[0])
-		}
-	case "http", "https":
-		if !ordinary().MatchString(path) {
-			path = "/" + secret.Mask
-		}
-		return where + path
-	}
-	return where
-}
-
 // Target returns the name of the tracker's check, or an empty string if it has none. Trackers with the same check share
 // this name.
 func (t Tracker) Target() string {
@@ -99,7 +67,7 @@ func (t Tracker) Target() string {
 		return ""
 	}
 	h := fnv.New32a()
-	fmt.Fprintf(h, "%s %s", t.Address, t.Check.identity())
+	fmt.Fprintf(h, "%s %s", t.Address, t.Check.Identity())
 	return fmt.Sprintf("track %s #%08x", t.Name(), h.Sum32())
 }
 
@@ -163,49 +131,4 @@ func (t Tracker) String() string {
 		parts = append(parts, t.Check.String())
 	}
 	return strings.Join(parts, ", ")
-}
-
-// canonicalTrack returns the canonical form of trackers, sorted by name because their order has no
-// meaning.
-func canonicalTrack(trackers []Tracker) []map[string]any {
-	return each(sortedBy(trackers, Tracker.Name), Tracker.canonical)
-}
-
-func (t Tracker) canonical() map[string]any {
-	c := map[string]any{}
-	if t.Check != nil {
-		c = t.Check.canonical()
-		delete(c, "type")
-	}
-	move := func(from, to string) {
-		c[to] = c[from]
-		delete(c, from)
-	}
-	switch t.Kind {
-	case TrackInterface:
-		c["interface"], c["up_delay"], c["down_delay"] = t.Subject, safetext.Duration(t.UpDelay), safetext.Duration(t.DownDelay)
-	case TrackScript:
-		move("command", "script")
-	case TrackFile:
-		move("path", "file")
-	case TrackNumber:
-		move("path", "file")
-		c["number"] = true
-	case TrackProcess:
-		move("name", "process")
-	case TrackPing, TrackARP:
-		c["gateway"], c["by"] = t.Address.String(), t.Kind
-	case TrackCheck:
-		own := c
-		c = map[string]any{"check": own}
-		for _, key := range []string{"every", "timeout", "rise", "fall"} {
-			c[key] = own[key]
-			delete(own, key)
-		}
-		own["type"], own["address"] = t.Check.Type, t.Address.String()
-	case TrackService:
-		c["service"], c["below"] = t.Subject, "quorum"
-	}
-	maps.Copy(c, withoutEmpty(map[string]any{"name": t.Label, "weight": t.Weight}))
-	return c
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
+	configload "github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 )
 
@@ -66,7 +67,7 @@ func text(mode string) string {
 
 func load(t *testing.T, node, text string) *config.Config {
 	t.Helper()
-	cfg, err := config.LoadTexts([]config.Text{{Name: "haldir.toml", Text: text}}, config.Options{Node: node})
+	cfg, err := configload.Texts([]config.Text{{Name: "haldir.toml", Text: text}}, configload.Options{Node: node})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 )
 
 // cases are common configurations, with the nodes of each. A node has a file or only a priority.
@@ -52,7 +53,7 @@ func TestCases(t *testing.T) {
 				t.Fatal(err)
 			}
 			if byHand, imported := meaning(t, string(want)), meaning(t, result.Text); byHand.Digest() != imported.Digest() {
-				t.Errorf("the result differs from the file written by hand:\n%s\n%s", strings.Join(config.Changes(byHand, imported), "\n"), result.Text)
+				t.Errorf("the result differs from the file written by hand:\n%s\n%s", strings.Join(load.Changes(byHand, imported), "\n"), result.Text)
 			}
 			must, err := os.ReadFile(path.Join(folder, "must-say"))
 			if err != nil {
@@ -72,7 +73,7 @@ func TestCases(t *testing.T) {
 // meaning loads a configuration. It replaces the names of services, which do not matter.
 func meaning(t *testing.T, text string) *config.Config {
 	t.Helper()
-	c, err := config.LoadTexts([]config.Text{{Name: "haldir.toml", Text: text}}, config.Options{Node: "lvs1"})
+	c, err := load.Texts([]config.Text{{Name: "haldir.toml", Text: text}}, load.Options{Node: "lvs1"})
 	if err != nil {
 		t.Fatalf("%v\n%s", err, text)
 	}

@@ -45,13 +45,13 @@ func Import(files fs.FS, sources []Source) (*Result, error) {
 			others = append(others, s)
 			continue
 		}
-		t, conditions, err := load(files, s, s.Node, ns)
+		t, conditions, err := translateSource(files, s, s.Node, ns)
 		if s.Node == "" && len(conditions) > 0 {
 			// This is one file for all nodes: a line with @NAME is only for that node. Read the
 			// file once for each of them.
 			*ns = notes{}
 			for _, name := range conditions {
-				if t, _, err = load(files, s, name, ns); err != nil {
+				if t, _, err = translateSource(files, s, name, ns); err != nil {
 					return nil, err
 				}
 				t.Node = nameOf(name)
@@ -95,9 +95,9 @@ func finish(program, file string, blocks []*block, ns *notes) (*Result, error) {
 	return &Result{Text: text, Notes: ns.sorted()}, err
 }
 
-// load reads a node's file and builds its tree. If a variable is undefined, load also returns the names after @,
+// translateSource reads a node's file and builds its tree. If a variable is undefined, it also returns the names after @,
 // because a line for one of these nodes might define the variable.
-func load(files fs.FS, s Source, id string, ns *notes) (*translator, []string, error) {
+func translateSource(files fs.FS, s Source, id string, ns *notes) (*translator, []string, error) {
 	r := &reader{files: files, id: id, notes: ns, variables: map[string]string{}, names: map[string]bool{}}
 	if err := r.read(s.Path, s.Name); err != nil {
 		return nil, nil, err

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
 )
 
@@ -23,8 +24,8 @@ var essential = []string{"name", "interface", "router_id", "addresses", "priorit
 func legal(head string, blocks []*block, ns *notes) (string, error) {
 	for range 20 {
 		w := write(head, blocks)
-		_, err := config.LoadTexts([]config.Text{{Name: "haldir.toml", Text: w.String()}}, config.Options{
-			Node: "lvs1", Addresses: func() ([]config.HostAddress, error) { return nil, nil },
+		_, err := load.Texts([]config.Text{{Name: "haldir.toml", Text: w.String()}}, load.Options{
+			Node: "lvs1", Addresses: func() ([]load.HostAddress, error) { return nil, nil },
 		})
 		wrong, refused := errors.AsType[config.Diagnostics](err)
 		switch {

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/spelling"
 )
 
 // statement is a keyword with its arguments and block.
@@ -83,7 +83,7 @@ func (s *statement) unknown(c *statement, ns *notes) {
 			return
 		}
 	}
-	meant := config.Nearest(c.name, slices.Sorted(maps.Keys(s.known)))
+	meant := spelling.Nearest(c.name, slices.Sorted(maps.Keys(s.known)))
 	if meant != "" {
 		meant = " (did you mean " + meant + "?)"
 	}

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/config/simulate"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 )
@@ -23,7 +23,7 @@ func play(t testing.TB, text string, own ...netip.Addr) ([]simulate.Outcome, []s
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	cfg, err := config.Load(path, config.Options{Node: "lvs1"})
+	cfg, err := load.Files(path, load.Options{Node: "lvs1"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -172,7 +172,7 @@ func TestShippedExamplesElectOneMaster(t *testing.T) {
 			t.Fatal(err)
 		}
 		first := regexp.MustCompile(`priority = \{ (\w+)`).FindStringSubmatch(string(text))[1]
-		cfg, err := config.Load(file, config.Options{Node: first})
+		cfg, err := load.Files(file, load.Options{Node: first})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -35,12 +36,12 @@ func machine(name string, last byte) host {
 var interfaces = []string{"lo", "eth0", "eth1", "eth2"}
 
 func (h host) load(text string, runs bool) (*config.Config, error) {
-	return config.LoadTexts([]config.Text{{Name: "haldir.toml", Text: text}}, config.Options{
+	return load.Texts([]config.Text{{Name: "haldir.toml", Text: text}}, load.Options{
 		Hostname: func() (string, error) { return h.name, nil },
-		Addresses: func() ([]config.HostAddress, error) {
-			var all []config.HostAddress
+		Addresses: func() ([]load.HostAddress, error) {
+			var all []load.HostAddress
 			for name, addr := range h.own {
-				all = append(all, config.HostAddress{Interface: net.Interface{Name: name}, Prefix: netip.PrefixFrom(addr, 24)})
+				all = append(all, load.HostAddress{Interface: net.Interface{Name: name}, Prefix: netip.PrefixFrom(addr, 24)})
 			}
 			return all, nil
 		},

@@ -13,6 +13,7 @@ import (
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -55,13 +56,13 @@ func TestLocalServerDecidesEligibility(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := config.LoadTexts([]config.Text{{Name: "haldir.toml", Text: `[[vrrp]]
+	c, err := load.Texts([]config.Text{{Name: "haldir.toml", Text: `[[vrrp]]
 name = "edge"
 interface = "eth0"
 router_id = 51
 addresses = ["192.0.2.100/24"]
 track = [{ check = { type = "http", port = ` + port + `, path = "/healthz" }, every = "100ms", fall = 1, rise = 1 }]
-`}}, config.Options{Node: "lvs1"})
+`}}, load.Options{Node: "lvs1"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,7 +119,7 @@ func TestOnlyMissingServerIsExcusedUntilItWasUp(t *testing.T) {
 		`{ interface = "eth1" }`:                                            false,
 	} {
 		text := "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\naddresses = [\"192.0.2.100/24\"]\ntrack = [" + tracker + "]\n"
-		c, err := config.LoadTexts([]config.Text{{Name: "haldir.toml", Text: text}}, config.Options{Node: "lvs1"})
+		c, err := load.Texts([]config.Text{{Name: "haldir.toml", Text: text}}, load.Options{Node: "lvs1"})
 		if err != nil {
 			t.Fatal(err)
 		}

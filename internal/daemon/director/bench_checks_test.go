@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
-	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/daemon/checker"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
@@ -34,7 +34,7 @@ func benchmarkVerdict(b *testing.B, host *applytest.Host, operations func() int)
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		b.Fatal(err)
 	}
-	c, err := config.Load(path, config.Options{Node: "lvs1"})
+	c, err := load.Files(path, load.Options{Node: "lvs1"})
 	if err != nil {
 		b.Fatal(err)
 	}

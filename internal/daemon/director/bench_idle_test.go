@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -35,7 +35,7 @@ func BenchmarkIdleSecond(b *testing.B) {
 	}
 	directors := make(map[string]*Director)
 	for node, state := range map[string]vrrp.State{"lvs1": vrrp.Master, "lvs2": vrrp.Backup} {
-		c, err := config.Load(path, config.Options{Node: node})
+		c, err := load.Files(path, load.Options{Node: node})
 		if err != nil {
 			b.Fatal(err)
 		}

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
@@ -24,7 +24,7 @@ func BenchmarkStatus(b *testing.B) {
 			if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 				b.Fatal(err)
 			}
-			c, err := config.Load(path, config.Options{Node: "lvs1"})
+			c, err := load.Files(path, load.Options{Node: "lvs1"})
 			if err != nil {
 				b.Fatal(err)
 			}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
@@ -48,7 +49,7 @@ func BenchmarkReload(b *testing.B) {
 			}
 			write(10)
 			load := func(*config.Config, []config.Text) (*config.Config, error) {
-				return config.Load(path, config.Options{Node: "lvs1"})
+				return load.Files(path, load.Options{Node: "lvs1"})
 			}
 			first, err := load(nil, nil)
 			if err != nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/daemon/checker"
@@ -412,13 +413,13 @@ func (n *node) load(_ *config.Config, files []config.Text) (*config.Config, erro
 	}
 	if n.path != "" {
 		if files == nil {
-			return config.Load(n.path, config.Options{Node: n.config.Node})
+			return load.Files(n.path, load.Options{Node: n.config.Node})
 		}
-		placed, err := config.Placed(n.path, files)
+		placed, err := load.Placed(n.path, files)
 		if err != nil {
 			return nil, err
 		}
-		return config.LoadTexts(placed, config.Options{Node: n.config.Node})
+		return load.Texts(placed, load.Options{Node: n.config.Node})
 	}
 	text := fmt.Sprintf("%p", n.config)
 	n.config.Texts = []config.Text{{Name: "haldir.toml", Text: text}}
@@ -441,7 +442,7 @@ func (n *node) loadTexts(texts []config.Text, known config.HostValues) (*config.
 	defer n.mu.Unlock()
 	n.loadedFor = known
 	if n.path != "" {
-		return config.LoadTexts(texts, config.Options{Node: n.config.Node, Known: known})
+		return load.Texts(texts, load.Options{Node: n.config.Node, Known: known})
 	}
 	if c := n.applied[texts[0].Text]; c != nil {
 		return c, nil

@@ -15,7 +15,7 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
-	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/checker"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
@@ -133,7 +133,7 @@ func TestDirectorsOfEarlierReleasesAreUnderstood(t *testing.T) {
 	testenv.Recordings(t, func(t *testing.T, folder string) {
 		last, err := readLastConfig(filepath.Join(folder, "run", "in-force"))
 		testenv.Must(t, err)
-		c, err := config.LoadTexts(last.running, config.Options{Node: "lvs1"})
+		c, err := load.Texts(last.running, load.Options{Node: "lvs1"})
 		testenv.Must(t, err)
 		probes, now := desired.NewProbes(c), time.Now()
 		for datagram := range bytes.Lines(recording(t, folder, "directors.jsonl")) {

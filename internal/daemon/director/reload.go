@@ -10,6 +10,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/daemon/verdict"
@@ -146,7 +147,7 @@ func (d *Director) load(ctx context.Context, request api.ReconfigureRequest) (ne
 	case request.Previous:
 		if next.config, err = d.LoadTexts(back.previous, config.HostValues{Node: running.Node, Secrets: back.secrets}); err == nil {
 			files, wrong := statefile.Within(statefile.ReadBound, func() (*config.Config, error) { return d.Load(running, nil) })
-			next.unfiled = wrong != nil || len(config.Changes(next.config, files)) > 0
+			next.unfiled = wrong != nil || len(load.Changes(next.config, files)) > 0
 		}
 	case !back.Until.IsZero() && !request.DryRun:
 		err = fmt.Errorf("%w: nothing was changed: the last change waits to be confirmed until %s (remedy: haldir confirm or haldir rollback)",
@@ -168,7 +169,7 @@ func (d *Director) load(ctx context.Context, request api.ReconfigureRequest) (ne
 	if next.live, err = d.readUnjudged(ctx, running, next.config); err != nil {
 		return next, err
 	}
-	if next.changes = config.Changes(running, next.config); len(next.changes) > 0 {
+	if next.changes = load.Changes(running, next.config); len(next.changes) > 0 {
 		next.before = running
 	} else if request.Change != nil {
 		next.before = d.loadBefore(running, request.Change.Before)

@@ -16,6 +16,7 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 )
@@ -76,7 +77,7 @@ func (n *node) weights() string {
 	if err := n.director.do(n.t.Context(), func() { running = n.director.config }); err != nil {
 		n.t.Fatal(err)
 	}
-	file, err := config.Load(n.path, config.Options{Node: running.Node})
+	file, err := load.Files(n.path, load.Options{Node: running.Node})
 	if err != nil {
 		n.t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
@@ -95,11 +96,11 @@ func (d *Director) rereadFiles() {
 	running, last := d.config, d.reread
 	d.rereading = true
 	go func() { // the disk may hang, even after the end of the director
-		stamp, err := config.Stamp(d.Path)
+		stamp, err := load.Stamp(d.Path)
 		same := false
 		if err == nil && stamp != last {
 			files, wrong := d.Load(running, nil)
-			same = wrong == nil && len(config.Changes(running, files)) == 0
+			same = wrong == nil && len(load.Changes(running, files)) == 0
 		}
 		_ = d.do(d.background, func() {
 			if d.rereading = false; err == nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api/metrics"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/vrrp"
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
@@ -26,18 +27,18 @@ import (
 // The configuration has a secret in each key that may contain one. No output may contain a secret: in normal operation, after a change of
 // the secrets, or after an error in their keys.
 func TestNodeShowsNoSecret(t *testing.T) {
-	text, err := os.ReadFile("../../config/testdata/secrets.toml")
+	text, err := os.ReadFile("../../config/load/testdata/secrets.toml")
 	if err != nil {
 		t.Fatal(err)
 	}
 	secrets := regexp.MustCompile(`(?i)S3CR3|5333435233`)
 	read := func(text string) (*config.Config, error) {
 		eth0 := net.Interface{Index: 2, Name: "eth0", MTU: 1500, Flags: net.FlagUp | net.FlagBroadcast | net.FlagMulticast}
-		return config.LoadTexts([]config.Text{{Name: "a.toml", Text: text}}, config.Options{
+		return load.Texts([]config.Text{{Name: "a.toml", Text: text}}, load.Options{
 			Node:       "lvs1",
 			Interfaces: func() ([]string, error) { return []string{"eth0"}, nil },
-			Addresses: func() ([]config.HostAddress, error) {
-				return []config.HostAddress{{Interface: eth0, Prefix: netip.MustParsePrefix("192.0.2.1/24")}}, nil
+			Addresses: func() ([]load.HostAddress, error) {
+				return []load.HostAddress{{Interface: eth0, Prefix: netip.MustParsePrefix("192.0.2.1/24")}}, nil
 			},
 		})
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
@@ -57,7 +58,7 @@ func (d *Director) learnConfig(ctx context.Context, theirs api.Exchange) error {
 		if other, err := d.LoadTexts(known.files, config.HostValues{Node: running.Node}); err != nil {
 			known.differences = errorLines(err)
 		} else {
-			known.differences = config.Changes(running, other)
+			known.differences = load.Changes(running, other)
 		}
 	}
 	return d.do(ctx, func() {
@@ -116,7 +117,7 @@ func (d *Director) loadChange(running *config.Config, change *api.Change) (*conf
 		err = fmt.Errorf("a value differs from that on %s, and is not copied: it is in %s (remedy: make it the same on both nodes)", change.From, strings.Join(places, ", or in "))
 	}
 	if err == nil && change.From != running.Node {
-		if err = d.wouldLose(change.From, running, next.Texts); err == nil && len(config.Changes(running, next)) == 0 {
+		if err = d.wouldLose(change.From, running, next.Texts); err == nil && len(load.Changes(running, next)) == 0 {
 			return running, nil // running holds the texts of the local files, whose comments might differ
 		}
 	}
@@ -129,12 +130,12 @@ func (d *Director) loadBefore(running *config.Config, files []config.Text) *conf
 	if len(files) == 0 {
 		return nil
 	}
-	placed, err := config.Placed(d.Path, files)
+	placed, err := load.Placed(d.Path, files)
 	if err != nil {
 		return nil
 	}
 	before, err := d.LoadTexts(placed, config.HostValues{Node: running.Node})
-	if err != nil || len(config.Changes(running, before)) == 0 {
+	if err != nil || len(load.Changes(running, before)) == 0 {
 		return nil
 	}
 	_ = before.Digest() // too slow for the loop
@@ -145,7 +146,7 @@ func (d *Director) loadBefore(running *config.Config, files []config.Text) *conf
 // another node would overwrite these edits. The files count as unedited if they contain the running configuration or the
 // texts in the parameter known.
 func (d *Director) wouldLose(from string, running *config.Config, known []config.Text) error {
-	if err := config.Unloaded(d.Path, running.Texts, known); err != nil {
+	if err := load.Unloaded(d.Path, running.Texts, known); err != nil {
 		return fmt.Errorf("%w (remedy: run haldir reload on %s, or copy the file of %s there)", err, running.Node, from)
 	}
 	return nil
@@ -169,7 +170,7 @@ func (d *Director) keepChange() {
 	}
 	if change.From != running.Node {
 		if err = d.wouldLose(change.From, running, change.previous); err == nil {
-			err = config.Install(d.Path, running.Texts)
+			err = load.Install(d.Path, running.Texts)
 		}
 	}
 	_ = d.do(d.background, func() {

@@ -15,6 +15,7 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/checker"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
@@ -65,7 +66,7 @@ func (d *Director) Status(ctx context.Context) (api.Status, error) {
 		return api.Status{}, fmt.Errorf("asking the director: %w", err)
 	}
 	if v.Config.NamedByHost {
-		v.HostName, _ = config.ShortHostname() // without it, a different name is not reported
+		v.HostName, _ = load.ShortHostname() // without it, a different name is not reported
 	}
 	var fetching sync.WaitGroup
 	fetching.Go(func() { v.Speaker = status.ResultOf(d.fetchSpeakerState(ctx)) })

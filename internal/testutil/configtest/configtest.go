@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -37,7 +38,7 @@ var (
 func Pair(node string) *config.Config {
 	priorities := map[string]uint8{"lvs1": 150, "lvs2": 100}
 	return &config.Config{
-		Node: node,
+		Node: node, Digester: load.Digest,
 		VRRP: []config.VRRP{{
 			Name: "edge", Interface: "eth0", RouterID: 51,
 			Priorities: config.Priorities{ByNode: priorities}, Priority: priorities[node],

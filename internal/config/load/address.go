@@ -1,0 +1,245 @@
+package load
+
+import (
+	"cmp"
+	"net"
+	"net/netip"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/haldir-lb/haldir/internal/config"
+)
+
+const (
+	vipLegal    = `an address with its prefix length, as in "192.0.2.100/24" or "2001:db8::100/64"`
+	listenLegal = `an address and a port, as in "192.0.2.100:80" or "[2001:db8::100]:80"`
+	realLegal   = `an address, which may have a port for NAT: "192.0.2.11", "192.0.2.11:8080", "[2001:db8::11]:8080"; or "local" for the director itself`
+	peerLegal   = `a director's own address: "192.0.2.2", "2001:db8::2", "fe80::2"`
+)
+
+// parseVIP reads a virtual address. Host bits are kept.
+func parseVIP(text string) (netip.Prefix, problem) {
+	prefix, err := netip.ParsePrefix(text)
+	if err != nil {
+		addr, addrErr := netip.ParseAddr(text)
+		_, portErr := netip.ParseAddrPort(text)
+		switch {
+		case addrErr == nil && addr.Zone() != "":
+			return netip.Prefix{}, problem{zoned, vipLegal, ""}
+		case addrErr == nil:
+			return netip.Prefix{}, problem{"the prefix length is missing", vipLegal, strconv.Quote(netip.PrefixFrom(addr, addr.BitLen()).String())}
+		case portErr == nil:
+			return netip.Prefix{}, problem{"a virtual address has no port", vipLegal, ""}
+		}
+		if host, mask, _ := strings.Cut(text, "/"); strings.Contains(mask, ".") {
+			if bits, _ := net.IPMask(net.ParseIP(mask).To4()).Size(); bits > 0 {
+				return netip.Prefix{}, problem{"expected a prefix length, not a mask", vipLegal, strconv.Quote(host + "/" + strconv.Itoa(bits))}
+			}
+		}
+		return netip.Prefix{}, problem{"not an address with prefix length" + reason(err), vipLegal, ""}
+	}
+	addr := prefix.Addr()
+	network := prefix.Bits() < addr.BitLen()-1 && addr == prefix.Masked().Addr()
+	switch what := checkHost(addr, vipLegal); {
+	case what.message != "":
+		return netip.Prefix{}, problem{what.message, what.legal, ""}
+	case prefix.Bits() == 0:
+		return netip.Prefix{}, problem{"the prefix length must not be 0", vipLegal, ""}
+	case network && addr.Is6():
+		return netip.Prefix{}, problem{"this is the anycast address of all routers of the network", vipLegal, ""}
+	case network:
+		return netip.Prefix{}, problem{"this is the address of the network, not of a host", vipLegal, ""}
+	case addr.Is4() && prefix.Bits() < 31 && addr == broadcast(prefix):
+		return netip.Prefix{}, problem{"this is the broadcast address of the network, not of a host", vipLegal, ""}
+	}
+	return prefix, problem{}
+}
+
+const zoned = "an address cannot have a zone here: another key names the interface"
+
+// checkForm refuses addresses with a zone, and IPv4 addresses written as IPv6.
+func checkForm(addr netip.Addr, legal string) problem {
+	switch {
+	case addr.Zone() != "":
+		return problem{zoned, legal, ""}
+	case addr.Is4In6():
+		return problem{"this is an IPv4 address in IPv6 form", legal, strconv.Quote(addr.Unmap().String())}
+	}
+	return problem{}
+}
+
+// checkHost is like checkForm, but also refuses addresses that no host can have.
+func checkHost(addr netip.Addr, legal string) problem {
+	if what := checkForm(addr, legal); what.message != "" || isHost(addr) {
+		return what
+	}
+	return problem{"no host can have this address", legal, ""}
+}
+
+// parseListen reads the address and port of a listener.
+func parseListen(text string) (netip.AddrPort, problem) {
+	listen, err := netip.ParseAddrPort(text)
+	if err != nil {
+		if addr, err := netip.ParseAddr(text); err == nil {
+			suggestion := ""
+			if addr.Is6() && addr.Zone() == "" {
+				suggestion = strconv.Quote(netip.AddrPortFrom(addr, 80).String())
+				if host, port, ok := portWithoutBrackets(text); ok {
+					return netip.AddrPort{}, problem{"an IPv6 address with a port needs brackets", listenLegal, strconv.Quote(netip.AddrPortFrom(host, port).String())}
+				}
+			}
+			return netip.AddrPort{}, problem{"the port is missing", listenLegal, suggestion}
+		}
+		if strings.HasPrefix(text, "*") || strings.HasPrefix(text, ":") {
+			return netip.AddrPort{}, problem{"a service cannot listen on all addresses: name its virtual addresses", listenLegal, ""}
+		}
+		return netip.AddrPort{}, problem{"not an address and port" + reason(err), listenLegal, ""}
+	}
+	switch what := checkForm(listen.Addr(), listenLegal); {
+	case what.message != "":
+		return netip.AddrPort{}, problem{what.message, what.legal, ""}
+	case listen.Addr().Is6() && listen.Addr().IsLinkLocalUnicast():
+		return netip.AddrPort{}, problem{"IPVS does not support link-local addresses", listenLegal, ""}
+	case listen.Port() == 0:
+		return netip.AddrPort{}, problem{"port 0 is not allowed", "1 to 65535", ""}
+	}
+	return listen, problem{}
+}
+
+// portWithoutBrackets reads the last group of an IPv6 address as a port.
+func portWithoutBrackets(text string) (host netip.Addr, port uint16, ok bool) {
+	i := strings.LastIndexByte(text, ':')
+	host, err := netip.ParseAddr(text[:max(i, 0)])
+	n, portErr := strconv.ParseUint(text[i+1:], 10, 16)
+	return host, uint16(n), err == nil && portErr == nil && n != 0
+}
+
+// bracketsAlone reports an address in brackets without a port.
+func bracketsAlone(text, legal string) problem {
+	inner := strings.TrimSuffix(strings.TrimPrefix(text, "["), "]")
+	if _, err := netip.ParseAddr(inner); err != nil || len(inner) != len(text)-2 {
+		return problem{}
+	}
+	return problem{"only an address with a port needs brackets", legal, strconv.Quote(inner)}
+}
+
+// parseReal reads the address of a real server. The port is 0 if the text gives none.
+func parseReal(text string) (netip.AddrPort, problem) {
+	if text == config.Local {
+		return netip.AddrPortFrom(config.Loopback(false), 0), problem{}
+	}
+	addr, err := netip.ParseAddr(text)
+	port := uint16(0)
+	if err != nil {
+		if what := bracketsAlone(text, realLegal); what.message != "" {
+			return netip.AddrPort{}, what
+		}
+		withPort, portErr := netip.ParseAddrPort(text)
+		switch {
+		case portErr != nil && strings.Contains(text, "/"):
+			return netip.AddrPort{}, problem{"a real server has no prefix length", realLegal, withoutLength(text)}
+		case portErr != nil && strings.Contains(text, ":"):
+			return netip.AddrPort{}, problem{"not an address and port" + reason(portErr), realLegal, ""}
+		case portErr != nil && isName(text) && strings.ContainsFunc(text, unicode.IsLetter):
+			return netip.AddrPort{}, problem{"host names are not supported", realLegal, ""}
+		case portErr != nil:
+			return netip.AddrPort{}, problem{"not an address" + reason(err), realLegal, ""}
+		case withPort.Port() == 0:
+			return netip.AddrPort{}, problem{"port 0 is not allowed", "1 to 65535", ""}
+		}
+		addr, port = withPort.Addr(), withPort.Port()
+	}
+	what := checkForm(addr, realLegal)
+	switch {
+	case what.message != "":
+		return netip.AddrPort{}, what
+	case addr.IsLoopback():
+		return netip.AddrPort{}, problem{"a loopback address is a different host on each director", realLegal, strconv.Quote(config.Local)}
+	case !isHost(addr):
+		return netip.AddrPort{}, problem{"no host can have this address", realLegal, ""}
+	case addr.Is6() && addr.IsLinkLocalUnicast():
+		return netip.AddrPort{}, problem{"IPVS does not forward to link-local addresses", realLegal, ""}
+	}
+	return netip.AddrPortFrom(addr, port), problem{}
+}
+
+// parsePeer reads the address of a director.
+func parsePeer(text string) (netip.Addr, problem) {
+	addr, err := netip.ParseAddr(text)
+	_, portErr := netip.ParseAddrPort(text)
+	switch {
+	case err == nil:
+		return addr, checkHost(addr, peerLegal)
+	case strings.Contains(text, "/"):
+		return addr, problem{"a peer has no prefix length", peerLegal, withoutLength(text)}
+	case portErr == nil:
+		return addr, problem{"a peer has no port", peerLegal, ""}
+	}
+	return addr, cmp.Or(bracketsAlone(text, peerLegal), problem{"not an address" + reason(err), peerLegal, ""})
+}
+
+// withoutLength strips the prefix length from text and returns the quoted address. It returns an empty string if the
+// rest is not an address.
+func withoutLength(text string) string {
+	before, _, _ := strings.Cut(text, "/")
+	if _, err := netip.ParseAddr(before); err != nil {
+		return ""
+	}
+	return strconv.Quote(before)
+}
+
+// reason extracts the cause from a netip parse error, without the text that was parsed.
+func reason(err error) string {
+	text := err.Error()
+	if i := strings.LastIndex(text, "): "); i >= 0 {
+		text = text[i+len("): "):]
+	}
+	text, _, _ = strings.Cut(text, " parsing ")
+	if strings.Contains(text, "unexpected character") || strings.Contains(text, "unable to parse") || text == "no IP" {
+		return "" // says no more than "not an address"
+	}
+	return ": " + text
+}
+
+// isHost reports whether a host on a network can have addr.
+func isHost(addr netip.Addr) bool {
+	return !addr.IsUnspecified() && !addr.IsLoopback() && !addr.IsMulticast() &&
+		addr != netip.AddrFrom4([4]byte{255, 255, 255, 255})
+}
+
+// isUnicast reports whether packets can be sent to addr. Unlike isHost, it accepts loopback addresses.
+func isUnicast(addr netip.Addr) bool {
+	return addr.IsValid() && !addr.IsUnspecified() && !addr.IsMulticast() && addr.Zone() == ""
+}
+
+// broadcast is the last address of an IPv4 network.
+func broadcast(p netip.Prefix) netip.Addr {
+	a := p.Masked().Addr().As4()
+	for bit := p.Bits(); bit < 32; bit++ {
+		a[bit/8] |= 0x80 >> (bit % 8)
+	}
+	return netip.AddrFrom4(a)
+}
+
+const interfaceLegal = "an interface name of 1 to 15 characters without slashes and spaces"
+
+// iface reads the name of an interface.
+func (t *table) iface() field[string] {
+	return read[string](t, "interface", parsed[string]{interfaceLegal, func(name string) (string, problem) { return name, checkInterface(name) }})
+}
+
+// checkInterface returns what is wrong with an interface name, by the rules of the
+// kernel's dev_valid_name.
+func checkInterface(name string) problem {
+	if device, label, is := strings.Cut(name, ":"); is && isName(device) && isName(label) {
+		return problem{"this is a label of an address, not an interface", interfaceLegal + `; a label belongs in addresses: "192.0.2.100/24 label ` + name + `"`, strconv.Quote(device)}
+	}
+	if device := strings.TrimSuffix(name, ":"); device != name && isName(device) {
+		return problem{"the colon does not belong to the name", interfaceLegal, strconv.Quote(device)}
+	}
+	if name == "" || len(name) > 15 || name == "." || name == ".." || strings.ContainsAny(name, "/: \t\r\n\v\f") {
+		return problem{"not an interface name", interfaceLegal, ""}
+	}
+	return problem{}
+}

@@ -1,0 +1,43 @@
+package load
+
+import (
+	"net/netip"
+	"os/user"
+	"strings"
+)
+
+const (
+	socketLegal    = "an absolute path of at most 107 bytes"
+	apiListenLegal = `an IP address with a port, such as "127.0.0.1:9512" or "[::1]:9512"`
+)
+
+func parseSocket(path string) (string, problem) {
+	if !strings.HasPrefix(path, "/") || len(path) > 107 || strings.ContainsRune(path, 0) {
+		return "", problem{message: "not a valid path for a socket", legal: socketLegal}
+	}
+	return path, problem{}
+}
+
+func parseAPIListen(text string) (netip.AddrPort, problem) {
+	listen, err := netip.ParseAddrPort(text)
+	if err == nil && listen.Port() != 0 {
+		return listen, problem{}
+	}
+	what := problem{message: "not an address to listen on", legal: apiListenLegal}
+	if rest, ok := strings.CutPrefix(text, "localhost:"); ok {
+		what.suggestion = `"127.0.0.1:` + rest + `"`
+	}
+	return listen, what
+}
+
+func (l *loader) decodeAPI(t *table) {
+	t.fill(apiKeys, &l.config.API)
+	if group := l.config.API.Group; group != "" {
+		if _, err := user.LookupGroup(group); err != nil {
+			l.found.warn(t.at("group"), problem{message: "this host has no such group, so only root can read the status"})
+		}
+	}
+	if t.isSet("listen") && !l.config.API.Listen.Addr().IsLoopback() {
+		l.found.warn(t.at("listen"), problem{message: "everyone who can reach this address can read metrics and status without a password"})
+	}
+}

@@ -1,0 +1,58 @@
+package load
+
+import (
+	"strings"
+	"testing"
+)
+
+// A direct cable between the nodes loses its carrier when the other node is switched off. Just then this node
+// must take over.
+func TestSeparateElectionInterfaceCausesWarning(t *testing.T) {
+	text := func(addresses, key string) string {
+		return "[[vrrp]]\nname = \"edge\"\ninterface = \"eth10\"\nrouter_id = 51\naddresses = [" + addresses + "]\n" + key
+	}
+	const elsewhere, warning = `"192.0.2.100/24 dev eth0"`, "none of the addresses is on this interface"
+	for _, test := range []struct {
+		name, text string
+		warned     bool
+	}{
+		{"elsewhere", text(elsewhere, ""), true},
+		{"a cable", text(elsewhere, "without_carrier = true"), false},
+		{"a switch", text(elsewhere, "without_carrier = false"), false},
+		{"one of them here", text(elsewhere+`, "10.0.0.100/24"`, ""), false},
+	} {
+		c := load(t, write(t, "carrier.toml", test.text), testHost())
+		if got := strings.Contains(c.Warnings.Error(), warning); got != test.warned {
+			t.Errorf("%s: warned %v, want %v: %v", test.name, got, test.warned, c.Warnings)
+		}
+		if want := strings.Contains(test.text, "= true"); c.Routers()[0].WithoutCarrier != want {
+			t.Errorf("%s: WithoutCarrier = %v", test.name, !want)
+		}
+	}
+}
+
+func TestAnInterfaceMayBeGivenByAnotherOfItsNames(t *testing.T) {
+	host := testHost()
+	host.KernelName = func(name string) string { return strings.Replace(name, "enp2s0", "eth0", 1) }
+	text := "[[vrrp]]\nname = \"edge\"\ninterface = \"enp2s0\"\nrouter_id = 51\naddresses = [\"192.0.2.100/24\"]\n"
+	c := load(t, write(t, "altname.toml", text), host)
+	if c.VRRP[0].Interface != "eth0" || !strings.Contains(canonicalText(c), `interface = "enp2s0"`) {
+		t.Errorf("interface %q, want eth0, and the other name in:\n%s", c.VRRP[0].Interface, canonicalText(c))
+	}
+	_, err := Files(write(t, "dev.toml", strings.Replace(text, "/24", "/24 dev enp2s0", 1)), host)
+	if err == nil || !strings.Contains(err.Error(), `enp2s0 is an alternative name`) {
+		t.Errorf("with dev: %v", err)
+	}
+}
+
+// Only real servers have virtual addresses on the loopback interface.
+func TestAddressOnLoopbackCausesWarning(t *testing.T) {
+	host := testHost()
+	host.Interfaces = func() ([]string, error) { return []string{"lo", "eth0"}, nil }
+	for ifname, warned := range map[string]bool{"lo": true, "eth0": false} {
+		c := load(t, write(t, ifname+".toml", "[[vrrp]]\nname = \"edge\"\ninterface = \""+ifname+"\"\nrouter_id = 51\naddresses = [\"192.0.2.100/32\"]\n"), host)
+		if got := strings.Contains(c.Warnings.Error(), "directors cannot have a virtual address on lo"); got != warned {
+			t.Errorf("%s: warned %v: %v", ifname, got, c.Warnings)
+		}
+	}
+}

@@ -1,0 +1,50 @@
+package load
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/syntax"
+)
+
+// datagramPorts are ports where servers answer only by UDP.
+var datagramPorts = []uint16{69, 123, 161, 500, 1701, 1812, 1813, 4500, 51820}
+
+// warnCheckPorts warns of checks that an ordinary server cannot pass at their port.
+func (doc *document) warnCheckPorts(b *serviceBlock) {
+	seen := map[*syntax.Node]bool{}
+	for _, r := range b.real {
+		at := b.at("check")
+		if len(r.Checks) > 0 {
+			at.node = r.node.Parent.Child("check")
+		}
+		for i, c := range b.Service.ChecksOf(r.Real) {
+			for _, f := range b.listen {
+				what := whyCheckFails(c, c.Where(r.Real, f.at).Port(), b.Protocol)
+				if what.message == "" || seen[at.node] {
+					continue
+				}
+				seen[at.node] = true
+				if at.node.Kind == syntax.Array {
+					at.node = value{place: at}.elements()[i].node
+				}
+				doc.report.warn(at.as(theBlock), what)
+			}
+		}
+	}
+}
+
+// whyCheckFails returns why a check cannot pass at a port.
+func whyCheckFails(c config.Check, port uint16, protocol string) problem {
+	switch {
+	case c.Type == "http" && port == 443:
+		return problem{message: "servers expect TLS at port 443, but this check does not use it", legal: `type = "https", or another port`}
+	case (c.Type == "https" || c.Type == "tls") && port == 80:
+		return problem{message: "servers do not use TLS at port 80, but this check expects it", legal: `type = "http", or another port`}
+	case protocol == "udp" && slices.Contains(datagramPorts, port) && slices.Contains(healthcheck.ResettingTypes(), c.Type):
+		return problem{message: fmt.Sprintf("servers answer only by UDP at port %d, but this check uses TCP", port), legal: `type = "udp", "ping" or "exec", or another port`}
+	}
+	return problem{}
+}

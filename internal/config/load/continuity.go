@@ -1,0 +1,167 @@
+package load
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/syntax"
+)
+
+// syncBlock holds the values of [connection_sync], and the place of the key "interface" in the file.
+type syncBlock struct {
+	config.ConnectionSync
+	*table
+	iface field[string]
+}
+
+const statelessScheduler = "mh"
+
+func (l *loader) decodeConnectionSync(t *table) {
+	b := &syncBlock{table: t}
+	connectionSyncKeys.presets(&b.ConnectionSync)
+	t.fill(connectionSyncKeys, &b.ConnectionSync)
+	b.iface = t.text("interface", interfaceLegal)
+	l.sync = b
+}
+
+const groupLegal = `an IPv4 multicast address, as in "224.0.0.81"`
+
+func parseGroup(text string) (netip.Addr, problem) {
+	addr, err := netip.ParseAddr(text)
+	switch {
+	case err != nil:
+		return addr, problem{"not an address" + reason(err), groupLegal, ""}
+	case !addr.Is4() || !addr.IsMulticast():
+		return addr, problem{"not an IPv4 multicast address", groupLegal, ""}
+	}
+	return addr, problem{}
+}
+
+// checkContinuity checks that connections survive a takeover.
+func (doc *document) checkContinuity(b *serviceBlock) {
+	if doc.sync == nil || b.Service.Stateless || b.Service.LoadAlways || !b.sound("load") {
+		return
+	}
+	switch {
+	case b.Service.Forward == "tun" && b.sound("forward"):
+		doc.report.add(b.at("load"), problem{
+			message: "a takeover would break tunnelled connections, because a backup learns them before its kernel has the real servers",
+			legal:   `load = "always" with [connection_sync] and forward = "tun"`,
+		})
+	case b.Service.Persistence > 0:
+		doc.report.warn(b.at("load"), problem{
+			message: "a takeover would end persistence, because a backup learns it before its kernel has the real servers",
+			legal:   `load = "always" with [connection_sync] and persistence`,
+		})
+	}
+}
+
+func (doc *document) checkStateless(b *serviceBlock) {
+	if !b.Service.Stateless {
+		return
+	}
+	at := b.at("stateless")
+	hashing := []string{"mh", "sh"}
+	switch {
+	case b.Service.Forward == "nat":
+		doc.report.add(at, problem{
+			message: "with NAT a director needs the state of a connection to forward its answers",
+			legal:   `forward = "dr" or "tun"; with NAT, [connection_sync]`,
+		})
+	case b.isSet("scheduler") && !slices.Contains(hashing, b.Scheduler):
+		doc.report.add(b.at("scheduler"), problem{
+			message: "with stateless = true the scheduler has to choose the real server by the client's address",
+			legal:   list(hashing), suggestion: strconv.Quote(statelessScheduler),
+		})
+	}
+	if b.Service.Persistence > 0 {
+		doc.report.add(at, problem{
+			message: "only one director knows the persistence of its clients",
+			legal:   "stateless or persistence; mh and sh keep a client on its real server anyway",
+		})
+	}
+}
+
+// checkSync checks that [connection_sync] has something to synchronise.
+func (doc *document) checkSync() {
+	if doc.sync != nil && len(doc.vrrp) > 0 && len(doc.services) == 0 {
+		doc.report.add(doc.sync.place, problem{message: "there is no [[service]], so there are no connections to synchronise"})
+	}
+}
+
+// takesPart reports whether this node is a director of a virtual router. Unless
+// Options.RequireDirector is set, a host is a director only if a priority names it.
+func (doc *document) takesPart(b *vrrpBlock) bool {
+	return b.Priorities.For(doc.node) != 0 && (doc.opt.RequireDirector || b.Priorities.All == 0)
+}
+
+// checkPresent checks that this host has an interface, if one is named. A missing one is an error unless the
+// director may wait for it.
+func (doc *document) checkPresent(at place, name string) {
+	if name == "" || slices.Contains(doc.interfaces, name) {
+		return
+	}
+	device, _, _ := strings.Cut(name, "@") // ip shows "eth0@if4"
+	what := problem{message: fmt.Sprintf("this host has no interface %q", name), legal: alternatives(doc.interfaces), suggestion: nearestQuoted(device, doc.interfaces)}
+	switch {
+	case doc.opt.KernelName != nil && doc.opt.KernelName(name) != name:
+		doc.report.add(at, problem{message: name + " is an alternative name, which only the key interface accepts", legal: strconv.Quote(doc.opt.KernelName(name))})
+	case !doc.opt.RequireDirector || doc.opt.Awaited != nil && doc.opt.Awaited(name):
+		what.message += " now: haldir waits for it"
+		doc.report.warn(at, what)
+	default:
+		doc.report.add(at, what)
+	}
+}
+
+// alternatives lists the interfaces of this host. It returns an empty string if there is only lo, because lo cannot
+// replace a missing interface.
+func alternatives(interfaces []string) string {
+	if slices.Equal(interfaces, []string{"lo"}) {
+		return ""
+	}
+	return syntax.Shorten(list(interfaces))
+}
+
+// interfaceOf returns the name of an interface, and the template or alternative name that yielded
+// it, if any.
+func (l *loader) interfaceOf(f *field[string]) (name, template string) {
+	if f.good && !isTemplate(f.value) {
+		f.good = l.found.accept(f.place, checkInterface(f.value))
+	}
+	switch {
+	case !f.good:
+		return "", ""
+	case isTemplate(f.value):
+		return l.interfaceByTemplate(f), f.value
+	case l.opt.KernelName != nil:
+		if name := l.opt.KernelName(f.value); name != f.value {
+			return name, f.value
+		}
+	}
+	return f.value, ""
+}
+
+// interfaceByTemplate returns the interface that a template yields, or an empty string.
+func (l *loader) interfaceByTemplate(f *field[string]) string {
+	name, what, ours := l.host.one(f.value, l.host.overAll)
+	if what.message == "" {
+		if what = checkInterface(name); what.message != "" {
+			what.message = fmt.Sprintf("the template yields %q: %s", name, what.message)
+		}
+	}
+	switch {
+	case what.message == "":
+		return name
+	case ours && !l.opt.RequireDirector:
+		// This host may be a real server, which does not need the interface.
+		l.found.warn(f.place, what)
+	default:
+		f.good = l.found.accept(f.place, what)
+	}
+	return ""
+}

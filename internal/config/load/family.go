@@ -1,0 +1,128 @@
+package load
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// checkFamilies checks that every listener has a real server that it can forward to, and that
+// every real server can serve a listener.
+func (doc *document) checkFamilies(b *serviceBlock) {
+	unheld := func(f listenField) bool { return !doc.host.vips[f.at.Addr()] }
+	if !b.readWhole() || !b.sound("forward") || len(b.listen) == 0 || slices.ContainsFunc(b.listen, unheld) {
+		return
+	}
+	s := b.Service
+	idle := func(r config.Real) bool {
+		return !slices.ContainsFunc(s.Listen, func(at netip.AddrPort) bool { return s.Serves(at)(r) })
+	}
+	fits := func(r config.Real) problem {
+		what := problem{
+			message: fmt.Sprintf("an %s server, but no listener of the service is %s", family(r.Address), family(r.Address)),
+			legal:   fmt.Sprintf("an %s address", family(s.Listen[0].Addr())),
+		}
+		served := slices.ContainsFunc(s.Listen, func(at netip.AddrPort) bool { return len(s.At(at).Real) > 0 })
+		if s.Forward != "tun" && !served {
+			what.message += fmt.Sprintf(", and %s cannot carry %s over %s", s.Forward, family(s.Listen[0].Addr()), family(r.Address))
+			what.legal += `, or forward = "tun"`
+		}
+		return what
+	}
+	unused := slicesx.Filter(b.real, func(r realField) bool { return idle(r.Real) })
+	for _, r := range unused {
+		doc.report.add(r.place, fits(r.Real))
+	}
+	if b.sorry != nil && idle(b.sorry.Real) {
+		doc.report.add(b.sorry.place, fits(b.sorry.Real))
+	}
+	if len(unused) > 0 {
+		return
+	}
+	for _, f := range b.listen {
+		if len(s.At(f.at).Real) > 0 {
+			continue
+		}
+		what := problem{
+			message: fmt.Sprintf("an %s listener, but no real server is %s", family(f.at.Addr()), family(f.at.Addr())),
+			legal:   fmt.Sprintf("an %s real server for it", family(f.at.Addr())),
+		}
+		if s.Forward != "tun" {
+			what.message += fmt.Sprintf(", and %s cannot carry %s over %s", s.Forward, family(f.at.Addr()), family(s.Real[0].Address))
+			what.legal += `, or forward = "tun"`
+		}
+		doc.report.add(f.place, what)
+		return
+	}
+	// "The synchronization protocol is incompatible with mixed family services", says
+	// the kernel, and refuses such servers while a daemon runs.
+	if doc.sync == nil || s.Forward != "tun" {
+		return
+	}
+	for _, f := range b.listen {
+		if foreign := slicesx.Filter(s.At(f.at).Real, func(r config.Real) bool { return r.Address.Is4() != f.at.Addr().Is4() }); foreign != nil {
+			doc.report.add(f.place, problem{
+				message: fmt.Sprintf("an %s listener with %s servers, which the kernel refuses while it synchronises connections", family(f.at.Addr()), family(foreign[0].Address)),
+				legal:   family(f.at.Addr()) + " real servers for it, or no [connection_sync]",
+			})
+			return
+		}
+	}
+}
+
+func family(a netip.Addr) string {
+	if a.Is4() {
+		return "IPv4"
+	}
+	return "IPv6"
+}
+
+// checkRouterFamilies checks the keys that depend on the families of a block's addresses.
+func (doc *document) checkRouterFamilies(b *vrrpBlock) {
+	first := map[string]place{} // the first address of each family
+	for _, f := range slices.Backward(b.addresses) {
+		first[family(f.is.Prefix.Addr())] = f.place
+		if f.is.Prefix.Addr().Is6() && b.Version == 2 {
+			doc.report.add(f.place, problem{message: "version 2 supports only IPv4", legal: "version = 3"})
+		}
+	}
+	if b.addressesUnread {
+		return
+	}
+	if _, four := first["IPv4"]; b.isSet("checksum") && len(first) > 0 && !four {
+		doc.report.add(b.at("checksum"), problem{message: "no effect without an IPv4 address: IPv6 has only one form of checksum", legal: "leave it out"})
+	}
+	for _, p := range b.peers {
+		switch _, has := first[family(p.is)]; {
+		case len(first) == 0 && p.is.Is6():
+			doc.report.add(p.place, problem{message: "without addresses the election uses IPv4", legal: "the IPv4 addresses of the directors"})
+		case len(first) > 0 && !has:
+			doc.report.add(p.place, problem{
+				message: fmt.Sprintf("an %s peer, but no virtual address is %[1]s", family(p.is)),
+				legal:   "peers of the same families as the addresses",
+			})
+		}
+	}
+	for name, at := range first {
+		if !b.peersUnread && len(b.peers) > 0 && !slices.ContainsFunc(b.Peers, func(p netip.Addr) bool { return family(p) == name }) {
+			doc.report.add(at, problem{
+				message: fmt.Sprintf("an %s address, but no peer is %[1]s", name),
+				legal:   "peers of each family that has addresses, or none for multicast",
+			})
+		}
+	}
+}
+
+// single returns the name of the block's only virtual router if the service has listeners of the other
+// family. Such listeners use addresses from the key "also", whose family has no virtual router of its
+// own. Otherwise single returns an empty string.
+func (b *vrrpBlock) single(s *serviceBlock) string {
+	otherListener := func(f listenField) bool { return f.at.Addr().Is6() != b.Six() }
+	if slices.ContainsFunc(s.listen, otherListener) && !b.HasBothFamilies() {
+		return config.RouterName(b.Name, b.Six())
+	}
+	return ""
+}

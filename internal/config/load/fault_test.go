@@ -1,0 +1,84 @@
+package load
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// TestFaultsStart loads each file of testdata/fault like a node that starts, and compares the reported fault with
+// its .txt file. A released version accepted these files.
+func TestFaultsStart(t *testing.T) {
+	files, err := filepath.Glob("testdata/fault/*.toml")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("found %d files, error %v", len(files), err)
+	}
+	for _, file := range files {
+		t.Run(filepath.Base(file), func(t *testing.T) {
+			opt := testHost()
+			opt.Begins = true
+			c := load(t, file, opt)
+			golden(t, strings.TrimSuffix(file, ".toml")+".txt", c.Faults.Error()+"\n")
+			if len(c.Faults) != 1 {
+				t.Errorf("found %d faults, want 1", len(c.Faults))
+			}
+		})
+	}
+}
+
+// inRelease is the source of a test that prints with which of some files a node of the last release starts. It lacks
+// the names of the loader's package and function.
+const inRelease = `package %s
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+func TestStarts(t *testing.T) {
+	files, _ := filepath.Glob(os.Getenv("FILES"))
+	for _, file := range files {
+		opt := testHost()
+		opt.Begins = true
+		if _, err := %s(file, opt); err == nil {
+			os.Stdout.WriteString("starts with " + file + "\n")
+		}
+	}
+}
+`
+
+// A node starts with every file of testdata with which the last release starts, and so with those of all releases. If
+// it does not, let the rule report a fault instead of an error, and move the file to testdata/fault.
+func TestFilesOfLastReleaseStillStart(t *testing.T) {
+	source, number := testenv.LastReleaseSource(t)
+	files, err := filepath.Abs("testdata/*/*.toml")
+	testenv.Must(t, err)
+	loader, test := "internal/config/load", fmt.Sprintf(inRelease, "load", "Files")
+	if _, err := os.Stat(filepath.Join(source, loader)); err != nil { // up to 0.3.0
+		loader, test = "internal/config", fmt.Sprintf(inRelease, "config", "Load")
+	}
+	testenv.Must(t, os.WriteFile(filepath.Join(source, loader, "starts_test.go"), []byte(test), 0o644))
+	cmd := exec.Command("go", "test", "-count=1", "-vet=off", "-run=^TestStarts$", "-v", "./"+loader)
+	cmd.Dir, cmd.Env = source, append(os.Environ(), "CGO_ENABLED=0", "FILES="+files)
+	out, err := cmd.CombinedOutput()
+	if err != nil || !strings.Contains(string(out), "starts with ") {
+		t.Fatalf("%v: %v: %s", cmd, err, out)
+	}
+	for line := range strings.Lines(string(out)) {
+		file, starts := strings.CutPrefix(strings.TrimSpace(line), "starts with ")
+		if !starts {
+			continue
+		}
+		opt := testHost()
+		opt.Begins = true
+		if _, err := Files(file, opt); err != nil {
+			t.Errorf("haldir %s starts with %s, but this version does not:\n%v", number, file, err)
+		}
+	}
+}

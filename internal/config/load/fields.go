@@ -1,0 +1,240 @@
+package load
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config/syntax"
+	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// isTemplate reports whether text is a go-sockaddr template.
+func isTemplate(text string) bool { return strings.Contains(text, "{{") }
+
+// read reads the value of a key.
+func read[T any](t *table, key string, k kind) field[T] {
+	v, set := t.get(key)
+	if !set {
+		return field[T]{place: v.place}
+	}
+	var got T
+	good := t.found.accept(v.place, k.read(v, &got))
+	return field[T]{place: v.place, value: got, set: true, good: good}
+}
+
+// str reads a string that must not be a template.
+func (t *table) str(key, legal string) field[string] {
+	return read[string](t, key, matching(legal, "", func(string) bool { return true }))
+}
+
+// text reads any string, or a reference to a secret if the key allows that.
+func (t *table) text(key, legal string) field[string] {
+	v, ok := t.get(key)
+	if !ok {
+		return field[string]{place: v.place}
+	}
+	return v.text(legal)
+}
+
+func (v value) text(legal string) field[string] {
+	f := field[string]{place: v.place, set: true}
+	switch {
+	case v.node.Kind == syntax.String:
+		f.value, f.good = v.node.Text, true
+	case v.node.Kind == syntax.Table && takesReference(v.node):
+		f.value = v.reference()
+		f.good = f.value != ""
+	default:
+		v.mismatch("a string", legal, "")
+	}
+	return f
+}
+
+// string returns the content of a string, or an empty string for any other value.
+func (v value) string() string {
+	if v.node.Kind != syntax.String {
+		return ""
+	}
+	return v.node.Text
+}
+
+// plain returns a problem unless v is a string without a template.
+func (v value) plain(legal string) problem {
+	switch {
+	case v.node.Kind != syntax.String:
+		return v.unlike("a string", legal, "")
+	case isTemplate(v.node.Text):
+		return problem{message: "templates are not allowed here", legal: "templates only in interface, addresses, listen and address"}
+	}
+	return problem{}
+}
+
+// name reads the name of a block or a node.
+func (t *table) name(key string) field[string] { return read[string](t, key, name()) }
+
+func parseName(text string) (string, problem) {
+	if isName(text) {
+		return text, problem{}
+	}
+	what := problem{message: "not a name", legal: nameLegal}
+	if joined := strings.Join(strings.Fields(text), "-"); isName(joined) {
+		what.suggestion = strconv.Quote(joined)
+	}
+	return "", what
+}
+
+const nameLegal = "1 to 63 letters, digits, dots, underscores and hyphens, starting with a letter or digit"
+
+var namePattern = lazyregexp.New(`^[A-Za-z0-9][\w.-]{0,62}$`)
+
+func isName(s string) bool { return namePattern().MatchString(s) }
+
+// choice reads one of several words.
+func (t *table) choice(key string, words oneOf) field[string] { return read[string](t, key, words) }
+
+func (t *table) boolean(key string) field[bool] { return read[bool](t, key, boolean{}) }
+
+// number reads a whole number between low and high.
+func (t *table) number(key string, low, high int64) field[int64] {
+	return read[int64](t, key, integer{low, high})
+}
+
+// span is the range of a duration.
+type span struct {
+	low, high time.Duration
+	step      time.Duration // zero allows any
+	zero      string        // the meaning of "0s", if that is allowed besides the range
+	with      string        // the setting that this range depends on, if any
+}
+
+func (s span) legal() string {
+	text := fmt.Sprintf("a duration from %q to %q", safetext.Duration(s.low), safetext.Duration(s.high))
+	if s.low == 0 && s.zero == "" {
+		text = fmt.Sprintf("a duration up to %q", safetext.Duration(s.high))
+	}
+	if s.step > 0 {
+		text += fmt.Sprintf(" in steps of %q", safetext.Duration(s.step))
+	}
+	if s.with != "" {
+		text += " with " + s.with
+	}
+	if s.zero != "" {
+		text += fmt.Sprintf(", or %q: %s", "0s", s.zero)
+	}
+	return text
+}
+
+func (s span) contains(d time.Duration) bool {
+	if d == 0 && s.zero != "" {
+		return true
+	}
+	return s.low <= d && d <= s.high && (s.step == 0 || d%s.step == 0)
+}
+
+// duration reads a string such as "100ms" within s.
+func (t *table) duration(key string, s span) field[time.Duration] {
+	return read[time.Duration](t, key, s)
+}
+
+func parseDuration(text string, s span) (time.Duration, problem) {
+	d, err := time.ParseDuration(text)
+	switch {
+	case err == nil && s.contains(d):
+		return d, problem{}
+	case err == nil && d < 0:
+		return 0, problem{"a duration cannot be negative", s.legal(), ""}
+	case err == nil && s.step > 0 && s.low <= d && d <= s.high:
+		nearby := min(max(d.Round(s.step), s.low), s.high)
+		return 0, problem{fmt.Sprintf("not a multiple of %s", safetext.Duration(s.step)), s.legal(), strconv.Quote(safetext.Duration(nearby))}
+	case err == nil:
+		return 0, problem{"out of range", s.legal(), ""}
+	}
+	what := problem{"not a duration", s.legal(), ""}
+	if _, err := strconv.ParseFloat(text, 64); err == nil {
+		what.message, what.suggestion = "expected a duration with a unit", withUnit(text, s)
+		return 0, what
+	}
+	compact := otherUnits.Replace(strings.ToLower(strings.Join(strings.Fields(text), "")))
+	if d, err := time.ParseDuration(compact); err == nil && s.contains(d) {
+		what.suggestion = strconv.Quote(compact)
+	}
+	return 0, what
+}
+
+// otherUnits replaces common names of units with those of Go.
+var otherUnits = strings.NewReplacer(",", ".", "milliseconds", "ms", "millisecond", "ms", "msec", "ms", "seconds", "s", "second", "s", "secs", "s", "sec", "s",
+	"minutes", "m", "minute", "m", "mins", "m", "min", "m", "hours", "h", "hour", "h")
+
+// withUnit appends the first unit that makes number a legal duration. It returns an empty string if no unit does.
+func withUnit(number string, s span) string {
+	for _, unit := range []string{"s", "ms"} {
+		if d, err := time.ParseDuration(number + unit); err == nil && d > 0 && s.contains(d) {
+			return strconv.Quote(number + unit)
+		}
+	}
+	return ""
+}
+
+// strings reads a list of at least one string. Each may be a template.
+func (t *table) strings(key, legal string) (fields []field[string], good bool) {
+	v, ok := t.get(key)
+	if !ok {
+		return nil, false
+	}
+	if v.node.Kind != syntax.Array {
+		suggestion := ""
+		if v.node.Kind == syntax.String {
+			suggestion = bracketed(v.node.Text)
+		}
+		v.mismatch("a list", "a list of "+legal, suggestion)
+		return nil, false
+	}
+	if len(v.node.Children) == 0 {
+		t.found.add(v.place, problem{message: "an empty list", legal: "at least one of: " + legal})
+		return nil, false
+	}
+	fields = slicesx.Map(v.elements(), func(element value) field[string] { return element.text(legal) })
+	return fields, !slices.ContainsFunc(fields, func(f field[string]) bool { return !f.good })
+}
+
+// listed is an element of a list with its place.
+type listed[T any] struct {
+	field[string]
+	is T
+}
+
+func meanings[T any](list []listed[T]) []T {
+	return slicesx.Map(list, func(p listed[T]) T { return p.is })
+}
+
+// readList reads a list of strings that must not be templates. It omits elements with errors, and the result good is
+// true if it omitted none. The optional function refuse checks an element against the earlier elements.
+func readList[T any](t *table, key string, k kind, refuse func(f listed[T], before []listed[T]) problem) (all []listed[T], good bool) {
+	fields, _ := t.strings(key, k.legal())
+	for _, f := range slicesx.Filter(fields, field[string].isGood) {
+		element := listed[T]{field: f}
+		what := k.read(value{f.place, t.found}, &element.is)
+		if what.message == "" && refuse != nil {
+			what = refuse(element, all)
+		}
+		if t.found.accept(f.place, what) {
+			all = append(all, element)
+		}
+	}
+	return all, len(all) == len(fields)
+}
+
+// once returns a function for readList that refuses repeated elements.
+func once[T comparable](message, legal string) func(listed[T], []listed[T]) problem {
+	return func(f listed[T], before []listed[T]) problem {
+		if slices.ContainsFunc(before, func(other listed[T]) bool { return other.is == f.is }) {
+			return problem{message: message, legal: legal}
+		}
+		return problem{}
+	}
+}

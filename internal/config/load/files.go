@@ -1,0 +1,161 @@
+package load
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/config/syntax"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// dropInFolder lies next to mainFile. Its files are read after mainFile, in the order of their names.
+const (
+	mainFile     = "haldir.toml"
+	dropInFolder = "conf.d"
+)
+
+// maxFileSize is enough for some 100,000 real servers.
+const maxFileSize = 16 << 20
+
+// Main returns the first file of the configuration at path. Paths with the same first file
+// name the same configuration.
+func Main(path string) string {
+	if info, err := os.Stat(path); err == nil && info.IsDir() {
+		return filepath.Join(path, mainFile)
+	}
+	return path
+}
+
+// CandidatePath returns the path that a file will have as a part of the configuration at path. The argument name must
+// refer to the main file or to a file in dropInFolder.
+func CandidatePath(path, name string) (string, error) {
+	main := Main(path)
+	at := name
+	if !filepath.IsAbs(at) {
+		at = filepath.Join(filepath.Dir(main), at)
+	}
+	dropIn := filepath.Join(filepath.Dir(main), dropInFolder)
+	if at != main && (filepath.Base(main) != mainFile || filepath.Dir(at) != dropIn || !strings.HasSuffix(at, ".toml") || strings.HasPrefix(filepath.Base(at), ".")) {
+		return "", fmt.Errorf("%s is not read with %s (legal: %s, %s/NAME.toml)", name, main, filepath.Base(main), dropInFolder)
+	}
+	return at, nil
+}
+
+// readSources reads the configuration at path, which is a file or a folder that contains mainFile.
+func readSources(path string, opt Options) ([]*source, error) {
+	names, unlisted := fileNames(path)
+	if opt.As != "" && !slices.Contains(names, opt.As) {
+		names = append(names, opt.As)
+		slices.Sort(names[1:])
+	}
+	sources := make([]*source, len(names))
+	for i, name := range names {
+		src := &source{name: name, rank: i}
+		from := name
+		if name == opt.As {
+			from = opt.Candidate
+		}
+		if src.unread = src.read(from); i == 0 && src.unread != nil {
+			return nil, fmt.Errorf("reading the configuration: %w", src.unread)
+		}
+		sources[i] = src
+	}
+	if unlisted != nil {
+		sources = append(sources, &source{name: filepath.Join(filepath.Dir(names[0]), dropInFolder), rank: len(sources), unread: unlisted})
+	}
+	return sources, nil
+}
+
+// fileNames lists the files of the configuration at path in the order of reading. If it returns an
+// error, the list lacks the files in dropInFolder.
+func fileNames(path string) ([]string, error) {
+	main := Main(path)
+	names := []string{main}
+	if filepath.Base(main) != mainFile {
+		return names, nil
+	}
+	dropIns, err := inDropInFolder(main)
+	return append(names, slicesx.Filter(dropIns, func(name string) bool { return strings.HasSuffix(name, ".toml") })...), err
+}
+
+// inDropInFolder lists the files in dropInFolder next to main, sorted. It omits hidden files,
+// which belong to editors and package managers.
+func inDropInFolder(main string) (names []string, err error) {
+	folder := filepath.Join(filepath.Dir(main), dropInFolder)
+	entries, err := os.ReadDir(folder)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	for _, e := range entries {
+		if !e.IsDir() && !strings.HasPrefix(e.Name(), ".") {
+			names = append(names, filepath.Join(folder, e.Name()))
+		}
+	}
+	return names, err
+}
+
+func (s *source) read(from string) error {
+	f, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if info, err := f.Stat(); err == nil {
+		s.mode = info.Mode()
+	}
+	text, err := io.ReadAll(io.LimitReader(f, maxFileSize+1))
+	if err != nil {
+		return err
+	}
+	if len(text) > maxFileSize {
+		return fmt.Errorf("%s is larger than %d MiB", s.name, maxFileSize>>20)
+	}
+	s.Text = safetext.Decode(string(text))
+	return nil
+}
+
+// parseSource parses one file. If that fails, it reports why and returns nil.
+func parseSource(src *source, found *reading) *table {
+	if why := src.unread; why != nil {
+		if at, ok := errors.AsType[*fs.PathError](why); ok {
+			why = at.Err
+		}
+		found.add(place{src: src}, problem{message: fmt.Sprintf("cannot read this file: %v", why)})
+		return nil
+	}
+	root, slip := syntax.Parse(src.Text, schema{})
+	if slip != nil {
+		found.add(place{src: src, node: slip.Node()}, problem{slip.Message, slip.Legal, slip.Suggestion})
+		return nil
+	}
+	top := value{place{src: src, node: root}, found}
+	if !top.include() {
+		return nil
+	}
+	return top.table()
+}
+
+// Stamp returns a string that changes when any file of the configuration at path is added, removed, replaced or
+// written. It does not read the files.
+func Stamp(path string) (string, error) {
+	names, err := fileNames(path)
+	if err != nil {
+		return "", fmt.Errorf("checking the files of the configuration: %w", err)
+	}
+	var stamp strings.Builder
+	for _, name := range names {
+		info, err := os.Stat(name)
+		if err != nil {
+			return "", fmt.Errorf("checking the files of the configuration: %w", err)
+		}
+		fmt.Fprintf(&stamp, "%q %d %d\n", name, info.Size(), info.ModTime().UnixNano())
+	}
+	return stamp.String(), nil
+}

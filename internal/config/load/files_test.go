@@ -1,0 +1,145 @@
+package load
+
+import (
+	"encoding/binary"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"unicode/utf16"
+
+	"github.com/haldir-lb/haldir/internal/config"
+)
+
+const dropIn = `[[service]]
+name = "web"
+listen = ["192.0.2.100:80"]
+real = [{ address = "192.0.2.11" }]
+`
+
+// withDropIn writes minimal and the files of conf.d next to it, and returns the path of the first.
+func withDropIn(t *testing.T, files map[string]string) string {
+	t.Helper()
+	main := write(t, mainFile, minimal)
+	folder := filepath.Join(filepath.Dir(main), dropInFolder)
+	if err := os.Mkdir(folder, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	for name, text := range files {
+		if err := os.WriteFile(filepath.Join(folder, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return main
+}
+
+func TestDropInFolderIsRead(t *testing.T) {
+	main := withDropIn(t, map[string]string{"web.toml": dropIn, "old.conf": "]", ".web.toml.swp": "]"})
+	for _, path := range []string{main, filepath.Dir(main)} {
+		c := load(t, path, testHost())
+		if len(c.Services) != 1 || len(c.Files) != 2 || len(c.Texts) != 2 {
+			t.Errorf("%s: %d services of %v", path, len(c.Services), c.Files)
+		}
+		if len(c.Warnings) != 1 || !strings.Contains(c.Warnings[0].Error(), "old.conf: this file is not read (legal: a name that ends in .toml)") {
+			t.Errorf("%s: %v", path, c.Warnings)
+		}
+	}
+	other := filepath.Join(filepath.Dir(main), "other.toml")
+	if err := os.Rename(main, other); err != nil {
+		t.Fatal(err)
+	}
+	if c := load(t, other, testHost()); len(c.Files) != 1 || len(c.Warnings) > 0 {
+		t.Errorf("a file of another name: read %v, %v", c.Files, c.Warnings)
+	}
+}
+
+// A node that starts ignores invalid files in conf.d, and so does a process that continues with its texts. A reload
+// and haldir check reject them.
+func TestStartIgnoresInvalidDropIns(t *testing.T) {
+	main := withDropIn(t, map[string]string{"stale.toml": minimal})
+	if _, err := Files(main, testHost()); err == nil || !strings.Contains(err.Error(), "stale.toml:3:8") {
+		t.Errorf("a check reports %v", err)
+	}
+	options := testHost()
+	options.Begins = true
+	c := load(t, main, options)
+	again, err := Texts(c.Texts, options)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []*config.Config{c, again} {
+		if len(c.VRRP) != 1 || !strings.Contains(c.LeftOut, "conf.d: ignored") || !strings.Contains(c.LeftOut, "stale.toml:3:8") || !strings.Contains(c.Warnings.Error(), c.LeftOut) {
+			t.Errorf("%d routers, left out: %s, warnings %v", len(c.VRRP), c.LeftOut, c.Warnings)
+		}
+	}
+	if err := os.WriteFile(filepath.Join(filepath.Dir(main), dropInFolder, "stale.toml"), []byte(dropIn), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	mended, err := Files(main, testHost())
+	if err != nil || mended.LeftOut != "" || len(mended.Services) != 1 {
+		t.Errorf("after it was mended: %+v, %v", mended, err)
+	}
+	if err := os.WriteFile(main, []byte("[[vrrp]]"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Files(main, options); err == nil {
+		t.Error("a begin takes a wrong haldir.toml")
+	}
+}
+
+func TestAFileOfTheFolderThatCannotBeRead(t *testing.T) {
+	main := withDropIn(t, nil)
+	if err := os.Symlink("/nowhere", filepath.Join(filepath.Dir(main), dropInFolder, "gone.toml")); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Files(main, testHost()); err == nil || !strings.Contains(err.Error(), "gone.toml: cannot read this file: ") {
+		t.Errorf("got %v", err)
+	}
+	options := testHost()
+	options.Begins = true
+	if c := load(t, main, options); !slices.Equal(c.Files, []string{main}) {
+		t.Errorf("read %v", c.Files)
+	}
+}
+
+// The same text in other encodings and with other line ends has the same meaning.
+func TestFilesAreReadHoweverTheyWereSaved(t *testing.T) {
+	units := utf16.Encode([]rune("\ufeff# für lvs1\r\n" + minimal))
+	little, big := make([]byte, 2*len(units)), make([]byte, 2*len(units))
+	for i, u := range units {
+		binary.LittleEndian.PutUint16(little[2*i:], u)
+		binary.BigEndian.PutUint16(big[2*i:], u)
+	}
+	want := load(t, write(t, mainFile, minimal), testHost()).Digest()
+	for name, text := range map[string]string{
+		"a byte-order mark":   "\ufeff" + minimal,
+		"UTF-16":              string(little),
+		"UTF-16, big-endian":  string(big),
+		"lines of Windows":    strings.ReplaceAll(minimal, "\n", "\r\n"),
+		"lines of an old Mac": strings.ReplaceAll(minimal, "\n", "\r"),
+	} {
+		if c := load(t, write(t, mainFile, text), testHost()); c.Digest() != want || len(c.Warnings) > 0 {
+			t.Errorf("%s: %+v, %v", name, c.VRRP, c.Warnings)
+		}
+	}
+}
+
+// A file is checked as a part of the configuration before it is there.
+func TestCandidateIsReadInItsPlace(t *testing.T) {
+	main := withDropIn(t, map[string]string{"web.toml": "]"})
+	candidate := write(t, "tmp1234", dropIn)
+	for name, want := range map[string]string{
+		"conf.d/web.toml": "", "conf.d/other.toml": "web.toml:1", "haldir.toml": "web.toml:1", "web.toml": "is not read with", "conf.d/web.conf": "is not read with", "/etc/web.toml": "is not read with",
+	} {
+		options := testHost()
+		var err error
+		if options.As, err = CandidatePath(main, name); err == nil {
+			options.Candidate = candidate
+			_, err = Files(main, options)
+		}
+		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("as %s: %v, want %q", name, err, want)
+		}
+	}
+}

@@ -1,0 +1,188 @@
+package load
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/config/syntax"
+	"github.com/haldir-lb/haldir/internal/util/spelling"
+)
+
+// foreign translates the keywords of keepalived, HAProxy, ldirectord and nginx to haldir's keys or tables, or to
+// advice if there is no equivalent.
+var foreign = map[string]string{
+	"vrrp_instance": "[[vrrp]]", "vrrp_sync_group": "[[sync_group]]", "virtual_server": "[[service]]", "real_server": "[[service.real]]",
+	"virtual_router_id": "router_id", "vrid": "router_id", "advert_int": "interval", "vrrp_version": "version",
+	"virtual_ipaddress": "addresses", "virtual_ip": "addresses", "vip": "addresses", "virtual_ipaddress_excluded": "also", "virtual_routes": "routes", "virtual_rules": "rules",
+	"unicast_peer": "peers", "unicast_peers": "peers", "auth_pass": "authentication", "use_vmac": "vmac",
+	"track_interface": "track = [{ interface = \"eth1\" }]", "track_script": "track = [{ script = [\"/usr/local/bin/uplink\"] }]",
+	"track_process": "track = [{ process = \"haproxy\" }]", "track_file": "track = [{ file = \"/run/haldir/shift\", number = true }]",
+	"notify_master": "master in [vrrp.notify]", "notify_backup": "backup in [vrrp.notify]", "notify_fault": "fault in [vrrp.notify]", "notify_stop": "stop in [vrrp.notify]",
+	"garp_master_delay": "again in [vrrp.garp]", "garp_master_refresh": "refresh in [vrrp.garp]", "garp_master_repeat": "burst in [vrrp.garp]", "garp_interval": "spacing in [vrrp.garp]",
+	"state": "not needed: the priority decides which node is master", "auth_type": "not needed: authentication is always a password", "unicast_src_ip": "not needed: haldir finds its own address in peers",
+	"mcast_src_ip": "not needed: adverts come from the address of the interface", "lvs_sync_daemon": "[connection_sync]", "lvs_sync_daemon_interface": "interface in [connection_sync]",
+	"lb_algo": "scheduler", "lvs_sched": "scheduler", "lvs_scheduler": "scheduler", "balance": "scheduler", "algorithm": "scheduler",
+	"lb_kind": "forward", "lvs_method": "forward", "forward_method": "forward", "bind": "listen", "virtual": "listen",
+	"persistence_timeout": "persistence", "persistent": "persistence", "persistence_granularity": "persistence_mask", "ops": "one_packet",
+	"sorry_server": "sorry", "fallback": "sorry", "backup_server": "sorry", "inhibit_on_failure": `on_failure = "quiesce"`, "maxconn": "upper", "uthreshold": "upper", "lthreshold": "lower",
+	"delay_loop": "every in [service.check]", "checkinterval": "every in [service.check]", "inter": "every in [service.check]", "interval": "every in [service.check]",
+	"connect_timeout": "timeout in [service.check]", "checktimeout": "timeout in [service.check]", "connect_port": "port in [service.check]", "checkport": "port in [service.check]",
+	"retry": "fall in [service.check]", "retries": "fall in [service.check]", "nb_get_retry": "fall in [service.check]", "delay_before_retry": "every_doubt in [service.check]",
+	"health_check": "[service.check]", "healthcheck": "[service.check]", "checktype": "type in [service.check]",
+	"tcp_check": `type = "tcp" in [service.check]`, "http_get": `type = "http" in [service.check]`, "ssl_get": `type = "https" in [service.check]`, "misc_check": `type = "exec" in [service.check]`,
+	"advert_interval": "interval", "advertisement_interval": "interval", "advert": "interval",
+	"include": "not needed: haldir reads conf.d/*.toml next to haldir.toml", "include_dir": "not needed: haldir reads conf.d/*.toml next to haldir.toml",
+	"smtp_alert": "a program in [vrrp.notify]", "notification_email": "a program in [vrrp.notify]",
+}
+
+// foreignByTable translates keywords whose meaning depends on the table.
+var foreignByTable = map[string]map[string]string{
+	"check": {
+		"status": "expect = { status = 200 }", "status_code": "expect = { status = 200 }", "code": "expect = { status = 200 }",
+		"url": "path, with the keys port and host", "uri": "path", "http": "path", "request": "path",
+		"insecure": "skip_verify", "insecure_skip_verify": "skip_verify", "tls_skip_verify": "skip_verify",
+	},
+	"service": {
+		"port": `a part of listen: "192.0.2.100:80"`, "mode": "forward", "type": "forward", "vip": "listen", "address": "listen", "algo": "scheduler",
+		"vrrp": "not needed: listen decides which virtual router the service belongs to", "router": "not needed: listen decides which virtual router the service belongs to",
+		"server": "[[service.real]]", "servers": "[[service.real]]", "backend": "[[service.real]]", "backends": "[[service.real]]", "upstream": "[[service.real]]", "members": "[[service.real]]",
+	},
+	"vrrp": {
+		"ip": "addresses", "ips": "addresses", "address": "addresses", "virtual_address": "addresses", "virtual_addresses": "addresses", "vips": "addresses", "floating_ip": "addresses",
+		"netmask": netmask, "mask": netmask, "subnet": netmask, "subnet_mask": netmask, "prefix": netmask, "prefix_length": netmask, "cidr": netmask,
+		"service": "not needed: listen of a service decides which virtual router it belongs to", "services": "not needed: listen of a service decides which virtual router it belongs to",
+	},
+	"sync_group": {"vrrp": "members", "group": "members", "routers": "members", "instances": "members"},
+	"notify":     {"notify": "any", "script": "any", "command": "any"},
+	"real":       {"backup": "sorry in [[service]]", "ip": "address", "host": "address", "server": "address", "enabled": "weight = 0 for a server without new connections", "disabled": "weight = 0 for a server without new connections"},
+}
+
+const netmask = `a part of addresses: "192.0.2.100/24"`
+
+// foreignValues translates schedulers and forwarding methods.
+var foreignValues = map[string]string{
+	"roundrobin": "rr", "round-robin": "rr", "round_robin": "rr", "static-rr": "wrr", "weighted": "wrr", "weighted-round-robin": "wrr",
+	"leastconn": "wlc", "least_conn": "wlc", "least-conn": "wlc", "leastconnections": "wlc", "source": "sh", "ip_hash": "sh", "iphash": "sh", "maglev": "mh", "consistent": "mh",
+	"direct": "dr", "droute": "dr", "gate": "dr", "gatewaying": "dr", "dsr": "dr", "masq": "nat", "masquerade": "nat", "masquerading": "nat", "dnat": "nat", "ipip": "tun", "tunnel": "tun",
+}
+
+// unknownKey returns the problem of an unknown key, with the right key if it can be guessed.
+func (t *table) unknownKey(n *syntax.Node) problem {
+	known := t.known
+	if t.section == realKeys && n.Key == "port" {
+		return problem{message: "the port of a real server is a part of its address", legal: t.withPort(n.Text) + `; a port that differs from the service's needs forward = "nat" or receive = "redirect"`}
+	}
+	for _, key := range known {
+		if strings.EqualFold(key, n.Key) {
+			return problem{message: "unknown key: keys are case-sensitive", suggestion: key}
+		}
+	}
+	if n.Kind == syntax.Table && (t.section == nodeKeys || t.section == vrrpKeys && t.child("priority") != nil && t.child("priority").Kind == syntax.Table && t.child("priority").Child(n.Key) != nil) {
+		return problem{message: "there are no tables for single nodes", legal: "priority = { lvs1 = 150, lvs2 = 100 } in [[vrrp]]; for an interface or address that differs between nodes, use a template" + byNetwork}
+	}
+	if opposite := t.opposite(n); opposite != "" {
+		return problem{message: "unknown key: haldir has a key for the opposite", suggestion: opposite}
+	}
+	if t.section == vrrpKeys && n.Key == "check" {
+		return t.checkOutside(n)
+	}
+	table := t.node.Header()
+	if keys := ofURL(n.Text); n.Kind == syntax.String && strings.HasSuffix("."+table, ".check") && keys != "" {
+		return problem{message: "unknown key: write the parts of the URL as separate keys", suggestion: keys}
+	}
+	there := foreignByTable[table[strings.LastIndexByte(table, '.')+1:]]
+	if word := cmp.Or(there[strings.ToLower(n.Key)], foreign[strings.ToLower(n.Key)]); word != "" {
+		key, where, elsewhere := strings.Cut(word, " in ")
+		switch {
+		case strings.HasPrefix(word, "[") && n.Start == n.End: // n has a header, which word can replace
+			return problem{message: "unknown key: in haldir it is " + word, suggestion: word}
+		case slices.Contains(known, key) && (!elsewhere || where == "[service.check]" || where == "["+table+"]"):
+			return t.renamed(n, key)
+		case strings.HasPrefix(word, "not needed"):
+			return problem{message: "unknown key: it is " + word}
+		case elsewhere || homeOf(key) == "":
+			return problem{message: "unknown key: in haldir it is " + word}
+		}
+		return problem{message: "unknown key: in haldir it is " + key + " in " + homeOf(key)}
+	}
+	if n.Kind == syntax.Table || n.Kind == syntax.Array && n.Origin == syntax.Explicit {
+		for _, s := range sections() {
+			inner := strings.Trim(s.header, "[]")
+			if _, last, ok := strings.Cut(inner, "."); ok && last == n.Key && t.node.Parent == nil {
+				return problem{message: "unknown table: it belongs to another table", legal: s.header + " below that table", suggestion: s.header}
+			}
+		}
+	}
+	if near := spelling.Nearest(n.Key, known); near != "" {
+		return problem{message: "unknown key", suggestion: near}
+	}
+	if home := homeOf(n.Key); home != "" {
+		return problem{message: "unknown key here", legal: list(known) + "; " + n.Key + " is a key of " + home}
+	}
+	return problem{message: "unknown key", legal: list(known)}
+}
+
+// opposite recognises the negation of a known key, such as nopreempt. It returns the equivalent setting of the known
+// key, such as "preempt = false", or an empty string.
+func (t *table) opposite(n *syntax.Node) string {
+	for _, prefix := range []string{"no", "no_", "not_", "disable_", "without_"} {
+		if name, negated := strings.CutPrefix(strings.ToLower(n.Key), prefix); negated && t.section != nil {
+			if k := t.section.find(name); k != nil && k.kind == kind(boolean{}) {
+				return fmt.Sprintf("%s = %t", name, booleans[strings.ToLower(n.Text)] == "false")
+			}
+		}
+	}
+	return ""
+}
+
+// renamed returns the problem for a key n that has a different name in haldir. If possible, it suggests
+// the haldir key with a legal value.
+func (t *table) renamed(n *syntax.Node, name string) problem {
+	what := problem{message: "unknown key: in haldir it is called " + name}
+	if t.section != nil {
+		k := t.section.find(name)
+		what.legal, what.suggestion = k.kind.legal(), k.suggest(t.valueOf(n))
+	} else if n.Kind == syntax.String {
+		what.suggestion = name
+	}
+	return what
+}
+
+// suggest returns the name of k if v is a legal value for k. Otherwise it returns "name = corrected value", or an empty
+// string if it cannot correct v.
+func (k *key) suggest(v value) string {
+	if k.traits&secretive != 0 {
+		return k.name
+	}
+	meant := ""
+	if _, ok := k.kind.(special); !ok {
+		what := k.kind.read(v, nil)
+		if what.message == "" {
+			return k.name
+		}
+		meant = what.suggestion
+	} else if root, slip := syntax.Parse("k = "+k.sample, schema{}); slip != nil || root.Children[0].Kind == v.node.Kind {
+		return k.name
+	} else if root.Children[0].Kind == syntax.Array && v.node.Kind == syntax.String {
+		meant = bracketed(v.node.Text)
+		if _, what := parseVIP(v.node.Text); k.name == "addresses" && what.suggestion != "" {
+			meant = "[" + what.suggestion + "]" // keepalived accepts addresses without a prefix length
+		}
+	}
+	if meant == "" {
+		return ""
+	}
+	return k.name + " = " + meant
+}
+
+// withPort returns a real server's "address" setting with the port added.
+func (t *table) withPort(port string) string {
+	address := "192.0.2.11"
+	if n := t.child("address"); n != nil && n.Kind == syntax.String && !strings.Contains(n.Text, "{{") {
+		address = strings.Trim(n.Text, "[]")
+	}
+	return `address = "` + net.JoinHostPort(address, port) + `"`
+}

@@ -1,0 +1,69 @@
+package load
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/config/syntax"
+	"github.com/haldir-lb/haldir/internal/util/secret"
+)
+
+// include replaces each { file = "..." } and { credential = "..." } below v by the value in that file.
+// It leaves secrets for value.reference to read, because a configuration must not contain them. It
+// reports whether all files could be read.
+func (v value) include() (ok bool) {
+	ok = true
+	for _, inner := range v.elements() {
+		switch n := inner.node; {
+		case !namesFile(n):
+			ok = inner.include() && ok
+		case !takesReference(n):
+			ok = inner.readValue() && ok
+		}
+	}
+	return ok
+}
+
+// namesFile reports whether n is { file = "..." } or { credential = "..." }, and not a file tracker.
+func namesFile(n *syntax.Node) bool {
+	tracker := n.Key == "track" || n.Parent.Kind == syntax.Array && n.Parent.Key == "track"
+	return n.Kind == syntax.Table && n.Origin == syntax.Inline && !tracker && fileName(n) != nil
+}
+
+// fileName returns the string value of a table whose only key is "file" or "credential". For any other
+// table it returns nil.
+func fileName(n *syntax.Node) *syntax.Node {
+	if name := cmp.Or(n.Child("file"), n.Child("credential")); name != nil && name.Kind == syntax.String && len(n.Children) == 1 {
+		return name
+	}
+	return nil
+}
+
+// readValue replaces v by the integer, boolean or string in its file. Quotes around a string are optional.
+func (v value) readValue() (ok bool) {
+	placeholder := v.placeholder()
+	if placeholder == "" {
+		return false
+	}
+	text, err := v.found.resolve(placeholder, secret.ResolveValue)
+	if text = strings.TrimSpace(text); err == nil && strings.Contains(text, "\n") {
+		err = errors.New("its file has more than one line")
+	}
+	if err != nil {
+		v.found.add(v.place, problem{message: fmt.Sprintf("cannot read this value: %v", err)})
+		return false
+	}
+	n := v.node
+	n.Kind, n.Text, n.Children = syntax.String, text, nil
+	if unquoted, err := strconv.Unquote(text); err == nil {
+		n.Text = unquoted
+	} else if number, err := strconv.ParseInt(text, 10, 64); err == nil {
+		n.Kind, n.Text = syntax.Integer, strconv.FormatInt(number, 10)
+	} else if text == "true" || text == "false" {
+		n.Kind = syntax.Bool
+	}
+	return true
+}

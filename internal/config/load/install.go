@@ -1,0 +1,110 @@
+package load
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
+)
+
+// Placed returns another host's files, renamed to the paths that they get in this host's configuration at path.
+func Placed(path string, files []config.Text) ([]config.Text, error) {
+	main := Main(path)
+	if len(files) > 1 && filepath.Base(main) != mainFile {
+		return nil, fmt.Errorf("this host reads only %s, and no files of %s", main, dropInFolder)
+	}
+	placed := make([]config.Text, len(files))
+	for i, f := range files {
+		placed[i] = config.Text{Name: filepath.Join(filepath.Dir(main), dropInFolder, filepath.Base(f.Name)), Text: f.Text}
+		if i == 0 {
+			placed[i].Name = main
+		}
+	}
+	return placed, nil
+}
+
+// Unloaded returns an error if a file of the configuration at path has changes that are not loaded, which means that
+// its content matches none of the known configurations.
+func Unloaded(path string, known ...[]config.Text) error {
+	names, err := fileNames(path)
+	for _, name := range names {
+		now := source{name: name}
+		if e := now.read(name); errors.Is(e, fs.ErrNotExist) {
+			continue
+		} else if e != nil {
+			return e
+		}
+		if !slices.Contains(slices.Concat(known...), config.Text{Name: name, Text: now.Text}) {
+			return fmt.Errorf("%s has changes that are not loaded, and that would be lost", name)
+		}
+	}
+	return err
+}
+
+// keptSuffix is added to the name of a file that Install replaces.
+const keptSuffix = ".old"
+
+// Install replaces the files of the configuration at path, and keeps the previous files as backups. If Install fails,
+// it restores all previous files.
+func Install(path string, files []config.Text) (err error) {
+	names, err := fileNames(path)
+	if err != nil {
+		return err
+	}
+	var undo []func() error
+	defer func() {
+		if err != nil {
+			for _, back := range slices.Backward(undo) {
+				err = errors.Join(err, back())
+			}
+		}
+	}()
+	for _, f := range files {
+		back, err := installText(f)
+		if err != nil {
+			return fmt.Errorf("writing %s: %w", f.Name, err)
+		}
+		undo = append(undo, back)
+	}
+	for _, name := range names {
+		if !slices.ContainsFunc(files, func(f config.Text) bool { return f.Name == name }) {
+			if err := os.Rename(name, name+keptSuffix); err != nil {
+				return err
+			}
+			undo = append(undo, func() error { return os.Rename(name+keptSuffix, name) })
+		}
+	}
+	return nil
+}
+
+// installText replaces one file as a whole, unless the content is unchanged. It preserves the file's owner, group and mode,
+// and any symbolic link to the file. It returns a function that undoes the replacement.
+func installText(t config.Text) (undo func() error, err error) {
+	at, err := filepath.EvalSymlinks(t.Name)
+	if errors.Is(err, fs.ErrNotExist) {
+		if err := os.MkdirAll(filepath.Dir(t.Name), 0o755); err != nil {
+			return nil, err
+		}
+		return func() error { return os.Remove(t.Name) }, statefile.Replace(t.Name, []byte(t.Text))
+	}
+	if err != nil {
+		return nil, err
+	}
+	before, err := os.ReadFile(at)
+	if err != nil || safetext.Decode(string(before)) == t.Text {
+		return func() error { return nil }, err
+	}
+	if err := os.Remove(at + keptSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	if err := os.Link(at, at+keptSuffix); err != nil {
+		return nil, err
+	}
+	return func() error { return os.Rename(at+keptSuffix, at) }, statefile.Update(at, []byte(t.Text))
+}

@@ -1,0 +1,71 @@
+package load
+
+import (
+	"maps"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+)
+
+// The files of another host replace those of this one. Each replaced file is kept as
+// NAME.old.
+func TestInstalledFilesReplaceAllOthers(t *testing.T) {
+	dir := t.TempDir()
+	real := filepath.Join(dir, "managed.toml")
+	for name, text := range map[string]string{"managed.toml": "old", "conf.d/10-gone.toml": "gone", "conf.d/20-same.toml": "same\r"} {
+		path := filepath.Join(dir, name)
+		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(path, []byte(text), 0o640); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := os.Symlink(real, filepath.Join(dir, mainFile)); err != nil {
+		t.Fatal(err)
+	}
+	const user, group = 65534, 12
+	if os.Geteuid() == 0 {
+		if err := os.Chown(real, user, group); err != nil {
+			t.Fatal(err)
+		}
+	}
+	files, err := Placed(dir, []config.Text{{Name: "/srv/haldir.toml", Text: "new"}, {Name: "/srv/conf.d/20-same.toml", Text: safetext.Decode("same\r")}, {Name: "/srv/conf.d/30-more.toml", Text: "more"}})
+	if err == nil {
+		err = Install(dir, files)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := map[string]string{}
+	for _, pattern := range []string{"*", "conf.d/*"} {
+		paths, _ := filepath.Glob(filepath.Join(dir, pattern))
+		for _, path := range paths {
+			if text, err := os.ReadFile(path); err == nil {
+				name, _ := filepath.Rel(dir, path)
+				got[name] = string(text)
+			}
+		}
+	}
+	want := map[string]string{
+		"haldir.toml": "new", "managed.toml": "new", "managed.toml.old": "old",
+		"conf.d/10-gone.toml.old": "gone", "conf.d/20-same.toml": "same\r", "conf.d/30-more.toml": "more",
+	}
+	if !maps.Equal(got, want) {
+		t.Errorf("the folder has %q, want %q", got, want)
+	}
+	info, err := os.Lstat(real)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if owner := info.Sys().(*syscall.Stat_t); info.Mode().Perm() != 0o640 || os.Geteuid() == 0 && (owner.Uid != user || owner.Gid != group) {
+		t.Errorf("mode %v of user %d and group %d, want the previous ones", info.Mode(), owner.Uid, owner.Gid)
+	}
+	if _, err := Placed(real, files); err == nil {
+		t.Error("a host that reads only one file accepts several")
+	}
+}

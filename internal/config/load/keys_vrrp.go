@@ -1,0 +1,284 @@
+package load
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/syntax"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+var vrrpKeys = newSection("[[vrrp]]",
+	key{name: "name", kind: name(), traits: must, sample: `"edge"`, in: in(func(v *config.VRRP) *string { return &v.Name })},
+	key{
+		name: "interface", kind: special(interfaceLegal), traits: must, sample: `"eth0"`,
+		value: valueOf(func(v *config.VRRP) any { return cmp.Or(v.InterfaceTemplate, v.Interface) }),
+		help:  "The interface for the adverts and the addresses. If it is missing, the virtual router waits for it.",
+	},
+	key{
+		name: "router_id", kind: integer{1, 255}, traits: must, sample: "100", in: in(func(v *config.VRRP) *uint8 { return &v.RouterID }),
+		help: "The VRID. It is the same on all directors, and no other virtual router on this network may have it.",
+	},
+	key{
+		name: "version", kind: integer{2, 3}, preset: "3", in: in(func(v *config.VRRP) *uint8 { return &v.Version }),
+		help: "The version of VRRP: 3 (RFC 9568), or 2 (RFC 3768, only IPv4) for peers that do not support version 3. It is the same on all directors.",
+	},
+	key{
+		name: "checksum", kind: oneOf{"rfc5798", "rfc9568"}, preset: `"rfc5798"`, traits: brief, in: in(func(v *config.VRRP) *string { return &v.Checksum }),
+		help: `The checksum of version 3 over IPv4: "rfc5798" includes the source and destination addresses, as most other implementations expect, and "rfc9568" does not. haldir accepts both. Not with version = 2.`,
+	},
+	key{
+		name: "authentication", kind: password{}, traits: brief | secretive, sample: `"k3eps0ut"`,
+		in:   in(func(v *config.VRRP) *config.Secret { return &v.Authentication }),
+		help: "The simple-text password of version 2, the same on all directors. It prevents mistakes but does not stop attackers, because everyone on the link can read it. A file can have this and other secrets: { file = \"/etc/haldir/password\" } or, for a credential of systemd, { credential = \"name\" } (docs/operation.md).",
+	},
+	key{
+		name: "hmac", kind: oneOf{"receive", "permissive", "enforce"}, traits: brief | late, sample: `"enforce"`, in: in(func(v *config.VRRP) *string { return &v.HMAC }),
+		help: "Whether adverts are signed with the key of the pair (docs/vrrp.md), so that no other machine can take the role away. Set it to receive on all directors, then to permissive, then to enforce.",
+	},
+	key{
+		name: "priority", kind: special("1 to 255, or { lvs1 = 150, lvs2 = 100 }"), sample: "{ lvs1 = 150, lvs2 = 100 }",
+		value: valueOf(func(v *config.VRRP) any {
+			if v.Priorities.All != 0 {
+				return int(v.Priorities.All)
+			}
+			table := map[string]any{}
+			for name, p := range v.Priorities.ByNode {
+				table[name] = int(p)
+			}
+			return table
+		}),
+		help: "The node with the highest priority becomes master. A table has the priority of each node by name; one number is for all nodes (default 100). A node that is missing in the table is not a director of this router. Only the node that owns the addresses may have 255. Between equal priorities the higher IP address wins an election.",
+	},
+	key{
+		name: "interval", kind: advertInterval{}, preset: `"1s"`, in: in(func(v *config.VRRP) *time.Duration { return &v.Interval }),
+		help: "The time between adverts, the same on all directors. A backup takes over from a crashed master after 3 intervals and (256 - priority) / 256 of an interval, or of a second with version = 2.",
+	},
+	key{
+		name: "preempt", kind: boolean{}, preset: "true", in: in(func(v *config.VRRP) *bool { return &v.Preempt }),
+		help: "Whether a node with a higher priority takes over from a working master, and how long it waits first.",
+	},
+	key{name: "preempt_delay", kind: span{high: time.Hour}, preset: `"0s"`, traits: brief | implied, in: in(func(v *config.VRRP) *time.Duration { return &v.PreemptDelay })},
+	key{
+		name: "addresses", kind: special(vipLegal), traits: must, sample: `["192.0.2.100/24", "2001:db8::100/64"]`,
+		value: valueOf(func(v *config.VRRP) any {
+			all := []string{}
+			for _, prefix := range slices.SortedFunc(slices.Values(v.Addresses), netip.Prefix.Compare) {
+				all = append(all, v.Advertised(prefix).Text())
+			}
+			return all
+		}),
+		help: `Up to 255 IPv4 and IPv6 addresses with the prefix length of their network, or [] if only a cloud moves an address ([vrrp.move]). If hosts use the virtual router as their IPv6 default router, include a link-local address ("fe80::100/64"). Options of the ip command may follow an address: dev for a different interface (not with vmac), label, scope (global, site, link, host) and broadcast, as in "192.0.2.102/24 dev eth1 label eth1:0". The election stays on the interface of the router, so track the other interface.`,
+	},
+	key{
+		name: "also", kind: special(alsoLegal), traits: brief, sample: `["192.0.2.101/24 dev eth1 label eth1:web"]`, value: valueOf(func(v *config.VRRP) any { return plainTexts(v.Also) }),
+		parts: valueOf(func(v *config.VRRP) any { return slicesx.Map(v.Also, config.ExtraAddress.Text) }),
+		help:  "More addresses that move with the virtual router but are not in its adverts. There may be any number of them, on any interface, with the same options. Services may listen on them.",
+	},
+	key{
+		name: "routes", kind: special(routeLegal), traits: brief, sample: `["default via 192.0.2.1 dev eth0 src 192.0.2.100 table 100"]`, value: valueOf(func(v *config.VRRP) any { return plainTexts(v.Routes) }),
+		parts: valueOf(func(v *config.VRRP) any { return slicesx.Map(v.Routes, config.Route.Text) }),
+		help:  "Routes and routing rules that exist only on the master, in the syntax of the ip command. A route has a destination or default, optionally after blackhole, unreachable or prohibit, then via, dev, src, metric, table and onlink. A rule has from or to, iif, fwmark, lookup and a priority from 1 to 32765. haldir marks them with protocol 72 and does not change any others.",
+	},
+	key{
+		name: "rules", kind: special(ruleLegal), traits: brief, sample: `["from 192.0.2.100 lookup 100 priority 1000"]`, value: valueOf(func(v *config.VRRP) any { return plainTexts(v.Rules) }),
+		parts: valueOf(func(v *config.VRRP) any { return slicesx.Map(v.Rules, config.Rule.Text) }),
+	},
+	key{
+		name: "peers", kind: special(peerLegal), traits: brief, sample: `["192.0.2.1", "192.0.2.2", "fe80::1", "fe80::2"]`,
+		value: valueOf(func(v *config.VRRP) any { return sortedText(v.Peers, netip.Addr.Compare) }),
+		help:  "For networks without multicast: the directors' own addresses on the interface, without prefix length, and at least one for each family of addresses. IPv6 peers are either all link-local, or none is. Adverts are sent only to these addresses, and accepted only from them. Use the same list with all directors on each of them: a director skips its own address.",
+	},
+	key{
+		name: "min_ttl", kind: integer{1, 255}, traits: brief, sample: "255", in: in(func(v *config.VRRP) *uint8 { return &v.MinTTL }),
+		help: "The lowest TTL or hop limit accepted from a peer. Peers send 255, and each router on the way subtracts one, so 255 accepts only peers on this network. Only with peers.",
+	},
+	key{
+		name: "vmac", kind: boolean{}, preset: "false", traits: brief, in: in(func(v *config.VRRP) *bool { return &v.VMAC }),
+		help: "Whether the addresses have the virtual MAC address of VRRP, 00:00:5e:00:01:VRID or 00:00:5e:00:02:VRID for IPv6. It moves with them, so hosts never have to learn a new one, but the switches have to permit that (docs/vrrp.md). It is the same on all directors. Not with peers.",
+	},
+	key{
+		name: "without_carrier", kind: boolean{}, preset: "false", traits: brief | late, in: in(func(v *config.VRRP) *bool { return &v.WithoutCarrier }),
+		help: "Whether a node keeps running while the interface has no carrier. Use this for a direct cable between the nodes, with the addresses on other interfaces: when one node is switched off, the other one loses its carrier too, and would give up the addresses. If the cable breaks, both nodes become master, so track the other interfaces too.",
+	},
+	key{
+		name: "obey_firewall", kind: boolean{}, preset: "false", traits: brief | late, in: in(func(v *config.VRRP) *bool { return &v.ObeyFirewall }),
+		help: "Whether this node ignores adverts that its own firewall drops. By default they count, because a node that misses the adverts of the master becomes a second one.",
+	},
+	key{name: "garp", kind: group{garpKeys}, in: in(func(v *config.VRRP) *config.GARP { return &v.GARP }), value: valueOf(func(v *config.VRRP) any { return garpKeys.canonical(&v.GARP) })},
+	key{
+		name: "track", kind: special("[[vrrp.track]]"), traits: brief | secretive, value: valueOf(func(v *config.VRRP) any { return canonicalTrack(v.Track) }),
+		parts: valueOf(func(v *config.VRRP) any { return v.Track }),
+	},
+	key{
+		name: "keep_if_all_down", kind: boolean{}, preset: "false", traits: brief | late, in: in(func(v *config.VRRP) *bool { return &v.KeepIfAllDown }),
+		help: "Whether the last master keeps the addresses while trackers without a weight are down on every node. By default no node has them then. It is the same on all directors.",
+	},
+	key{
+		name: "units", kind: special(unitLegal), traits: brief | late, sample: `["wg-quick@wg0.service"]`, value: valueOf(func(v *config.VRRP) any { return v.Units }),
+		help: "Units of systemd that run only on the master. They start in this order when it has the addresses, and stop before a handover. Disable them, so that systemd does not start them at boot.",
+	},
+	key{name: "move", kind: special("[vrrp.move]"), traits: brief | late | secretive, value: valueOf(func(v *config.VRRP) any { return canonicalMove(v.Move) })},
+	key{name: "notify", kind: special("[vrrp.notify]"), traits: brief | secretive, value: valueOf(func(v *config.VRRP) any { return canonicalNotify(v.Notify) })},
+)
+
+var moveKeys = newSection("[vrrp.move]",
+	key{
+		name: "take", kind: special(commandLegal), traits: must | secretive, sample: `["/usr/local/bin/take-address"]`,
+		help: "The program by which the master makes a cloud send the addresses to it (docs/notify.md). It runs again after 1, 2, 4 ... 60 s until it succeeds, so it must not matter how often it runs.",
+	},
+	key{
+		name: "here", kind: special(commandLegal), traits: secretive, sample: `["/usr/local/bin/address-is-here"]`,
+		help: "The program that finds out whether the master still has the addresses, once a minute: status 0 means yes, 1 no, and any other unknown. Default: none.",
+	},
+	key{name: "addresses", kind: special(movedLegal), sample: `["203.0.113.10"]`, help: "The addresses that clients use. Default: those of the virtual router."},
+	key{name: "user", kind: name(), preset: `"nobody"`, in: in(func(m *config.Move) *string { return &m.User }), help: "The user that runs the programs. Only root may be able to change them."},
+	key{name: "timeout", kind: span{low: time.Second, high: 5 * time.Minute}, preset: `"10s"`, in: in(func(m *config.Move) *time.Duration { return &m.Timeout }), help: "After this time a program is killed with its children."},
+)
+
+var garpKeys = newSection("[vrrp.garp]",
+	key{
+		name: "burst", kind: integer{1, 100}, preset: "5", in: in(func(g *config.GARP) *int { return &g.Burst }),
+		help: "The number of frames for each address; with ARP, as many requests and as many replies. The first is repeated after 20 ms, when the previous master has removed the address.",
+	},
+	key{
+		name: "spacing", kind: span{high: 10 * time.Second}, preset: `"300ms"`, in: in(func(g *config.GARP) *time.Duration { return &g.Spacing }),
+		help: "The time between these frames. Linux hosts ignore a change within a second of the last one, so a burst should take longer than that.",
+	},
+	key{
+		name: "again", kind: span{low: 100 * time.Millisecond, high: time.Hour, zero: "no second burst"}, preset: `"5s"`,
+		in: in(func(g *config.GARP) *time.Duration { return &g.Again }), help: "The time from the first burst to a second one.",
+	},
+	key{
+		name: "refresh", kind: span{low: time.Second, high: 24 * time.Hour, zero: "none"}, preset: `"1m"`,
+		in: in(func(g *config.GARP) *time.Duration { return &g.Refresh }), help: "The time between single announcements after that.",
+	},
+)
+
+var syncGroupKeys = newSection("[[sync_group]]",
+	key{name: "name", kind: name(), traits: must, sample: `"inside-out"`, in: in(func(g *config.SyncGroup) *string { return &g.Name })},
+	key{
+		name: "members", kind: special("names of [[vrrp]] blocks"), traits: must, sample: `["edge", "inside"]`,
+		value: valueOf(func(g *config.SyncGroup) any { return slices.Sorted(slices.Values(g.Members)) }),
+	},
+	key{
+		name: "track", kind: special("[[sync_group.track]]"), traits: brief | secretive, sample: `[{ interface = "eth2" }]`, value: valueOf(func(g *config.SyncGroup) any { return canonicalTrack(g.Track) }),
+		parts: valueOf(func(g *config.SyncGroup) any { return g.Track }),
+		help:  "Trackers for all members. The trackers of each member also apply to the whole group.",
+	},
+	key{name: "notify", kind: special("[sync_group.notify]"), traits: brief | secretive, value: valueOf(func(g *config.SyncGroup) any { return canonicalNotify(g.Notify) })},
+)
+
+var connectionSyncKeys = newSection("[connection_sync]",
+	key{
+		name: "interface", kind: special(interfaceLegal), traits: must, sample: `"eth1"`,
+		value: valueOf(func(s *config.ConnectionSync) any { return cmp.Or(s.InterfaceTemplate, s.Interface) }),
+		help:  "The interface for the messages. Use a network that only the directors can reach, because everyone who can send there can forge connections.",
+	},
+	key{
+		name: "id", kind: integer{1, 255}, traits: must, sample: "51", in: in(func(s *config.ConnectionSync) *uint8 { return &s.ID }),
+		help: "The ID of the pair. It is the same on both directors, and no other pair on that network may have it.",
+	},
+	key{
+		name: "group", kind: parsed[netip.Addr]{groupLegal, parseGroup}, preset: `"224.0.0.81"`, in: in(func(s *config.ConnectionSync) *netip.Addr { return &s.Group }),
+		help: "The multicast group, UDP port and time to live of the messages. A time to live of 1 keeps them on this network.",
+	},
+	key{name: "port", kind: integer{1, 65535}, preset: "8848", in: in(func(s *config.ConnectionSync) *uint16 { return &s.Port })},
+	key{name: "ttl", kind: integer{1, 255}, preset: "1", in: in(func(s *config.ConnectionSync) *uint8 { return &s.TTL })},
+	key{
+		name: "refresh", kind: span{low: time.Second, high: 10 * time.Minute, step: time.Second}, preset: `"10s"`, in: in(func(s *config.ConnectionSync) *time.Duration { return &s.Refresh }),
+		help: "The time between messages about a connection in use. The first one is sent when it is established.",
+	},
+	key{
+		name: "retries", kind: integer{0, 3}, preset: "1", in: in(func(s *config.ConnectionSync) *uint8 { return &s.Retries }),
+		help: "How often each message is repeated until the next one, because messages may get lost.",
+	},
+	key{
+		name: "queue", kind: integer{1, 1<<31 - 1}, traits: brief, sample: "65536", in: in(func(s *config.ConnectionSync) *uint32 { return &s.Queue }),
+		help: "How many messages may wait to be sent. By default the kernel chooses this by its memory.",
+	},
+)
+
+// kernelTimeout has the limits of ipvsadm.
+var kernelTimeout = span{low: time.Second, high: 31 * 24 * time.Hour, step: time.Second, zero: "the value of the kernel"}
+
+var timeoutKeys = newSection("[ipvs.timeouts]",
+	key{name: "tcp", kind: kernelTimeout, preset: `"0s"`, in: in(func(t *config.Timeouts) *time.Duration { return &t.TCP })},
+	key{name: "tcp_fin", kind: kernelTimeout, preset: `"0s"`, in: in(func(t *config.Timeouts) *time.Duration { return &t.TCPFin })},
+	key{name: "udp", kind: kernelTimeout, preset: `"0s"`, in: in(func(t *config.Timeouts) *time.Duration { return &t.UDP })},
+)
+
+var apiKeys = newSection("[api]",
+	key{
+		name: "socket", kind: parsed[string]{socketLegal, parseSocket}, sample: `"/run/haldir/haldir.sock"`, in: in(func(a *config.API) *string { return &a.Socket }),
+		help: "The socket for `haldir status` and the other commands. Default: haldir.sock in the run directory.",
+	},
+	key{
+		name: "group", kind: name(), sample: `"monitoring"`, in: in(func(a *config.API) *string { return &a.Group }),
+		help: "A group of this host whose members can use the commands that only read, such as `haldir status` and `haldir events`. Default: only root can.",
+	},
+	key{
+		name: "listen", kind: parsed[netip.AddrPort]{apiListenLegal, parseAPIListen}, sample: `"127.0.0.1:9512"`, in: in(func(a *config.API) *netip.AddrPort { return &a.Listen }),
+		help: "The address where HTTP serves the status page (/), metrics for Prometheus (/metrics) and the status as JSON (/status). Everyone who can reach it can read them, but not change anything. Default: none.",
+	},
+)
+
+// advertInterval is the time between adverts. Its range depends on the key version.
+type advertInterval struct{}
+
+func (advertInterval) legal() string { return intervalSpan(3).legal() }
+
+func (advertInterval) read(v value, into any) problem {
+	return intervalSpan(versionBeside(v.node)).read(v, into)
+}
+
+// versionBeside returns the VRRP version of the table that contains n, or zero if that version is invalid.
+func versionBeside(n *syntax.Node) uint8 {
+	version := n.Parent.Child("version")
+	if version == nil {
+		return 3
+	}
+	if i, _ := version.Integer(); i == 2 || i == 3 {
+		return uint8(i)
+	}
+	return 0
+}
+
+// intervalSpan returns the range for a version of VRRP. For version 0, it includes the ranges of
+// all versions.
+func intervalSpan(version uint8) span {
+	switch version {
+	case 2:
+		return span{low: time.Second, high: 255 * time.Second, step: time.Second, with: "version = 2"}
+	case 3:
+		return span{low: 10 * time.Millisecond, high: 40950 * time.Millisecond, step: 10 * time.Millisecond}
+	}
+	return span{low: 10 * time.Millisecond, high: 255 * time.Second, step: 10 * time.Millisecond}
+}
+
+// password is the authentication of version 2.
+type password struct{}
+
+func (password) legal() string { return authenticationLegal }
+
+func (k password) read(v value, into any) problem {
+	f := v.text(k.legal())
+	switch text, known := v.found.reveal(f.value); {
+	case !f.good:
+		return problem{} // v.text has reported the error
+	case versionBeside(v.node) == 3:
+		return problem{message: "version 3 has no authentication", legal: "only with version = 2"}
+	case known && text == "":
+		return problem{message: "the password is empty", legal: k.legal() + ", or no key to disable authentication"}
+	case len(text) > 8:
+		return problem{message: "the password has " + strconv.Itoa(len(text)) + " octets", legal: k.legal() + "; keepalived uses only the first 8"}
+	case strings.Contains(text, "\x00"):
+		return problem{message: "the password contains a NUL character", legal: k.legal()}
+	}
+	return store(into, config.Secret(f.value))
+}

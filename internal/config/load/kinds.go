@@ -1,0 +1,197 @@
+package load
+
+import (
+	"cmp"
+	"encoding"
+	"fmt"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/syntax"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+)
+
+// kind is the type of a value.
+type kind interface {
+	// legal describes the legal values, for messages and the reference.
+	legal() string
+	// read stores v through the pointer into, or returns what is wrong with v. If the pointer is nil,
+	// read only checks the value.
+	read(v value, into any) problem
+}
+
+// store is the last step of a successful kind.read. It stores the value unless the pointer into is nil.
+func store[T any](into any, value T) problem {
+	if into != nil {
+		*into.(*T) = value
+	}
+	return problem{}
+}
+
+// boolean is true or false.
+type boolean struct{}
+
+func (boolean) legal() string { return "true, false" }
+
+func (k boolean) read(v value, into any) problem {
+	if v.node.Kind == syntax.Bool {
+		return store(into, v.node.Text == "true")
+	}
+	return v.unlike("true or false", k.legal(), booleans[strings.ToLower(v.string())])
+}
+
+// booleans maps the words that other programs use for true and false to their TOML form.
+var booleans = map[string]string{
+	"true": "true", "yes": "true", "on": "true", "enabled": "true", "1": "true",
+	"false": "false", "no": "false", "off": "false", "disabled": "false", "0": "false",
+}
+
+// integer is a whole number in a range.
+type integer struct{ low, high int64 }
+
+func (k integer) legal() string { return fmt.Sprintf("%d to %d", k.low, k.high) }
+
+func (k integer) read(v value, into any) problem {
+	n, ok := v.node.Integer()
+	if !ok {
+		what := v.unlike("a whole number", k.legal(), "")
+		if n, err := strconv.ParseInt(v.string(), 10, 64); err == nil && k.low <= n && n <= k.high {
+			what.suggestion = strconv.FormatInt(n, 10)
+		}
+		return what
+	}
+	if n < k.low || n > k.high {
+		return problem{message: "out of range", legal: k.legal()}
+	}
+	if to := reflect.Indirect(reflect.ValueOf(into)); to.CanInt() {
+		to.SetInt(n)
+	} else if to.CanUint() {
+		to.SetUint(uint64(n))
+	}
+	return problem{}
+}
+
+// oneOf is one of a few words.
+type oneOf []string
+
+func (k oneOf) legal() string { return list(k) }
+
+func (k oneOf) read(v value, into any) problem {
+	if i := slices.Index(k, v.string()); i >= 0 {
+		return store(into, k[i]) // shares memory
+	}
+	if v.node.Kind == syntax.Array && len(v.node.Children) > 0 && v.node.Key == "protocol" {
+		v.found.add(v.as(theBlock), problem{message: "a service has one protocol", legal: "a [[service]] for each"})
+		return problem{} // it is reported here, because the message does not show the list
+	}
+	suggestion := nearestQuoted(v.string(), k)
+	if known := foreignValues[strings.ToLower(v.string())]; slices.Contains(k, known) {
+		suggestion = strconv.Quote(known)
+	}
+	return cmp.Or(v.plain(k.legal()), problem{"unknown " + cmp.Or(v.node.Key, "flag"), k.legal(), suggestion})
+}
+
+// either is one of two words. It is stored as a bool, which is true for the second word.
+type either [2]string
+
+func (k either) legal() string { return list(k[:]) }
+
+func (k either) read(v value, into any) problem {
+	if what := oneOf(k[:]).read(v, nil); what.message != "" {
+		return what
+	}
+	return store(into, v.string() == k[1])
+}
+
+func (s span) read(v value, into any) problem {
+	switch v.node.Kind {
+	case syntax.String:
+		d, what := parseDuration(v.node.Text, s)
+		if what.message != "" {
+			return what
+		}
+		return store(into, d)
+	case syntax.Integer, syntax.Float:
+		return problem{"expected a duration with a unit", s.legal(), withUnit(v.node.Text, s)}
+	}
+	return v.unlike("a duration", s.legal(), "")
+}
+
+// parsed is a string that a function parses.
+type parsed[T any] struct {
+	rule  string
+	parse func(string) (T, problem)
+}
+
+func (k parsed[T]) legal() string { return k.rule }
+
+func (k parsed[T]) read(v value, into any) problem {
+	got, what := k.parse(v.string())
+	if what = cmp.Or(v.plain(k.rule), what); what.message != "" {
+		return what
+	}
+	return store(into, got)
+}
+
+// matching returns the kind for strings that the function valid accepts. Any other string gets message as its error.
+func matching(legal, message string, valid func(string) bool) parsed[string] {
+	return parsed[string]{legal, func(text string) (string, problem) {
+		if !valid(text) {
+			return "", problem{message: message, legal: legal}
+		}
+		return text, problem{}
+	}}
+}
+
+// name is the name of a block, a node or a user.
+func name() kind { return parsed[string]{nameLegal, parseName} }
+
+// group is a table with keys of its own.
+type group struct{ *section }
+
+func (k group) legal() string { return k.header + " followed by its keys" }
+
+func (k group) read(v value, into any) problem {
+	if t := v.table(); t != nil {
+		t.fill(k.section, into)
+	}
+	return problem{}
+}
+
+// special is a value that other code reads.
+type special string
+
+func (k special) legal() string { return string(k) }
+
+func (special) read(value, any) problem { return problem{} }
+
+// written returns the canonical form of a stored value.
+func written(k kind, from any) any {
+	switch from := from.(type) {
+	case *bool:
+		if two, ok := k.(either); ok {
+			return map[bool]string{true: two[1]}[*from]
+		}
+		return *from
+	case *string:
+		return *from
+	case *config.Secret:
+		return string(*from)
+	case *time.Duration:
+		return safetext.Duration(*from)
+	case *uint8, *uint16, *uint32, *int:
+		n := reflect.ValueOf(from).Elem().Convert(reflect.TypeFor[int64]()).Int()
+		if k == kind(share{}) {
+			return fmt.Sprintf("%d%%", n)
+		}
+		return n
+	case encoding.TextMarshaler: // an address, with or without a port
+		text, _ := from.MarshalText() // never fails
+		return string(text)
+	}
+	panic(fmt.Sprintf("unsupported type of a key: %T", from)) // the tests cover every key
+}

@@ -1,0 +1,68 @@
+package load
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+
+	"github.com/haldir-lb/haldir/internal/config/syntax"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/spelling"
+)
+
+// checkListeners finds addresses and ports that belong to two services.
+func (doc *document) checkListeners() {
+	type listener struct {
+		at       netip.Addr
+		protocol string
+	}
+	used := map[listener][]*listenField{} // sorted by their ports, which do not overlap
+	for _, b := range doc.services {
+		if !b.sound("protocol") {
+			continue
+		}
+		var reported *syntax.Node // a range gets one message
+		for _, f := range b.listen {
+			key := listener{f.at.Addr(), b.Service.Protocol}
+			others := used[key]
+			switch i, _ := slices.BinarySearchFunc(others, f.at.Port(), func(o *listenField, port uint16) int { return cmp.Compare(o.to, port) }); {
+			case f.node == reported:
+			case i < len(others) && others[i].at.Port() <= f.to:
+				doc.report.add(f.place, problem{message: fmt.Sprintf("%s %s is already in use, at %s", key.protocol, f.at, others[i].seenFrom(f.place))})
+				reported = f.node
+			default:
+				used[key] = slices.Insert(others, i, &f)
+			}
+		}
+	}
+}
+
+// checkHeld checks that one virtual router holds all addresses of a service.
+func (doc *document) checkHeld(b *serviceBlock) {
+	var reported *syntax.Node // a range gets one message
+	for _, f := range b.listen {
+		switch holder := doc.holders[f.at.Addr()]; {
+		case f.node == reported:
+		case holder == nil && !doc.vipsUnknown:
+			all := slicesx.Map(doc.config.VIPs(), netip.Addr.String)
+			what := problem{message: fmt.Sprintf("no [[vrrp]] block has the address %s", f.at.Addr()), legal: syntax.Shorten(list(all))}
+			if len(doc.vrrp) == 0 {
+				what.legal = fmt.Sprintf("a [[vrrp]] block with addresses = [%q], even if each director has the address all the time", netip.PrefixFrom(f.at.Addr(), f.at.Addr().BitLen()))
+			}
+			if near := spelling.Nearest(f.at.Addr().String(), all); near != "" && len(all) > 1 {
+				what.suggestion = strconv.Quote(net.JoinHostPort(near, strconv.Itoa(int(f.at.Port()))))
+			}
+			doc.report.add(f.place, what)
+			reported = f.node
+		case holder != nil && holder.VRRP.Name != b.Service.VRRP:
+			doc.report.add(f.place, problem{
+				message: fmt.Sprintf("this address belongs to vrrp %q, and an earlier listener to vrrp %q: they may have different masters", holder.VRRP.Name, b.Service.VRRP),
+				legal:   "a service for each",
+			})
+			reported = f.node
+		}
+	}
+}

@@ -1,0 +1,267 @@
+// Package load reads the configuration: TOML files with templates. It checks them, reports errors with their position,
+// and fills in defaults. It also does whatever else depends on the keys or the files: it computes the digest by which
+// directors compare their configurations, lists changes, and installs files.
+package load
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/syntax"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// Files reads and checks the configuration at path, which is a file or the folder of a haldir.toml.
+// The files conf.d/*.toml next to a haldir.toml are a part of it.
+//
+// If the configuration is wrong, the error has the type Diagnostics and contains all errors in the order
+// of the files. Any other error means that a file or the host could not be read.
+func Files(path string, opt Options) (*config.Config, error) {
+	sources, err := readSources(path, opt)
+	if err != nil {
+		return nil, err
+	}
+	c, err := loadSources(sources, opt)
+	if err != nil {
+		return nil, err
+	}
+	c.Warnings = slices.Concat(c.Warnings, warnAside(path, len(c.Files)), warnExposed(sources))
+	sortDiagnostics(c.Warnings)
+	return c, nil
+}
+
+// Texts is like Files, for texts that were read before, such as Config.Texts. It reads no files.
+func Texts(texts []config.Text, opt Options) (*config.Config, error) {
+	if len(texts) == 0 {
+		return nil, errors.New("the configuration has no files")
+	}
+	sources := make([]*source, len(texts))
+	for i, t := range texts {
+		sources[i] = &source{name: t.Name, rank: i, Source: syntax.Source{Text: t.Text}}
+	}
+	return loadSources(sources, opt)
+}
+
+func loadSources(sources []*source, opt Options) (*config.Config, error) {
+	c, err := newLoader(opt).load(sources)
+	if err == nil || !opt.Begins || len(sources) == 1 {
+		return c, err
+	}
+	alone, wrong := newLoader(opt).load(sources[:1])
+	if wrong != nil {
+		return nil, err
+	}
+	leaveOut(alone, sources, err)
+	return alone, nil
+}
+
+// leaveOut records why c consists only of the first file. It keeps the texts of all files, so that
+// reading them again has the same result.
+func leaveOut(c *config.Config, sources []*source, why error) {
+	first, more, _ := strings.Cut(why.Error(), "\n")
+	if more != "" {
+		first += "; …"
+	}
+	said := config.Diagnostic{File: filepath.Dir(sources[1].name), Message: "ignored, because it makes the configuration wrong: " + first}
+	c.LeftOut, c.Warnings = said.Error(), append(config.Diagnostics{said}, c.Warnings...)
+	c.Texts = textsIn(sources)
+}
+
+// document is the whole configuration as it was read, with everything that follows from it.
+// Rules check it, and change only its report.
+type document struct {
+	opt  Options
+	host *host
+	node string // the name of this node
+	here bool   // whether this host is, or has to be, a director
+
+	main     *source // the first file
+	head     *table  // [node], or nil
+	vrrp     []*vrrpBlock
+	groups   []*groupBlock
+	services []*serviceBlock
+	sync     *syncBlock                // or nil
+	config   config.Config             // the result
+	deferred []rule                    // checks of single values against this host
+	unread   findings                  // secrets whose files or credentials could not be read
+	networks []HostAddress             // see ownNetworks
+	holders  map[netip.Addr]*vrrpBlock // by virtual address
+	report   findings                  // of the rules
+
+	// The result of Options.Interfaces.
+	interfaces []string
+	unlisted   error
+
+	// These flags are set if an error may have hidden virtual addresses or node names. Rules then do not report
+	// addresses or names as missing, so that one mistake causes only one message.
+	vipsUnknown  bool
+	nodesUnknown bool
+	readErrors   bool // whether reading has found any error
+}
+
+// loader reads the files into a document.
+type loader struct {
+	document
+	found   reading
+	pending []*table // [[service]] tables, which are read when the virtual addresses are known
+	tables  firsts[string]
+}
+
+func newLoader(opt Options) *loader {
+	l := &loader{
+		document: document{opt: opt, host: newHost(opt)},
+		found:    reading{known: opt.Known.Secrets, invalid: map[*syntax.Node]bool{}},
+		tables:   firsts[string]{},
+	}
+	marksKeys.presets(&l.config)
+	return l
+}
+
+func (l *loader) load(sources []*source) (*config.Config, error) {
+	if err := l.read(sources); err != nil {
+		return nil, err
+	}
+	found := slices.Concat(l.found.findings, l.check(rules()), l.checkSecrets())
+	if wrong := found.diagnose(isError); len(wrong) > 0 {
+		return nil, wrong
+	}
+	c := l.config
+	c.Faults, c.Warnings = found.diagnose(isFault), found.diagnose(isWarning)
+	c.HostValues = config.HostValues{Node: c.Node, Templates: l.host.results, Secrets: c.Secrets}
+	c.Digester = Digest
+	c.Freeze()
+	return &c, nil
+}
+
+// read makes the document.
+func (l *loader) read(sources []*source) error {
+	l.readBlocks(sources)
+	l.resolveVIPs()
+	for _, b := range l.vrrp {
+		b.VRRP.Interface, b.VRRP.InterfaceTemplate = l.interfaceOf(&b.iface)
+	}
+	if l.sync != nil {
+		l.sync.Interface, l.sync.InterfaceTemplate = l.interfaceOf(&l.sync.iface)
+	}
+	l.services = slicesx.Map(l.pending, l.decodeService)
+	var err error
+	if l.node, err = l.nodeName(); err == nil {
+		l.complete(sources)
+	}
+	return err
+}
+
+// complete derives what depends on several blocks, and makes the result.
+func (l *loader) complete(sources []*source) {
+	l.main = sources[0]
+	l.readErrors, l.unread = l.found.haveErrors(), l.found.unread
+	l.here = l.opt.RequireDirector || slices.ContainsFunc(l.vrrp, l.takesPart)
+	l.networks = l.ownNetworks()
+	if l.opt.Interfaces != nil {
+		l.interfaces, l.unlisted = l.opt.Interfaces()
+	}
+	c := &l.config
+	c.Node = l.node
+	c.Files = slicesx.Map(sources, func(s *source) string { return s.name })
+	c.Texts, c.Secrets = textsIn(sources), l.found.secrets
+	l.holders = map[netip.Addr]*vrrpBlock{}
+	for _, b := range l.vrrp {
+		for _, a := range b.VRRP.VIPs() {
+			l.holders[a] = b
+		}
+		b.VRRP.Priority = b.Priorities.For(l.node)
+		if b.Six() && !b.HasBothFamilies() {
+			b.VRRP.Checksum = "" // IPv6 has only one form
+		}
+		c.VRRP = append(c.VRRP, b.VRRP)
+		c.Heads = append(c.Heads, finding{place: b.place}.diagnostic())
+	}
+	c.SyncGroups = slicesx.Map(l.groups, func(g *groupBlock) config.SyncGroup { return g.SyncGroup })
+	c.Services = make([]config.Service, len(l.services))
+	for i, b := range l.services {
+		l.finishService(b)
+		c.Services[i] = b.Service
+	}
+	if l.sync != nil {
+		c.Sync = &l.sync.ConnectionSync
+	}
+}
+
+func textsIn(sources []*source) []config.Text {
+	return slicesx.Map(sources, func(s *source) config.Text { return config.Text{Name: s.name, Text: s.Text} })
+}
+
+// readBlocks reads all files, except for the services, which need the virtual addresses.
+func (l *loader) readBlocks(sources []*source) {
+	for _, src := range sources {
+		if top := parseSource(src, &l.found); top == nil || !l.readFile(top) {
+			l.vipsUnknown, l.nodesUnknown = true, true
+		}
+	}
+}
+
+// readFile reads the tables of one file. It returns false if an error may hide a [[vrrp]] block.
+func (l *loader) readFile(top *table) bool {
+	single := func(name string, read func(*table)) {
+		if t := top.table(name); t != nil {
+			l.tables.claim(name, t.as(theBlock), &l.found.findings, problem{message: "the table [" + name + "] exists already"})
+			read(t)
+		}
+	}
+	single("node", func(t *table) {
+		t.fill(nodeKeys, &l.config)
+		l.head = t
+	})
+	blocks, ok := top.tables("vrrp")
+	l.vrrp = append(l.vrrp, slicesx.Map(blocks, l.decodeVRRP)...)
+	groups, _ := top.tables("sync_group")
+	l.groups = append(l.groups, slicesx.Map(groups, l.decodeGroup)...)
+	services, _ := top.tables("service")
+	l.pending = append(l.pending, services...)
+	single("connection_sync", l.decodeConnectionSync)
+	single("ipvs", func(t *table) { t.fill(ipvsKeys, &l.config) })
+	single("checks", func(t *table) { t.fill(marksKeys, &l.config) })
+	single("api", l.decodeAPI)
+	top.finish()
+	return ok && !slices.Contains(top.meant, "vrrp") && (len(top.meant) == 0 || len(l.vrrp) > 0)
+}
+
+// nodeName returns Config.Node.
+func (l *loader) nodeName() (string, error) {
+	if name := cmp.Or(l.opt.Node, l.config.Node); name != "" {
+		return name, nil
+	}
+	l.config.NamedByHost = true
+	if l.opt.Known.Node != "" {
+		return l.opt.Known.Node, nil
+	}
+	name, err := l.opt.shortHostname()
+	if err != nil {
+		return "", fmt.Errorf("reading the host name, which is the name of this node: %w", err)
+	}
+	return name, nil
+}
+
+// ShortHostname returns the name that this host now has, up to its first dot.
+func ShortHostname() (string, error) { return Options{}.shortHostname() }
+
+// shortHostname returns this host's name up to its first dot.
+func (o Options) shortHostname() (string, error) {
+	hostname := o.Hostname
+	if hostname == nil {
+		hostname = os.Hostname
+	}
+	name, err := hostname()
+	if err == nil && name == "" {
+		err = errors.New("it is empty")
+	}
+	name, _, _ = strings.Cut(name, ".")
+	return name, err
+}

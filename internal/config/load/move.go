@@ -1,0 +1,48 @@
+package load
+
+import (
+	"net/netip"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+)
+
+const movedLegal = `an address without prefix length, as in "203.0.113.10"`
+
+// decodeMove reads the table "move". The argument own is true if the block has addresses of its own.
+func (l *loader) decodeMove(t *table, own bool) *config.Move {
+	c := t.table("move")
+	if c == nil {
+		return nil
+	}
+	m := &config.Move{}
+	moveKeys.presets(m)
+	c.fill(moveKeys, m)
+	m.Take, m.Here = l.decodeProgram(c, "take", m.User), l.decodeProgram(c, "here", m.User)
+	if c.child("addresses") == nil && !own && len(c.meant) == 0 {
+		c.found.add(c.as(theBlock), problem{message: "the virtual router has no addresses, so the ones that clients use are missing", legal: `addresses = ["203.0.113.10"] in this table`})
+	}
+	addresses, _ := readList(c, "addresses", parsed[netip.Addr]{movedLegal, parseMoved}, once[netip.Addr]("this address occurs twice", movedLegal))
+	m.Addresses = meanings(addresses)
+	return m
+}
+
+// parseMoved reads an address that clients use.
+func parseMoved(text string) (netip.Addr, problem) {
+	address, err := netip.ParseAddr(text)
+	if err != nil {
+		return address, problem{"not an address" + reason(err), movedLegal, withoutLength(text)}
+	}
+	return address, checkHost(address, movedLegal)
+}
+
+// canonicalMove returns m in the form that it has in a configuration file.
+func canonicalMove(m *config.Move) map[string]any {
+	if m == nil {
+		return nil
+	}
+	return withoutEmpty(map[string]any{
+		"take": []string(m.Take), "here": []string(m.Here), "addresses": sortedText(m.Addresses, netip.Addr.Compare),
+		"user": m.User, "timeout": safetext.Duration(m.Timeout),
+	})
+}

@@ -1,0 +1,243 @@
+package load
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// ownNetworks returns this host's addresses that belong to a network. It returns nil if the host is not a director or
+// its addresses are unknown.
+func (doc *document) ownNetworks() []HostAddress {
+	if !doc.here {
+		return nil
+	}
+	return slicesx.Filter(doc.host.own(), func(a HostAddress) bool {
+		return a.Interface.Flags&net.FlagLoopback == 0 && !a.Prefix.IsSingleIP() && !a.Prefix.Addr().IsLinkLocalUnicast()
+	})
+}
+
+// with returns the networks that contain an address.
+func with(networks []HostAddress, a netip.Addr) []HostAddress {
+	return slicesx.Filter(networks, func(n HostAddress) bool { return n.Prefix.Contains(a) })
+}
+
+func on(iface string) func(HostAddress) bool {
+	return func(n HostAddress) bool { return n.Interface.Name == iface }
+}
+
+// warnNetworks warns of virtual addresses and peers whose network is on another interface.
+func (doc *document) warnNetworks(b *vrrpBlock) {
+	networks := doc.networks
+	if len(networks) == 0 || b.VRRP.Interface == "" || !doc.takesPart(b) {
+		return
+	}
+	inside := false
+	for _, f := range b.moving {
+		iface, near := cmp.Or(f.is.Interface, b.VRRP.Interface), with(networks, f.is.Prefix.Addr())
+		inside = inside || len(near) > 0
+		if here := slicesx.Filter(near, on(iface)); len(here) > 0 {
+			if f.is.Interface != "" || !b.VMAC { // with vmac, the address adds no route
+				doc.warnLength(f, here)
+			}
+		} else if len(near) > 0 && slices.ContainsFunc(networks, on(iface)) {
+			doc.report.warn(f.place, problem{
+				message: fmt.Sprintf("this network is on %s, but the address would be on %s", near[0].Interface.Name, iface),
+				legal:   fmt.Sprintf(`interface = %q, or "%s dev %s"`, near[0].Interface.Name, f.is.Prefix, near[0].Interface.Name),
+			})
+		}
+	}
+	if !inside {
+		doc.warnForeignNetwork(b, networks)
+	}
+	for _, f := range b.routes {
+		doc.warnRoute(b, f, networks)
+	}
+	for _, p := range b.peers {
+		if near := with(networks, p.is); len(near) > 0 && !slices.ContainsFunc(near, on(b.VRRP.Interface)) {
+			doc.report.warn(p.place, problem{
+				message: fmt.Sprintf("the network of this peer is on %s, but adverts are sent on %s and do not reach it", near[0].Interface.Name, b.VRRP.Interface),
+				legal:   "the address of the other director on " + b.VRRP.Interface,
+			})
+		}
+	}
+}
+
+// warnRoute warns of a route that the kernel refuses, because its gateway is not a neighbour or
+// this host does not have its source address.
+func (doc *document) warnRoute(b *vrrpBlock, f listed[config.Route], networks []HostAddress) {
+	gateway, source := f.is.Gateway, f.is.Source
+	switch {
+	case gateway.IsValid() && !f.is.OnLink && !gateway.IsLinkLocalUnicast() && !b.gateway(gateway, nil) && len(with(networks, gateway)) == 0 && !b.isDirect(gateway):
+		doc.report.warn(f.place, problem{
+			message: fmt.Sprintf("the kernel refuses the gateway %s, because it is not in a network of this host", gateway),
+			legal:   "a gateway in " + describe(networks) + "; or onlink",
+		})
+	case source.IsValid() && doc.host.lacks(source):
+		doc.report.warn(f.place, problem{
+			message: fmt.Sprintf("the kernel refuses src %s, because it is neither a virtual address nor an address of this host", source),
+			legal:   "an address of this block as src",
+		})
+	}
+}
+
+// warnLength warns of a virtual address whose prefix length differs from that of its network. The length matters
+// because the master gets a route for the prefix.
+func (doc *document) warnLength(f listed[config.ExtraAddress], here []HostAddress) {
+	own, prefix := here[0].Prefix, f.is.Prefix
+	if prefix.IsSingleIP() || slices.ContainsFunc(here, func(a HostAddress) bool { return a.Prefix.Bits() == prefix.Bits() }) {
+		return
+	}
+	message := fmt.Sprintf("the network is %s on this host: ", own.Masked())
+	switch {
+	case prefix.Bits() < own.Bits():
+		message += fmt.Sprintf("the master would expect all of %s on this link and not reach the rest", prefix.Masked())
+	case prefix.Addr().Is4():
+		message += fmt.Sprintf("the master would use the virtual address to connect to %s, and real servers that have it too would not answer", prefix.Masked())
+	default: // the kernel never chooses a virtual IPv6 address as source
+		return
+	}
+	what := problem{message: message, legal: fmt.Sprintf("/%d", own.Bits())}
+	if !isTemplate(f.value) {
+		meant := f.is
+		meant.Prefix = netip.PrefixFrom(prefix.Addr(), own.Bits())
+		what.suggestion = strconv.Quote(meant.Text())
+	}
+	doc.report.warn(f.place, what)
+}
+
+// warnForeignNetwork warns of a block without any address in a network of this host. It accepts public addresses on a
+// host with private ones. It also accepts single addresses (/32 or /128), because a router might have a route to them.
+func (doc *document) warnForeignNetwork(b *vrrpBlock, networks []HostAddress) {
+	for _, f := range b.addresses {
+		iface, prefix := cmp.Or(f.is.Interface, b.VRRP.Interface), f.is.Prefix
+		i := slices.IndexFunc(networks, func(n HostAddress) bool {
+			return n.Interface.Name == iface && n.Prefix.Addr().Is4() == prefix.Addr().Is4() && n.Prefix.Addr().IsPrivate() == prefix.Addr().IsPrivate()
+		})
+		if i >= 0 && !prefix.IsSingleIP() && !prefix.Addr().IsLinkLocalUnicast() {
+			doc.report.warn(f.place, problem{
+				message: fmt.Sprintf("the network on %s is %s: its hosts cannot find this address", iface, networks[i].Prefix.Masked()),
+				legal:   fmt.Sprintf("an address in %s, unless %s is on this link too", networks[i].Prefix.Masked(), prefix.Masked()),
+			})
+			return
+		}
+	}
+}
+
+// checkTrackedAddress finds virtual routers that track one of their own addresses. Every node would then check the
+// master, so the tracker would fail on all nodes together, with or without a weight.
+func (doc *document) checkTrackedAddress(b *vrrpBlock) {
+	own := slices.Concat(b.Moved(), b.VIPs())
+	track := slices.Clone(b.track)
+	for _, g := range doc.groups {
+		if slices.Contains(g.Members, b.Name) {
+			track = append(track, g.track...)
+		}
+	}
+	for _, tracked := range track {
+		if !slices.Contains(own, tracked.Address) {
+			continue
+		}
+		what := problem{
+			message: "this is an address of the virtual router itself, which answers only on a master: if the server dies, the tracker fails on all nodes",
+			legal:   "the address of another host",
+		}
+		if tracked.Kind == config.TrackCheck {
+			what.legal = "no address, so that each node checks its own server, which has to listen on all addresses"
+		}
+		doc.report.fault(tracked.subject, what)
+	}
+}
+
+// warnUnreachableReals warns of real servers that DR cannot reach, and of NAT real servers whose replies do not return
+// through the master. Each service gets only one warning.
+func (doc *document) warnUnreachableReals(b *serviceBlock) {
+	networks := doc.networks
+	reals := b.real
+	if b.sorry != nil {
+		reals = append(slices.Clip(reals), *b.sorry)
+	}
+	for _, r := range reals {
+		what := problem{}
+		switch {
+		case !b.sound("forward") || r.Local() || doc.vipsUnknown:
+		case b.Forward == "dr" && len(networks) > 0:
+			what = doc.unreachable(r.Address, networks)
+		case b.Forward == "nat":
+			what = doc.noReturnPath(b.VRRP, r.Address, networks)
+		}
+		if what.message != "" {
+			doc.report.warn(r.place, what)
+			return
+		}
+	}
+}
+
+// unreachable returns the problem of a real server behind a router, which DR cannot reach.
+func (doc *document) unreachable(real netip.Addr, networks []HostAddress) problem {
+	routed := func(b *vrrpBlock) bool {
+		return b.isDirect(real) || slices.ContainsFunc(b.moving, func(f listed[config.ExtraAddress]) bool { return f.is.Prefix.Contains(real) })
+	}
+	if len(with(networks, real)) > 0 || slices.ContainsFunc(doc.vrrp, routed) {
+		return problem{}
+	}
+	return problem{
+		message: "dr reaches only servers on the networks of this host: a router would send the packets back",
+		legal:   `a real server on the directors' network, or forward = "tun"; or a route to it without a gateway`,
+	}
+}
+
+// noReturnPath returns the problem of a real server that cannot have an address of the virtual router
+// as its gateway.
+func (doc *document) noReturnPath(router string, real netip.Addr, networks []HostAddress) problem {
+	near := with(networks, real)
+	other := ""
+	for _, b := range doc.vrrp {
+		if !b.gateway(real, near) {
+			continue
+		}
+		if b.VRRP.Name == router || doc.grouped(b.VRRP.Name, router) {
+			return problem{}
+		}
+		other = cmp.Or(other, b.VRRP.Name)
+	}
+	switch {
+	case other != "":
+		return problem{
+			message: fmt.Sprintf("with nat its answers return through an address of vrrp %q, which may have a different master than vrrp %q", other, router),
+			legal:   fmt.Sprintf("a [[sync_group]] with members = [%q, %q]", router, other),
+		}
+	case len(near) > 0:
+		return problem{
+			message: fmt.Sprintf("no virtual address is in its network %s: with nat its answers return through the same director, even if the other one is master", near[0].Prefix.Masked()),
+			legal: fmt.Sprintf("in vrrp %q an address of that network, such as also = [\"%s dev %s\"], as its default gateway", router,
+				netip.PrefixFrom(near[0].Prefix.Masked().Addr().Next(), near[0].Prefix.Bits()), near[0].Interface.Name),
+		}
+	}
+	return problem{}
+}
+
+// gateway reports whether a block has an address that a host can use as its gateway, because it is
+// in the same network.
+func (b *vrrpBlock) gateway(host netip.Addr, near []HostAddress) bool {
+	return slices.ContainsFunc(b.moving, func(f listed[config.ExtraAddress]) bool {
+		a := f.is.Prefix.Addr()
+		return a.Is6() == host.Is6() && (a.IsLinkLocalUnicast() || f.is.Prefix.Contains(host) || len(with(near, a)) > 0)
+	})
+}
+
+// grouped reports whether two virtual routers are in the same group.
+func (doc *document) grouped(a, b string) bool {
+	return slices.ContainsFunc(doc.groups, func(g *groupBlock) bool { return slices.Contains(g.Members, a) && slices.Contains(g.Members, b) })
+}
+
+// isDirect reports whether the block has a route that reaches an address directly, without a gateway.
+func (b *vrrpBlock) isDirect(a netip.Addr) bool {
+	return slices.ContainsFunc(b.Routes, func(r config.Route) bool { return !r.Gateway.IsValid() && r.Destination.Contains(a) })
+}

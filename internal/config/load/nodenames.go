@@ -1,0 +1,135 @@
+package load
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+// roleNames lists role names that users mistake for node names.
+var roleNames = []string{"master", "backup", "primary", "secondary", "active", "passive", "standby", "main", "slave"}
+
+// warnNodes finds node names in priorities that do not match any host.
+func (doc *document) warnNodes() {
+	node, before := doc.node, len(doc.report)
+	var names []string // in the order of the tables
+	for _, b := range doc.vrrp {
+		listed := b.Priorities.Nodes()
+		for _, name := range listed {
+			if !slices.Contains(names, name) {
+				names = append(names, name)
+			}
+			if _, err := netip.ParseAddr(name); err == nil && name != node {
+				doc.report.warn(b.byNode[name].as(theKey), problem{
+					message: "expected the name of a node, not an address: a host recognises itself by this only as its [node] name", legal: "short host names, such as lvs1",
+				})
+			}
+			if slices.Contains(roleNames, strings.ToLower(name)) && !slices.Contains(listed, node) {
+				doc.report.warn(b.byNode[name].as(theKey), problem{message: "expected the name of a node, not its role: no host recognises itself by this", legal: fmt.Sprintf("short host names; this host is %s", node)})
+			}
+		}
+		if len(listed) == 1 {
+			doc.report.warn(b.at("priority"), problem{message: "this lists only " + listed[0] + ", so no node can take over from it", legal: "a priority for each director: { lvs1 = 150, lvs2 = 100 }"})
+		}
+	}
+	if len(doc.report) == before {
+		doc.warnPart(names)
+	}
+	for i, name := range names {
+		if !slices.Contains(names, node) {
+			doc.warnName(name, node, fmt.Sprintf("this node is %q, which no priority lists", node))
+		}
+		for _, other := range names[:i] {
+			wrong, right := name, other
+			if usual(name) && !usual(other) {
+				wrong, right = other, name
+			}
+			doc.warnName(wrong, right, fmt.Sprintf("another priority has %s: haldir takes these for two nodes, and neither can be backup of both routers", right))
+		}
+	}
+}
+
+// names reports whether this host has a priority in a block.
+func (doc *document) names(b *vrrpBlock) bool { return b.Priorities.For(doc.node) != 0 }
+
+// near reports whether this host is on the network of a virtual router, and so probably one of its directors. If the
+// configuration has services, the host might be a real server instead, so the result is false.
+func (doc *document) near(b *vrrpBlock) bool {
+	return len(doc.services) == 0 && slices.ContainsFunc(doc.host.addresses, func(a HostAddress) bool {
+		return a.Interface.Name == b.VRRP.Interface && slices.ContainsFunc(b.VRRP.Addresses, func(p netip.Prefix) bool { return a.Prefix.Contains(p.Addr()) })
+	})
+}
+
+// warnPart warns if this host is on the network of the virtual addresses, but no priority names it. That is no error,
+// because a third host may check the file. It also warns if a priority that applies to all nodes is probably meant for
+// only one node.
+func (doc *document) warnPart(names []string) {
+	for _, b := range doc.vrrp {
+		if p := b.Priorities.All; b.isSet("priority") && p != 0 && p != defaultPriority && p != 255 {
+			doc.report.warn(b.at("priority"), problem{
+				message: "a number is the priority of all nodes, also of the other one", legal: fmt.Sprintf("the same table on all nodes: { %s = 150, … = 100 }", doc.node),
+			})
+		}
+		if len(names) == 0 || slices.ContainsFunc(doc.vrrp, doc.names) || doc.nodesUnknown || doc.opt.RequireDirector || !doc.near(b) {
+			continue
+		}
+		misspelt := slices.ContainsFunc(names, func(name string) bool {
+			return sameHost(name, doc.node) || mistyped(name, doc.node) || mistyped(doc.node, name)
+		})
+		if !misspelt {
+			doc.report.warn(b.at("priority").as(theKey), problem{message: fmt.Sprintf("this host is %s, which has no priority, so it takes no part", doc.node), legal: "the host names of both nodes; to check the file for another host, haldir check --node NAME"})
+		}
+	}
+}
+
+// warnName reports a name that is probably a misspelt form of another one.
+func (doc *document) warnName(name, meant, message string) {
+	same := sameHost(name, meant)
+	if name == meant || !same && !mistyped(name, meant) && !mistyped(meant, name) {
+		return
+	}
+	for _, b := range doc.vrrp {
+		f, has := b.byNode[name]
+		switch _, both := b.byNode[meant]; {
+		case !has || both:
+		case same:
+			doc.report.fault(f.as(theKey), problem{message: message, suggestion: meant})
+		default:
+			doc.report.warn(f.as(theKey), problem{message: message, suggestion: meant})
+		}
+	}
+}
+
+// usual reports whether a name looks like a short host name.
+func usual(name string) bool { return strings.ToLower(name) == name && !strings.Contains(name, ".") }
+
+// sameHost reports whether two names belong to the same host: they differ only in case, or one
+// has a domain.
+func sameHost(a, b string) bool {
+	short := func(name string) string { name, _, _ = strings.Cut(name, "."); return name }
+	return strings.EqualFold(a, b) || strings.EqualFold(a, short(b)) || strings.EqualFold(short(a), b)
+}
+
+// mistyped reports whether the name typed equals the name meant, except for one missing letter or two swapped letters.
+// It ignores digits and the first and last letter, which usually tell hosts apart.
+func mistyped(typed, meant string) bool {
+	letter := func(i int) bool { return i > 0 && i+1 < len(meant) && (meant[i] < '0' || meant[i] > '9') }
+	for i := range meant {
+		if letter(i) && typed == meant[:i]+meant[i+1:] || letter(i) && letter(i+1) && typed == meant[:i]+meant[i+1:i+2]+meant[i:i+1]+meant[i+2:] {
+			return true
+		}
+	}
+	return false
+}
+
+// warnOwnName warns if [node] name overrides a host name that has a priority of its own.
+func (doc *document) warnOwnName() {
+	if doc.head == nil || !doc.head.isSet("name") || doc.opt.Node != "" || doc.opt.Hostname == nil && doc.opt.Addresses == nil {
+		return
+	}
+	host, err := doc.opt.shortHostname()
+	if err == nil && host != doc.node && slices.Contains(doc.config.Nodes(), host) {
+		doc.report.warn(doc.head.at("name"), problem{message: fmt.Sprintf("the host name of this node is %s, which has a priority, but this makes it %s: two nodes may have the same priority now", host, doc.node), legal: "no name in a file that several nodes share"})
+	}
+}

@@ -1,0 +1,100 @@
+package load
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/syntax"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+)
+
+func (l *loader) decodeNotify(t *table, keys *section, states []string) *config.Notify {
+	c := t.table("notify")
+	if c == nil {
+		return nil
+	}
+	n := &config.Notify{On: map[string]config.NotifyHook{}}
+	keys.presets(n)
+	c.fill(keys, n)
+	for _, state := range states {
+		if c.child(state) != nil {
+			n.On[state] = l.decodeHook(c, state, n.User)
+		}
+	}
+	if len(c.meant) == 0 && len(n.On) == 0 {
+		c.found.add(c.as(theBlock), problem{message: "this table has no hook", legal: "at least one of " + list(states)})
+	}
+	return n
+}
+
+const notifyLegal = `a program as a list, ["/usr/local/bin/page", "master"], or { command = [...], url = "https://..." }`
+
+// decodeHook reads the hook of one state: a program as a list, or a table with a program, a URL
+// or both.
+func (l *loader) decodeHook(t *table, state, user string) (hook config.NotifyHook) {
+	v, _ := t.get(state)
+	switch v.node.Kind {
+	case syntax.Array, syntax.String:
+		hook.Command = l.decodeProgram(t, state, user)
+	case syntax.Table:
+		c := v.table()
+		hook.Command = l.decodeProgram(c, "command", user)
+		if f := c.text("url", "an http or https URL"); f.good {
+			if text, known := c.found.reveal(f.value); known && webURL(text) == nil {
+				c.found.add(f.place, problem{message: "not an http or https URL", legal: `such as "https://hooks.example.org/haldir"`})
+			}
+			hook.URL = config.Secret(f.value)
+		}
+		if c.finish(); len(c.meant) == 0 && len(v.node.Children) == 0 {
+			t.found.add(v.place, problem{message: "this hook does nothing", legal: notifyLegal})
+		}
+	default:
+		v.mismatch("a program", notifyLegal, "")
+	}
+	return hook
+}
+
+func (l *loader) decodeProgram(t *table, key, user string) (command []string) {
+	words := t.command(key)
+	runs := false
+	for i, f := range words {
+		switch {
+		case !f.good:
+		case strings.ContainsRune(f.value, 0):
+			t.found.add(f.place, problem{message: "a NUL character is not allowed", legal: commandLegal})
+		case i == 0 && strings.Contains(f.value, "://"):
+			t.found.add(f.place, problem{message: "expected a program, not a URL", legal: `{ url = "https://..." }`})
+		case i == 0 && !filepath.IsAbs(f.value):
+			what := problem{message: "not an absolute path", legal: commandLegal}
+			if f.value == "systemctl" {
+				what.legal = `"/usr/bin/systemctl", with user = "root" in the same table`
+			}
+			t.found.add(f.place, what)
+		case i == 0:
+			runs = true
+		}
+		command = append(command, f.value)
+	}
+	if !runs {
+		return command
+	}
+	if user == "nobody" && slices.Contains([]string{"systemctl", "service"}, filepath.Base(command[0])) {
+		t.found.warn(words[0].as(theBlock), problem{message: "this runs as nobody, who may not start or stop units", legal: `user = "root" in the same table`})
+	}
+	l.deferred = append(l.deferred, func(doc *document) { doc.checkProgram(words[0].place, command, user, isFault) })
+	return command
+}
+
+// canonicalNotify returns n in the form that it has in a configuration file.
+func canonicalNotify(n *config.Notify) map[string]any {
+	if n == nil {
+		return nil
+	}
+	c := map[string]any{"user": n.User, "timeout": safetext.Duration(n.Timeout)}
+	for state, hook := range n.On {
+		c[state] = withoutEmpty(map[string]any{"command": []string(hook.Command), "url": string(hook.URL)})
+	}
+	return c
+}

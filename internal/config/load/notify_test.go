@@ -1,0 +1,57 @@
+package load
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+)
+
+const notified = `[[vrrp]]
+name = "a"
+interface = "eth0"
+router_id = 51
+priority = { lvs1 = 150, lvs2 = 100 }
+addresses = ["192.0.2.100/24"]
+A
+
+[[vrrp]]
+name = "b"
+interface = "eth0"
+router_id = 52
+priority = { lvs1 = 150, lvs2 = 100 }
+addresses = ["192.0.2.101/24"]
+
+[[sync_group]]
+name = "both"
+members = ["a", "b"]
+GROUP
+`
+
+// All hooks are checked, with their arguments and their user.
+func TestHookProgramsAreChecked(t *testing.T) {
+	for _, test := range []struct{ name, router, group, want string }{
+		{"router", `notify = { any = ["/bin/bash", "/home/ops/x.sh"], user = "root" }`, "", "[/bin/bash /home/ops/x.sh] as root"},
+		{"router with a URL", `notify = { master = { command = ["/x"], url = "http://host" } }`, "", "[/x] as nobody"},
+		{"group", "", `notify = { stop = ["/x", "y"] }`, "[/x y] as nobody"},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			var asked []string
+			opt := testHost()
+			opt.Program = func(command []string, user string) error {
+				asked = append(asked, fmt.Sprintf("%v as %s", command, user))
+				return fmt.Errorf("/home: it belongs to user 1000")
+			}
+			c, err := Files(write(t, "a.toml", strings.NewReplacer("\nA\n", "\n"+test.router+"\n", "GROUP", test.group).Replace(notified)), opt)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if !slices.Equal(asked, []string{test.want}) {
+				t.Errorf("asked about %q, want %q", asked, test.want)
+			}
+			if !strings.Contains(c.Faults.Error(), "/home: it belongs to user 1000") {
+				t.Errorf("faults %v, want the reason", c.Faults)
+			}
+		})
+	}
+}

@@ -1,0 +1,62 @@
+package load
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// The test host has 192.0.2.1 and 2001:db8::1 on eth0, and 10.1.0.2 on eth10.
+func TestPeersWithoutThisNodeAreAFault(t *testing.T) {
+	for _, test := range []struct{ name, priority, peers, want string }{
+		{"the same list everywhere", "{ lvs1 = 150, lvs2 = 100 }", `"192.0.2.2", "192.0.2.1"`, ""},
+		{"the other alone", "{ lvs1 = 150, lvs2 = 100 }", `"192.0.2.2"`, ""},
+		{"nobody knows how many there are", "100", `"192.0.2.2", "192.0.2.3"`, ""},
+		{"another node's affair", "{ lvs3 = 150, lvs2 = 100 }", `"192.0.2.2", "192.0.2.3"`, ""},
+		{"one for each director", "{ lvs1 = 150, lvs2 = 100 }", `"192.0.2.3", "192.0.2.2"`,
+			`:6:10: vrrp "edge" peers[0] = "192.0.2.3": there is a peer for each director, but none of them is this node: ` +
+				`the other directors drop its adverts, so there are several masters (legal: this node's address on eth0: 192.0.2.1)`},
+		{"on another interface", "100", `"10.1.0.1", "10.1.0.2"`,
+			`:6:22: vrrp "edge" peers[1] = "10.1.0.2": this node has this address on eth10, but sends adverts on eth0: ` +
+				`the other directors drop its adverts, so there are several masters (legal: this node's address on eth0: 192.0.2.1)`},
+	} {
+		opt := testHost()
+		opt.RequireDirector = false
+		path := write(t, "a.toml", fmt.Sprintf("[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\npriority = %s\npeers = [%s]\naddresses = [\"192.0.2.100/24\"]\n",
+			test.priority, test.peers))
+		got := ""
+		for _, w := range load(t, path, opt).Faults {
+			got += strings.TrimPrefix(w.Error(), path)
+		}
+		if got != test.want {
+			t.Errorf("%s: warnings\n%s\nwant\n%s", test.name, got, test.want)
+		}
+	}
+}
+
+// A host may be a director of only one of the virtual routers.
+func TestPriorityInOneBlockIsEnough(t *testing.T) {
+	opt := testHost()
+	opt.RequireDirector = false
+	const block = "[[vrrp]]\nname = %q\ninterface = \"eth0\"\nrouter_id = %d\naddresses = [\"192.0.2.%d/24\"]\n"
+	text := fmt.Sprintf(block, "a", 100, 100) + "priority = { lvs2 = 150, lvs3 = 100 }\n" + fmt.Sprintf(block, "b", 101, 101)
+	if warnings := load(t, write(t, "a.toml", text), opt).Warnings; len(warnings) > 0 {
+		t.Error(warnings)
+	}
+}
+
+// These files work on the nodes that they name, so haldir check accepts them, also on a third host of the network.
+func TestDoubtfulNamesOfNodesAreWarnings(t *testing.T) {
+	for _, test := range []struct{ name, node, priority, want string }{
+		{"a third host", "build", "{ lvs1 = 150, lvs2 = 100 }", "this host is build, which has no priority, so it takes no part"},
+		{"hosts that are named like roles", "build", "{ primary = 150, standby = 100 }", "expected the name of a node, not its role"},
+		{"nodes that are named by addresses", "192.0.2.1", `{ "192.0.2.1" = 150, "192.0.2.2" = 100 }`, "expected the name of a node, not an address"},
+	} {
+		opt := testHost()
+		opt.RequireDirector, opt.Node = false, test.node
+		c := load(t, write(t, "a.toml", minimal+"priority = "+test.priority+"\n"), opt)
+		if len(c.Faults) > 0 || !strings.Contains(c.Warnings.Error(), test.want) {
+			t.Errorf("%s: faults %v, warnings %v, want only a warning with %q", test.name, c.Faults, c.Warnings, test.want)
+		}
+	}
+}

@@ -1,0 +1,56 @@
+package load
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/config"
+)
+
+const placed = `[[vrrp]]
+name = "edge"
+interface = "eth0"
+router_id = 51
+addresses = [%s]
+also = ["192.0.2.101/24 dev eth1"]
+[[service]]
+name = "web"
+listen = ["10.1.0.100:80"]
+real = [{ address = "10.1.0.11" }]
+`
+
+func TestAdvertisedAddressesHaveAttributes(t *testing.T) {
+	const four, six = `"10.1.0.100/16 broadcast 10.1.0.255 dev eth10 scope link label eth10:0"`, `"2001:db8:1::100/64 dev eth10"`
+	read := func(addresses string) *config.Config {
+		t.Helper()
+		return load(t, write(t, "a.toml", fmt.Sprintf(placed, addresses)), testHost())
+	}
+	c := read(`"192.0.2.100/24", ` + four + ", " + six)
+	edge := config.ExtraAddress{
+		Prefix: netip.MustParsePrefix("10.1.0.100/16"), Interface: "eth10", Label: "eth10:0", Scope: "link",
+		Broadcast: netip.MustParseAddr("10.1.0.255"),
+	}
+	routers := c.Routers()
+	for i, want := range []config.ExtraAddress{edge, {Prefix: netip.MustParsePrefix("2001:db8:1::100/64"), Interface: "eth10"}} {
+		if r := routers[i]; !slices.Equal(r.Attributes, []config.ExtraAddress{want}) || !slices.Contains(r.Addresses, want.Prefix) {
+			t.Errorf("%s has %v with %+v, want %+v among them", r.Name, r.Addresses, r.Attributes, want)
+		}
+	}
+	if got := routers[0].Interfaces(); !slices.Equal(got, []string{"eth0", "eth10", "eth1"}) {
+		t.Errorf("its interfaces are %v", got)
+	}
+	if one, other := routers[0].InterfaceOf(netip.MustParseAddr("192.0.2.100")), routers[0].InterfaceOf(edge.Prefix.Addr()); one != "eth0" || other != "eth10" {
+		t.Errorf("the addresses are on %s and %s, want eth0 and eth10", one, other)
+	}
+	if got := c.Services[0].VRRP; got != "edge" {
+		t.Errorf("the service's address is held by %q", got)
+	}
+	if read(four).Digest() == read(`"10.1.0.100/16"`).Digest() {
+		t.Error("directors of which one has the attributes agree on their configuration")
+	}
+	if read(four).Digest() != read(`"10.1.0.100/16 dev eth10 label eth10:0 scope link broadcast 10.1.0.255"`).Digest() {
+		t.Error("the order of the attributes matters")
+	}
+}

@@ -1,0 +1,109 @@
+package load
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/syntax"
+)
+
+const percentLegal = `a share from "1%" to "100%", or "0%" for never`
+
+// share is a percentage.
+type share struct{}
+
+func (share) legal() string { return percentLegal }
+
+func (share) read(v value, into any) problem {
+	if n, isNumber := v.node.Integer(); isNumber {
+		what := problem{message: "expected a share with a percent sign", legal: percentLegal}
+		if 0 <= n && n <= 100 {
+			what.suggestion = fmt.Sprintf(`"%d%%"`, n)
+		}
+		return what
+	}
+	digits, hasUnit := strings.CutSuffix(v.node.Text, "%")
+	switch n, err := strconv.ParseUint(digits, 10, 8); {
+	case v.node.Kind != syntax.String:
+		return v.unlike("a share", percentLegal, "")
+	case err != nil || !hasUnit:
+		return problem{message: "not a share", legal: percentLegal}
+	case n > 100:
+		return problem{message: "out of range", legal: percentLegal}
+	default:
+		return store(into, uint8(n))
+	}
+}
+
+// checkPool checks the pool settings against the real servers and the scheduler.
+func (doc *document) checkPool(b *serviceBlock) {
+	if b.readWhole() {
+		doc.checkQuorum(b, uint64(b.Pool.Quorum), uint64(b.Pool.Hysteresis), b.totalWeight())
+	}
+	if !b.isSet("slow_start") || b.Pool.SlowStart == 0 || !b.isSet("scheduler") {
+		return
+	}
+	switch s := b.Scheduler; {
+	case slices.Contains([]string{"rr", "lc"}, s):
+		doc.report.add(b.at("slow_start"), problem{
+			message: fmt.Sprintf("no effect: scheduler %s ignores weights", s),
+			legal:   "scheduler = " + strconv.Quote("w"+s),
+		})
+	case !slices.Contains(ramping(), s):
+		doc.report.add(b.at("slow_start"), problem{
+			message: fmt.Sprintf("with scheduler %s a changed weight moves clients to other servers", s),
+			legal:   list(ramping()),
+		})
+	}
+}
+
+// ramping returns the schedulers that give a server connections in proportion to its weight.
+func ramping() []string { return []string{"wrr", "wlc", "lblc", "lblcr", "sed", "nq", "twos"} }
+
+func (doc *document) checkQuorum(b *serviceBlock, quorum, hysteresis, total uint64) {
+	switch {
+	case b.isSet("quorum") && quorum > total:
+		doc.report.add(b.at("quorum"), problem{
+			message: fmt.Sprintf("the weights of all real servers are only %d: the quorum can never be met", total),
+			legal:   fmt.Sprintf("1 to %d", total),
+		})
+	case !b.isSet("hysteresis") || hysteresis == 0 || !b.sound("quorum"):
+	case hysteresis >= quorum:
+		doc.report.add(b.at("hysteresis"), problem{
+			message: fmt.Sprintf("not less than the quorum of %d, which could never be lost", quorum),
+			legal:   fmt.Sprintf("0 to %d", quorum-1),
+		})
+	case quorum+hysteresis > total:
+		doc.report.add(b.at("hysteresis"), problem{
+			message: fmt.Sprintf("the weights of all real servers are only %d: a lost quorum of %d could never be regained", total, quorum),
+			legal:   fmt.Sprintf("0 to %d", min(total-quorum, quorum-1)),
+		})
+	}
+}
+
+// finishSorry reads the sorry server, which must not be one of the real servers.
+func (b *serviceBlock) finishSorry(h *host, reals firsts[netip.AddrPort]) {
+	f := read[netip.AddrPort](b.table, "sorry", parsed[netip.AddrPort]{realLegal, parseReal})
+	if !f.good {
+		return
+	}
+	sorry := &realField{field[string]{place: f.place}, config.Real{Address: f.value.Addr(), Port: f.value.Port(), Weight: 1}}
+	if !b.found.accept(f.place, b.finishReal(h, sorry)) {
+		return
+	}
+	for _, listen := range b.listen {
+		at := b.inKernel(sorry.Real, listen.at)
+		if real, taken := reals[at]; taken {
+			b.found.add(f.place, problem{
+				message: fmt.Sprintf("%s is a real server of this service, at %s", at, real.seenFrom(f.place)),
+				legal:   "a server that is not one of the real servers",
+			})
+			return
+		}
+	}
+	b.sorry, b.Pool.Sorry = sorry, &sorry.Real
+}

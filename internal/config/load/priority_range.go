@@ -1,0 +1,100 @@
+package load
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/track"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// ineffective returns warnings about the tracker weights of v that can never have an effect.
+func ineffective(c *config.Config, v config.VRRP) (out []string) {
+	if !slices.ContainsFunc(c.Trackers(v), func(t config.Tracker) bool { return t.Weight != 0 || t.Kind == config.TrackNumber }) {
+		return nil
+	}
+	if !v.Preempt {
+		out = append(out, "with preempt = false the weights of trackers have no effect: a master stays master at any priority")
+	}
+	nodes := slicesx.Filter(c.Nodes(), func(name string) bool { return v.Priorities.For(name) != 0 })
+	for _, name := range nodes {
+		if v.Priorities.For(name) == track.Owner {
+			out = append(out, "weights have no effect on the priority 255 of "+name)
+		}
+	}
+	if len(nodes) < 2 || !v.Preempt {
+		return out
+	}
+	// A backup of equal priority does not preempt (RFC 9568, section 6.4.2).
+	of := func(node string) config.PriorityRange { return c.PriorityRange(v, v.Priorities.For(node)) }
+	slices.SortStableFunc(nodes, func(a, b string) int { return cmp.Compare(of(b).Healthy, of(a).Healthy) })
+	switch first, second := of(nodes[0]), of(nodes[1]); {
+	case first.Healthy == track.Owner, notAboveFloor(c, v) != nil: // these have warnings of their own
+	case !first.Out && first.Low >= second.Healthy:
+		out = append(out, fmt.Sprintf("no tracker can move the addresses away from %s, whose priority is at least %d, while %s has %d: %s",
+			nodes[0], first.Low, nodes[1], second.Healthy, "use larger weights, or none"))
+	}
+	return out
+}
+
+// notAboveFloor returns the nodes whose priority is at most track.Floor, if weights would lower another node below that.
+// They cannot, so such a node does not take over. An empty name stands for a number that is the priority of this file.
+func notAboveFloor(c *config.Config, v config.VRRP) (nodes []string) {
+	worst := 0
+	for _, t := range c.Trackers(v) {
+		worst += t.Factor().Worst()
+	}
+	named := v.Priorities.Nodes()
+	if len(named) == 0 {
+		named = []string{""}
+	}
+	for _, node := range named {
+		sinks := func(other string) bool {
+			base := int(v.Priorities.For(other))
+			return other != node && base > track.LastResort && base != track.Owner && base+worst < track.Floor
+		}
+		// If the file names no other node, that node has a file of its own, probably with the same trackers.
+		if c.PriorityRange(v, v.Priorities.For(node)).Healthy <= track.Floor && (slices.ContainsFunc(named, sinks) || len(named) == 1 && worst < 0) {
+			nodes = append(nodes, node)
+		}
+	}
+	return nodes
+}
+
+// warnLowPriorities warns of the priorities 1 and 2 where they have a surprising effect, because 1 marks a last resort.
+func (doc *document) warnLowPriorities(b *vrrpBlock) {
+	at := func(node string) place {
+		if f, named := b.byNode[node]; named {
+			return f.place
+		}
+		return b.at("priority")
+	}
+	if b.Preempt {
+		for _, node := range notAboveFloor(&doc.config, b.VRRP) {
+			doc.report.warn(at(node), problem{
+				message: "weights lower the other node only to 2, so a node with this priority does not take over from it", legal: "3 or more",
+			})
+		}
+	}
+	// With a shared table, all nodes know that the 1 was configured.
+	if named := b.Priorities.Nodes(); len(named) < 2 && b.Priorities.Lowest() == track.LastResort {
+		doc.report.warn(at(strings.Join(named, "")), problem{
+			message: "1 marks a last resort: a node with a different file takes over from this one at once, also with preempt = false or preempt_delay",
+			legal:   "3 or more, or the same table on all nodes",
+		})
+	}
+}
+
+// warnIneffective warns of trackers that can have no effect.
+func (doc *document) warnIneffective(b *vrrpBlock) {
+	at := b.place
+	if len(b.track) > 0 {
+		at = b.track[0].head
+	}
+	for _, message := range ineffective(&doc.config, b.VRRP) {
+		doc.report.warn(at, problem{message: message})
+	}
+}

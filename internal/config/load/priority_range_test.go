@@ -1,0 +1,127 @@
+package load
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/haldir-lb/haldir/internal/config"
+)
+
+var (
+	required = config.Tracker{Kind: config.TrackInterface, Subject: "eth1"}
+	number   = config.Tracker{Kind: config.TrackNumber, Subject: "/shift"}
+)
+
+func preferred(weight int) config.Tracker {
+	return config.Tracker{Kind: config.TrackProcess, Subject: "named", Weight: weight}
+}
+
+func TestPriorityRange(t *testing.T) {
+	for _, test := range []struct {
+		base     uint8
+		trackers []config.Tracker
+		want     config.PriorityRange
+	}{
+		{150, nil, config.PriorityRange{Low: 150, High: 150, Healthy: 150}},
+		{150, []config.Tracker{required}, config.PriorityRange{Low: 150, High: 150, Healthy: 150, Out: true, Worst: []config.TrackerEffect{{Tracker: "interface eth1", Effect: "out"}}}},
+		{150, []config.Tracker{preferred(-60)}, config.PriorityRange{Low: 90, High: 150, Healthy: 150, Worst: []config.TrackerEffect{{Tracker: "process named", Effect: "-60"}}}},
+		{150, []config.Tracker{preferred(20)}, config.PriorityRange{Low: 150, High: 170, Healthy: 170, Worst: []config.TrackerEffect{{Tracker: "process named", Effect: "+20 while up"}}}},
+		{150, []config.Tracker{preferred(-200), required}, config.PriorityRange{Low: 2, High: 150, Healthy: 150, Out: true,
+			Worst: []config.TrackerEffect{{Tracker: "process named", Effect: "-200"}, {Tracker: "interface eth1", Effect: "out"}}}},
+		{150, []config.Tracker{number}, config.PriorityRange{Low: 2, High: 254, Healthy: 150, Out: true, Worst: []config.TrackerEffect{{Tracker: "number in /shift", Effect: "-253..+254, or out"}}}},
+		{255, []config.Tracker{preferred(-60), required}, config.PriorityRange{Low: 255, High: 255, Healthy: 255, Out: true,
+			Worst: []config.TrackerEffect{{Tracker: "process named", Effect: "nothing"}, {Tracker: "interface eth1", Effect: "out"}}}},
+	} {
+		if diff := cmp.Diff(test.want, new(config.Config).PriorityRange(config.VRRP{Track: test.trackers}, test.base)); diff != "" {
+			t.Errorf("base %d, %v (-want +got):\n%s", test.base, test.trackers, diff)
+		}
+	}
+}
+
+// A weight that is too small never causes a failover, which operators would notice only in an outage.
+func TestTrackerWithoutEffectCausesWarning(t *testing.T) {
+	table := func(a, b uint8) config.Priorities {
+		return config.Priorities{ByNode: map[string]uint8{"lvs1": a, "lvs2": b}}
+	}
+	for _, test := range []struct {
+		name       string
+		priorities config.Priorities
+		preempt    bool
+		trackers   []config.Tracker
+		want       string // a part of the only warning; "" if there must be none
+	}{
+		{"no trackers", table(150, 100), true, nil, ""},
+		{"large enough", table(150, 100), true, []config.Tracker{preferred(-60)}, ""},
+		{"too small", table(150, 100), true, []config.Tracker{preferred(-20)}, "no tracker can move the addresses away from lvs1, whose priority is at least 130, while lvs2 has 100"},
+		{"to a tie", table(150, 100), true, []config.Tracker{preferred(-50)}, "priority is at least 100, while lvs2 has 100"},
+		{"two are enough together", table(150, 100), true, []config.Tracker{preferred(-30), {Kind: config.TrackScript, Subject: "/x", Weight: -30}}, ""},
+		{"a bonus that both have", table(150, 100), true, []config.Tracker{preferred(60)}, ""},
+		{"a bonus too small", table(150, 100), true, []config.Tracker{preferred(40)}, "priority is at least 150, while lvs2 has 140"},
+		{"too small besides one that disables", table(150, 100), true, []config.Tracker{preferred(-20), required}, ""},
+		{"no preemption", table(150, 100), false, []config.Tracker{preferred(-60)}, "with preempt = false the weights of trackers have no effect"},
+		{"no preemption and no weight", table(150, 100), false, []config.Tracker{required}, ""},
+		{"owner", table(255, 100), true, []config.Tracker{preferred(-200)}, "weights have no effect on the priority 255 of lvs1"},
+		{"equal", config.Priorities{All: 100}, true, []config.Tracker{preferred(-1)}, ""},
+		{"alone", config.Priorities{ByNode: map[string]uint8{"lvs1": 150}}, true, []config.Tracker{preferred(-1)}, ""},
+	} {
+		c := &config.Config{VRRP: []config.VRRP{{Name: "edge", Priorities: test.priorities, Preempt: test.preempt, Track: test.trackers}}}
+		got := ineffective(c, c.VRRP[0])
+		if len(got) > 1 || (test.want == "") != (len(got) == 0) || !strings.Contains(strings.Join(got, "\n"), test.want) {
+			t.Errorf("%s: %q, want %q", test.name, got, test.want)
+		}
+	}
+}
+
+// Trackers of the group and of its other members apply too.
+func TestTrackersOfGroupAffectAllMembers(t *testing.T) {
+	c := load(t, "testdata/good/groups.toml", testHost())
+	for _, v := range c.VRRP {
+		if got := c.PriorityRange(v, 150); got.Low != 90 || len(got.Worst) != 1 {
+			t.Errorf("%s: %+v, want the weight of the group's tracker", v.Name, got)
+		}
+	}
+}
+
+func TestWarningStandsAtTheTracker(t *testing.T) {
+	text := strings.Replace(tracked, "TRACKER", `{ process = "named", weight = -20 }`, 1)
+	text = strings.Replace(text, "router_id = 51", "router_id = 51\npriority = { lvs1 = 150, lvs2 = 100 }", 1)
+	c := load(t, write(t, "a.toml", text), testHost())
+	if len(c.Warnings) != 1 || c.Warnings[0].Line != 7 || !strings.Contains(c.Warnings[0].Message, "no tracker can move") {
+		t.Errorf("warnings: %v", c.Warnings)
+	}
+}
+
+func TestLowPrioritiesWithSurprisingEffectCauseWarnings(t *testing.T) {
+	const (
+		floor      = "weights lower the other node only to 2"
+		lastResort = "1 marks a last resort"
+	)
+	weight := func(n int) string { return fmt.Sprintf("track = [{ process = \"named\", weight = %d }]\n", n) }
+	for _, test := range []struct{ name, priority, more, want string }{
+		{"weights end at the priority of the backup", "{ lvs1 = 150, lvs2 = 2 }", weight(-200), floor},
+		{"they would just pass it", "{ lvs1 = 150, lvs2 = 2 }", weight(-149), floor},
+		{"the backup is below their end", "{ lvs1 = 150, lvs2 = 1 }", weight(-200), floor},
+		{"they are too small anyway", "{ lvs1 = 150, lvs2 = 2 }", weight(-148), ""},
+		{"the backup is above their end", "{ lvs1 = 150, lvs2 = 3 }", weight(-200), ""},
+		{"no weights", "{ lvs1 = 150, lvs2 = 2 }", "", ""},
+		{"no preemption", "{ lvs1 = 150, lvs2 = 2 }", weight(-200) + "preempt = false\n", ""},
+		{"2 in a file for each node", "2", weight(-200), floor},
+		{"2 in a file for each node, without weights", "2", "", ""},
+		{"1 in a file for each node", "1", "preempt = false\n", lastResort},
+		{"1 in a table for each node", "{ lvs1 = 1 }", "preempt = false\n", lastResort},
+		{"1 in a shared table", "{ lvs1 = 150, lvs2 = 1 }", "preempt = false\n", ""},
+	} {
+		c := load(t, write(t, "a.toml", minimal+"priority = "+test.priority+"\n"+test.more), testHost())
+		for _, warning := range []string{floor, lastResort} {
+			if strings.Contains(c.Warnings.Error(), warning) != (warning == test.want) {
+				t.Errorf("%s: warnings %v, want %q", test.name, c.Warnings, test.want)
+			}
+		}
+		if test.want == floor && strings.Contains(c.Warnings.Error(), "use larger weights") {
+			t.Errorf("%s: warnings %v, but larger weights would not help", test.name, c.Warnings)
+		}
+	}
+}

@@ -1,0 +1,206 @@
+package load
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/spelling"
+)
+
+const (
+	routeLegal = `a route in the syntax of the ip command, with via, dev, src, metric, table and onlink: ` +
+		`"default via 192.0.2.1 dev eth0 src 192.0.2.100"; or blackhole, unreachable or prohibit, then a destination`
+	ruleLegal = `a rule in the syntax of the ip command, with from, to, iif, fwmark, lookup and priority: ` +
+		`"from 192.0.2.100 lookup 100 priority 1000"`
+)
+
+// routeKinds are the words that a route may begin with.
+var routeKinds = []netif.RouteKind{netif.Unicast, netif.Blackhole, netif.Unreachable, netif.Prohibit}
+
+// option is an option of the ip command with the function that reads its value. If the function returns a problem with
+// an empty field "legal", readOptions adds the name and value of the option.
+type option struct {
+	name string
+	read func(value string) problem
+}
+
+// optionInto returns an option that stores the result of parse.
+func optionInto[T any](name string, to *T, parse func(value string) (T, problem)) option {
+	return option{name, func(value string) (what problem) {
+		*to, what = parse(value)
+		return what
+	}}
+}
+
+// readOptions reads options in the syntax of the ip command. Each may occur once, followed by its
+// value.
+func readOptions(words []string, legal string, options ...option) problem {
+	names := slicesx.Map(options, func(o option) string { return o.name })
+	var seen []string
+	for len(words) > 0 {
+		name, value := words[0], ""
+		words = words[1:]
+		i := slices.Index(names, name)
+		if i < 0 {
+			return problem{message: fmt.Sprintf("unknown option %q", name), legal: legal, suggestion: spelling.Nearest(name, names)}
+		}
+		if slices.Contains(seen, name) {
+			return problem{message: name + " occurs twice", legal: legal}
+		}
+		seen = append(seen, name)
+		if name != "onlink" {
+			if len(words) == 0 {
+				return problem{message: "the value of " + name + " is missing", legal: legal}
+			}
+			value, words = words[0], words[1:]
+		}
+		what := options[i].read(value)
+		if what.message != "" && what.legal == "" {
+			return problem{message: fmt.Sprintf("%s %s: %s", name, value, what.message), legal: legal}
+		}
+		if what.message != "" {
+			return what
+		}
+	}
+	return problem{}
+}
+
+// parseRoute reads a route.
+func parseRoute(text string) (config.Route, problem) {
+	words := strings.Fields(text)
+	r := config.Route{Kind: netif.Unicast, Table: netif.MainTable}
+	if len(words) > 0 && slices.Contains(routeKinds, netif.RouteKind(words[0])) {
+		r.Kind, words = netif.RouteKind(words[0]), words[1:]
+	}
+	if len(words) == 0 {
+		return r, problem{message: "the destination is missing", legal: routeLegal}
+	}
+	what := readOptions(words[1:], routeLegal,
+		optionInto("via", &r.Gateway, hostAddress),
+		optionInto("dev", &r.Interface, interfaceName),
+		optionInto("src", &r.Source, hostAddress),
+		optionInto("metric", &r.Metric, numberFrom(0, 1<<31-1)),
+		optionInto("table", &r.Table, routingTable),
+		option{"onlink", func(string) problem { r.OnLink = true; return problem{} }},
+	)
+	if what.message == "" {
+		what = completeRoute(&r, words[0])
+	}
+	return r, what
+}
+
+// completeRoute reads the destination and checks the options against one another. The family of
+// "default" follows from the options.
+func completeRoute(r *config.Route, destination string) problem {
+	if destination == "default" {
+		addr := netip.IPv4Unspecified()
+		if r.Gateway.Is6() || r.Source.Is6() {
+			addr = netip.IPv6Unspecified()
+		}
+		r.Destination = netip.PrefixFrom(addr, 0)
+	} else if what := readOptions([]string{"destination", destination}, routeLegal, optionInto("destination", &r.Destination, network)); what.message != "" {
+		return what
+	}
+	foreign := func(a netip.Addr) bool { return a.IsValid() && a.Is4() != r.Destination.Addr().Is4() }
+	switch {
+	case foreign(r.Gateway):
+		return problem{message: "via " + r.Gateway.String() + " and the destination have different families", legal: routeLegal}
+	case foreign(r.Source):
+		return problem{message: "src " + r.Source.String() + " and the destination have different families", legal: routeLegal}
+	case r.Kind == netif.Unicast && !r.Gateway.IsValid() && r.Interface == "":
+		return problem{message: "via or dev is missing", legal: routeLegal}
+	case r.Kind != netif.Unicast && (r.Gateway.IsValid() || r.Interface != "" || r.OnLink):
+		return problem{message: "a route with " + string(r.Kind) + " has no via, dev or onlink", legal: routeLegal}
+	case r.OnLink && (!r.Gateway.IsValid() || r.Interface == ""):
+		return problem{message: "onlink needs via and dev", legal: routeLegal}
+	}
+	return problem{}
+}
+
+// parseRule reads a routing rule.
+func parseRule(text string) (config.Rule, problem) {
+	var r config.Rule
+	what := readOptions(strings.Fields(text), ruleLegal,
+		optionInto("from", &r.From, network),
+		optionInto("to", &r.To, network),
+		optionInto("iif", &r.Interface, interfaceName),
+		optionInto("fwmark", &r.Mark, packetMark),
+		optionInto("lookup", &r.Table, routingTable),
+		optionInto("table", &r.Table, routingTable),
+		optionInto("priority", &r.Priority, numberFrom(1, 32765)),
+	)
+	switch {
+	case what.message != "":
+		return r, what
+	case !r.From.IsValid() && !r.To.IsValid():
+		return r, problem{message: "from or to is missing", legal: ruleLegal}
+	case r.From.IsValid() && r.To.IsValid() && r.From.Addr().Is4() != r.To.Addr().Is4():
+		return r, problem{message: "from and to have different families", legal: ruleLegal}
+	case r.Table == 0:
+		return r, problem{message: "lookup is missing", legal: ruleLegal}
+	case r.Priority == 0:
+		return r, problem{message: "priority is missing", legal: ruleLegal}
+	}
+	r.IPv6 = r.From.Addr().Is6() || r.To.Addr().Is6()
+	return r, problem{}
+}
+
+func hostAddress(value string) (netip.Addr, problem) {
+	addr, _ := netip.ParseAddr(value)
+	if !isUnicast(addr) || addr.Is4In6() {
+		return addr, problem{message: "not the address of a host"}
+	}
+	return addr, problem{}
+}
+
+// network reads a network, or a single address as a /32 or /128 network.
+func network(value string) (netip.Prefix, problem) {
+	p, err := netip.ParsePrefix(value)
+	if addr, addrErr := netip.ParseAddr(value); addrErr == nil && addr.Zone() == "" {
+		p, err = netip.PrefixFrom(addr, addr.BitLen()), nil
+	}
+	switch {
+	case err != nil || p.Addr().Is4In6():
+		return p, problem{message: "not a network such as 192.0.2.0/24"}
+	case p != p.Masked():
+		return p, problem{message: "host bits are set: the network is " + p.Masked().String()}
+	}
+	return p, problem{}
+}
+
+func interfaceName(value string) (string, problem) {
+	return value, problem{message: checkInterface(value).message}
+}
+
+func numberFrom(low, high int) func(string) (int, problem) {
+	return func(value string) (int, problem) {
+		if n, err := strconv.Atoi(value); err == nil && low <= n && n <= high {
+			return n, problem{}
+		}
+		return 0, problem{message: fmt.Sprintf("not a number from %d to %d", low, high)}
+	}
+}
+
+func packetMark(value string) (uint32, problem) {
+	if mark, err := strconv.ParseUint(value, 0, 32); err == nil && mark != 0 {
+		return uint32(mark), problem{}
+	}
+	return 0, problem{message: "not a mark from 1 to 0xffffffff"}
+}
+
+// routingTable reads the number of a routing table, or "main".
+func routingTable(value string) (int, problem) {
+	switch value {
+	case "main":
+		return netif.MainTable, problem{}
+	case "local", "255":
+		return 0, problem{message: "only the kernel can use this table"}
+	}
+	return numberFrom(1, 1<<31-1)(value)
+}

@@ -1,0 +1,249 @@
+package load
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/spelling"
+)
+
+// rule checks one aspect of a document, and adds what it finds to the report. It changes nothing else,
+// so the order of the rules has no effect.
+type rule func(*document)
+
+// rules returns all checks that involve more than one block or depend on this host.
+//
+// A rule reports each problem with one of three severities:
+//
+//   - add: an error. The configuration cannot be used, and a node does not start with it.
+//   - fault: an error that a released version accepted. haldir check and a reload refuse it,
+//     but a node that starts with it serves the rest and names the error in its status.
+//     Otherwise an upgrade and a reboot would take a working pair down.
+//   - warn: legal, but probably a mistake.
+//
+// So a new rule about existing keys reports faults, not errors. Test files for errors are in testdata/bad, and test
+// files for faults are in testdata/fault. TestFilesOfLastReleaseStillStart finds an error that has to be a fault.
+func rules() []rule {
+	return []rule{
+		(*document).checkNames, (*document).checkRouterIDs, (*document).checkVIPs, (*document).checkRouting, (*document).checkListeners,
+		(*document).checkMarks, (*document).checkGroups, (*document).checkSync, (*document).checkMember, (*document).checkInterfaces,
+		(*document).checkEmpty, (*document).checkTracks, (*document).checkDeferred, (*document).warnNodes,
+		(*document).warnOwnName,
+		routers((*document).checkPeers), routers((*document).checkRouterFamilies), routers((*document).checkOwnPeer),
+		routers((*document).checkDevices), routers((*document).checkTrackedAddress), routers((*document).warnEqual),
+		routers((*document).warnSeparateInterface), routers((*document).warnAddresses), routers((*document).warnLabels),
+		routers((*document).warnNetworks), routers((*document).warnIneffective), routers((*document).warnTrackedUnits),
+		routers((*document).warnLowPriorities),
+		services((*document).checkHeld), services((*document).warnReals), services((*document).checkMark),
+		services((*document).checkPool), services((*document).checkContinuity), services((*document).checkStateless),
+		services((*document).checkFamilies), services((*document).warnPersistence), services((*document).warnUnreachableReals),
+		services((*document).warnCheckPorts),
+	}
+}
+
+// check applies rules, and returns their findings.
+func (doc *document) check(rules []rule) findings {
+	doc.report = nil
+	for _, rule := range rules {
+		rule(doc)
+	}
+	return doc.report
+}
+
+// routers returns a rule that applies a check to each [[vrrp]] block.
+func routers(check func(*document, *vrrpBlock)) rule {
+	return func(doc *document) {
+		for _, b := range doc.vrrp {
+			check(doc, b)
+		}
+	}
+}
+
+// services returns a rule that applies a check to each [[service]] block.
+func services(check func(*document, *serviceBlock)) rule {
+	return func(doc *document) {
+		for _, b := range doc.services {
+			check(doc, b)
+		}
+	}
+}
+
+// checkDeferred applies the rules that were recorded during reading, when it was still unknown whether this host is a director.
+func (doc *document) checkDeferred() {
+	for _, rule := range doc.deferred {
+		rule(doc)
+	}
+}
+
+func (doc *document) checkEmpty() {
+	if len(doc.vrrp) == 0 && len(doc.services) == 0 && !doc.readErrors {
+		doc.report.add(place{src: doc.main}, problem{message: "there is no [[vrrp]] block"})
+	}
+}
+
+// checkNames finds blocks of one kind with the same name.
+func (doc *document) checkNames() {
+	check := func(kind string, tables []*table) {
+		seen := firsts[string]{}
+		for _, t := range tables {
+			if t.isSet("name") {
+				seen.claim(t.child("name").Text, t.at("name"), &doc.report, problem{message: "another " + kind + " has this name"})
+			}
+		}
+	}
+	check("[[vrrp]] block", slicesx.Map(doc.vrrp, func(b *vrrpBlock) *table { return b.table }))
+	check("[[service]] block", slicesx.Map(doc.services, func(b *serviceBlock) *table { return b.table }))
+	check("[[sync_group]]", slicesx.Map(doc.groups, func(b *groupBlock) *table { return b.table }))
+}
+
+// checkRouterIDs finds virtual routers with the same ID on the same interface. An IPv4 router and an IPv6 router are
+// distinct, so they may share an ID (RFC 9568, section 1).
+func (doc *document) checkRouterIDs() {
+	type router struct {
+		iface string
+		id    uint8
+		six   bool
+	}
+	seen := firsts[router]{}
+	for _, b := range doc.vrrp {
+		iface := cmp.Or(b.VRRP.Interface, b.VRRP.InterfaceTemplate)
+		if !b.iface.good || !b.isSet("router_id") {
+			continue
+		}
+		taken := problem{message: "another [[vrrp]] block uses this router_id on the same interface", legal: "one router_id for each block on an interface"}
+		for _, r := range b.Routers() {
+			if !seen.claim(router{iface, b.RouterID, r.Six()}, b.at("router_id"), &doc.report, taken) {
+				break
+			}
+		}
+	}
+}
+
+// warnSeparateInterface warns of an election on an interface without any of the addresses. This is
+// usually a cable between the nodes, where each node loses its carrier when the other is switched off.
+func (doc *document) warnSeparateInterface(b *vrrpBlock) {
+	here := func(f listed[config.ExtraAddress]) bool {
+		return f.is.Interface == "" || f.is.Interface == b.VRRP.Interface
+	}
+	if b.child("without_carrier") != nil || len(b.addresses) == 0 || slices.ContainsFunc(b.addresses, here) {
+		return
+	}
+	doc.report.warn(b.iface.place, problem{
+		message: "none of the addresses is on this interface, but the node gives them up if it loses its carrier. " +
+			"A cable to the other node loses it when that node is switched off",
+		legal: "without_carrier = true for such a cable, or false for a switch",
+	})
+}
+
+func (doc *document) checkVIPs() {
+	// The same link-local address may be on several interfaces.
+	type held struct {
+		netip.Addr
+		iface string
+	}
+	seen := firsts[held]{}
+	claim := func(b *vrrpBlock, f listed[config.ExtraAddress]) bool {
+		key := held{Addr: f.is.Prefix.Addr()}
+		if key.IsLinkLocalUnicast() {
+			key.iface = cmp.Or(f.is.Interface, b.VRRP.Interface, b.VRRP.InterfaceTemplate)
+		}
+		return seen.claim(key, f.place, &doc.report, problem{message: key.Addr.String() + " is already a virtual address"})
+	}
+	for _, b := range doc.vrrp {
+		for _, f := range b.addresses {
+			if claim(b, f) && b.VMAC && f.is.Interface != "" {
+				doc.report.add(f.place, problem{
+					message: "with vmac all advertised addresses are on the interface with the virtual MAC address",
+					legal:   "an address without dev, or in the key also",
+				})
+			}
+		}
+	}
+	for _, b := range doc.vrrp {
+		for _, f := range b.extra {
+			claim(b, f)
+		}
+	}
+}
+
+// checkRouting finds duplicate routes and rules, which the kernel can hold only once.
+func (doc *document) checkRouting() {
+	type slot struct {
+		destination   netip.Prefix
+		table, metric int
+	}
+	routes, rules := firsts[slot]{}, firsts[config.Rule]{}
+	for _, b := range doc.vrrp {
+		for _, f := range b.routes {
+			taken := problem{message: "another route has this destination, table and metric", legal: "a different metric or table"}
+			routes.claim(slot{f.is.Destination, f.is.Table, f.is.Metric}, f.place, &doc.report, taken)
+		}
+		for _, f := range b.rules {
+			rules.claim(f.is, f.place, &doc.report, problem{message: "this rule exists already"})
+		}
+	}
+}
+
+// warnEqual warns of nodes with the same priority. That is legal, because the higher source address breaks the tie (RFC
+// 9568, section 6.4.3), but it is rarely intended.
+func (doc *document) warnEqual(b *vrrpBlock) {
+	first := map[int64]string{}
+	for _, node := range b.Priorities.Nodes() {
+		f := b.byNode[node]
+		if other, equal := first[f.value]; !equal {
+			first[f.value] = node
+		} else {
+			doc.report.warn(f.place, problem{message: fmt.Sprintf("the same priority as %s: the first master stays, and if they start together, the higher address wins", other)})
+		}
+	}
+	if b.Priorities.All == 255 {
+		doc.report.warn(b.at("priority"), problem{message: "255 makes every node an address owner: set 255 for only one node"})
+	}
+}
+
+// checkInterfaces checks that this host has the interfaces of its virtual routers and of [connection_sync].
+func (doc *document) checkInterfaces() {
+	if doc.opt.Interfaces == nil {
+		return
+	}
+	for _, b := range doc.vrrp {
+		if b.VRRP.Interface == "" || !doc.takesPart(b) {
+			continue
+		}
+		if doc.unlisted != nil {
+			doc.report.add(b.iface.place, problem{message: fmt.Sprintf("cannot list the interfaces of this host: %v", doc.unlisted)})
+			return
+		}
+		doc.checkPresent(b.iface.place, b.VRRP.Interface)
+		if slices.Contains(doc.interfaces, b.VRRP.Interface) {
+			doc.warnSource(b)
+		}
+		for _, f := range b.addresses {
+			doc.checkPresent(f.place, f.is.Interface)
+		}
+	}
+	if doc.sync != nil && doc.unlisted == nil && slices.ContainsFunc(doc.vrrp, doc.takesPart) {
+		doc.checkPresent(doc.sync.iface.place, doc.sync.Interface)
+	}
+}
+
+// checkMember checks that a priority names this node, if it has to be a director.
+func (doc *document) checkMember() {
+	named := doc.opt.Node == "" && doc.head != nil && doc.head.has("name")
+	if !doc.opt.RequireDirector || doc.nodesUnknown || len(doc.vrrp) == 0 || slices.ContainsFunc(doc.vrrp, doc.names) || named && !doc.head.sound("name") {
+		return
+	}
+	at := doc.vrrp[0].at("priority")
+	if named {
+		at = doc.head.at("name")
+	}
+	names := doc.config.Nodes()
+	doc.report.add(at, problem{
+		message: fmt.Sprintf("no priority names this node, %q", doc.node),
+		legal:   "known nodes: " + list(names), suggestion: spelling.Nearest(doc.node, names),
+	})
+}

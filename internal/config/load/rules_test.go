@@ -1,0 +1,35 @@
+package load
+
+import (
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+// TestOrderOfRulesHasNoEffect applies the rules to every test file in both directions.
+func TestOrderOfRulesHasNoEffect(t *testing.T) {
+	files, err := filepath.Glob("testdata/*/*.toml")
+	if err != nil || len(files) < 100 {
+		t.Fatalf("found %d files, error %v", len(files), err)
+	}
+	for _, file := range files {
+		sources, err := readSources(file, Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		l := newLoader(testHost())
+		if err := l.read(sources); err != nil {
+			t.Fatal(err)
+		}
+		forward, backward := rules(), rules()
+		slices.Reverse(backward)
+		want, got := l.check(forward), l.check(backward)
+		for _, severity := range []severity{isError, isFault, isWarning} {
+			if diff := cmp.Diff(want.diagnose(severity).Error(), got.diagnose(severity).Error()); diff != "" {
+				t.Errorf("%s: findings of severity %d differ (-forward +backward):\n%s", file, severity, diff)
+			}
+		}
+	}
+}

@@ -1,0 +1,233 @@
+package load
+
+import (
+	"encoding/json"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/syntax"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// key describes one key of the configuration. Reading, messages, suggestions, the digest and the
+// reference use this description.
+type key struct {
+	name   string
+	kind   kind
+	preset string // the default in TOML; empty if there is none or it depends on other keys
+	// in returns a pointer to the key's value within a block. If this function is nil, other code reads the key, and
+	// the function value returns the key's canonical value.
+	in    func(block any) any
+	value func(block any) any
+	// parts returns the value that Changes compares. It is set if the value has named parts, or if the canonical form
+	// differs from the form in the file.
+	parts func(block any) any
+	traits
+	help   string
+	sample string // the value in the reference if there is no preset
+	digest string // the name in the digest, if it is not derived from the field name
+}
+
+// traits are further properties of a key.
+type traits uint8
+
+const (
+	must      traits = 1 << iota // required
+	secretive                    // may be a secret; keys in a table have their own traits
+	brief                        // omitted in the canonical text if it is empty
+	implied                      // omitted there if it equals the preset
+	late                         // omitted in the digest too if it is empty, because earlier versions lack it
+)
+
+// in returns the function for key.in.
+func in[T, F any](field func(*T) *F) func(any) any {
+	return func(block any) any { return field(block.(*T)) }
+}
+
+// valueOf returns the function for key.value or key.parts.
+func valueOf[T any](text func(*T) any) func(any) any {
+	return func(block any) any { return text(block.(*T)) }
+}
+
+// section is one table of the configuration.
+type section struct {
+	header string // as in a file: [[service]]
+	keys   []key
+	// names lists the names of all keys. The list required holds only the names of the required keys.
+	names, required []string
+}
+
+func newSection(header string, keys ...key) *section {
+	name := func(k key) string { return k.name }
+	required := slicesx.Filter(keys, func(k key) bool { return k.traits&must != 0 })
+	return &section{header, keys, slicesx.Map(keys, name), slicesx.Map(required, name)}
+}
+
+// find returns the key with the given name, or nil.
+func (s *section) find(name string) *key {
+	i := slices.Index(s.names, name)
+	if i < 0 {
+		return nil
+	}
+	return &s.keys[i]
+}
+
+// presets sets the defaults.
+func (s *section) presets(block any) {
+	for _, k := range s.keys {
+		if inner, ok := k.kind.(group); ok {
+			inner.presets(k.in(block))
+		} else if k.preset != "" {
+			root, _ := syntax.Parse(k.name+" = "+k.preset, schema{})
+			k.kind.read(value{place: place{node: root.Children[0]}}, k.in(block))
+		}
+	}
+}
+
+// defaults returns a function that returns a block with the presets of a section. It parses them only once.
+func defaults[T any](s *section) func() T {
+	return sync.OnceValue(func() (block T) {
+		s.presets(&block)
+		return block
+	})
+}
+
+// fill reads the keys of a table into a block that already holds the defaults. It reports unknown keys and
+// missing ones.
+func (t *table) fill(s *section, block any) {
+	t.section, t.known, t.needed = s, s.names, s.required
+	for _, n := range t.node.Children {
+		if k := s.find(n.Key); k != nil && k.in != nil {
+			v := t.valueOf(n)
+			t.found.accept(v.place, k.kind.read(v, k.in(block)))
+		}
+	}
+	t.finish()
+}
+
+// canonicalBlock holds the canonical values of a block, in the order of the section's keys.
+type canonicalBlock struct {
+	*section
+	values []any
+}
+
+func (s *section) canonical(block any) canonicalBlock {
+	out := canonicalBlock{s, make([]any, len(s.keys))}
+	for i := range s.keys {
+		k := &s.keys[i]
+		switch {
+		case k.value != nil:
+			out.values[i] = k.value(block)
+		case k.in != nil:
+			out.values[i] = written(k.kind, k.in(block))
+		}
+		if k.traits&implied != 0 && out.values[i] == strings.Trim(k.preset, `"`) {
+			out.values[i] = ""
+		}
+	}
+	return out
+}
+
+// MarshalJSON is for the digest.
+func (s canonicalBlock) MarshalJSON() ([]byte, error) {
+	var fields []string
+	for i, k := range s.keys {
+		if k.traits&late != 0 && empty(s.values[i]) {
+			continue
+		}
+		value, err := json.Marshal(s.values[i])
+		if err != nil {
+			return nil, err
+		}
+		fields = append(fields, strconv.Quote(k.digestName())+":"+string(value))
+	}
+	return []byte("{" + strings.Join(fields, ",") + "}"), nil
+}
+
+func empty(value any) bool {
+	v := reflect.ValueOf(value)
+	return value == nil || v.IsZero() || v.Kind() == reflect.Slice && v.Len() == 0
+}
+
+// digestName returns the name of the key in the digest, such as SlowStart.
+func (k *key) digestName() string {
+	if k.digest != "" {
+		return k.digest
+	}
+	name := ""
+	for part := range strings.SplitSeq(k.name, "_") {
+		if slices.Contains([]string{"id", "ttl", "vmac", "garp"}, part) {
+			name += strings.ToUpper(part)
+		} else {
+			name += strings.ToUpper(part[:1]) + part[1:]
+		}
+	}
+	return name
+}
+
+// sections returns the tables of the configuration in the order of the reference.
+func sections() []*section {
+	return []*section{nodeKeys, vrrpKeys, garpKeys, moveKeys, vrrpNotifyKeys, syncGroupKeys, groupNotifyKeys, serviceKeys, serviceNotifyKeys, checkKeys, tunnelKeys, realKeys, connectionSyncKeys, timeoutKeys, marksKeys, apiKeys}
+}
+
+// homeOf returns the header of the table that a key belongs to, or an empty string.
+func homeOf(key string) string {
+	for _, s := range sections() {
+		own := slices.Contains(config.NotifyStates(), key) || key == "take"
+		if !own && (strings.HasSuffix(s.header, ".notify]") || s == moveKeys) {
+			continue // many tables have user and timeout
+		}
+		if s.find(key) != nil {
+			return s.header
+		}
+	}
+	return checkHome(key)
+}
+
+// described returns the description of n's key, or nil if there is none. The parent of n must be a table.
+func described(n *syntax.Node) *key {
+	header := n.Parent.Header()
+	if s, found := slicesx.Find(sections(), func(s *section) bool { return strings.Trim(s.header, "[]") == header }); found {
+		return s.find(n.Key)
+	}
+	return nil
+}
+
+// keyCalled returns the first key with the given name, or nil.
+func keyCalled(name string) *key {
+	for _, s := range sections() {
+		if k := s.find(name); k != nil {
+			return k
+		}
+	}
+	return nil
+}
+
+// schema answers the questions of package syntax.
+type schema struct{}
+
+func (schema) Wants(key string) syntax.Kind {
+	if k := keyCalled(key); k != nil {
+		switch k.kind.(type) {
+		case boolean:
+			return syntax.Bool
+		case integer:
+			return syntax.Integer
+		}
+	}
+	return 0
+}
+
+// Showable is false for an unknown key, which might be a misspelt key that holds a password.
+func (schema) Showable(key string) bool {
+	k := keyCalled(key)
+	return (k != nil || checkHome(key) != "") && !partIsSecret("", key) && (k == nil || k.traits&secretive == 0)
+}
+
+func (schema) Repeats(name string) bool {
+	return slices.Contains([]string{"vrrp", "service", "sync_group", "service.real", "service.check", "service.real.check", "vrrp.track", "sync_group.track"}, name)
+}

@@ -1,0 +1,160 @@
+package load
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/syntax"
+	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
+	"github.com/haldir-lb/haldir/internal/util/secret"
+)
+
+// mayBeSecret reports whether messages must not show the value of n.
+func mayBeSecret(n *syntax.Node) bool {
+	if len(n.Children) == 0 && (n.Kind == syntax.Array || n.Kind == syntax.Table || n.Kind == syntax.String && n.Text == "") {
+		return false
+	}
+	for ; n != nil && n.Parent != nil; n = n.Parent {
+		if n.Parent.Kind == syntax.Table && keyIsSecret(n) {
+			return true
+		}
+	}
+	return false
+}
+
+// keyIsSecret reports whether the value of n's key may be a secret. If the value is a table, the answer
+// depends on the table's own keys.
+func keyIsSecret(n *syntax.Node) bool {
+	if k := described(n); k != nil && k.traits&secretive != 0 && !n.Holds(syntax.Table) {
+		return true
+	}
+	kind := ""
+	if t := n.Parent.Child("type"); t != nil {
+		kind = t.Text
+	}
+	return partIsSecret(kind, n.Key)
+}
+
+// partIsSecret reports whether the value of a key may be a secret. kind is the type of the tracker or check, or empty.
+func partIsSecret(kind, key string) bool {
+	return slices.Contains([]string{"url", "script", "send", "take", "here"}, key) || healthcheck.MayBeSecret(kind, key)
+}
+
+// credential matches keys whose value is almost always a secret.
+var credential = lazyregexp.New(`(?i)\b(url|authentication|[\w-]*(authorization|cookie|password|secret|token|api-?key))["']?[ \t]*=[ \t]*["']`)
+
+// warnExposed warns of world-readable files that contain a password or token.
+func warnExposed(sources []*source) (warnings config.Diagnostics) {
+	for _, src := range sources {
+		if src.mode.Perm()&0o004 != 0 && src.hasCredential() {
+			warnings = append(warnings, config.Diagnostic{
+				File: src.name, Rank: src.rank,
+				Message: fmt.Sprintf("all users of this host can read the password or token in this file: its mode is %04o", src.mode.Perm()),
+				Legal:   fmt.Sprintf("mode %04o", src.mode.Perm()&^0o007),
+			})
+		}
+	}
+	return warnings
+}
+
+// hasCredential reports whether the file contains a key that matches the pattern credential, outside of comments.
+func (s *source) hasCredential() bool {
+	if !slices.ContainsFunc([]string{"authentication", "headers", "url"}, func(word string) bool { return strings.Contains(s.Text, word) }) {
+		return false // much cheaper than the regular expression, and enough for most files
+	}
+	for _, at := range credential().FindAllStringIndex(s.Text, -1) {
+		line := s.Text[strings.LastIndexByte(s.Text[:at[0]], '\n')+1 : at[0]]
+		if !strings.Contains(line, "#") {
+			return true
+		}
+	}
+	return false
+}
+
+// takesReference reports whether n may name a file that holds its value, instead of containing the value itself.
+func takesReference(n *syntax.Node) bool {
+	if n.Parent.Kind != syntax.Table {
+		return false
+	}
+	if k := described(n); k != nil && k.in != nil {
+		return k.traits&secretive != 0
+	}
+	return slices.Contains([]string{"url", "send", "body"}, n.Key) || n.Parent.Key == "headers"
+}
+
+// reference returns the placeholder for the secret that { file = "..." } or { credential = "..." } names. It also reads
+// the secret, unless the secret is already known. It returns an empty string if the reference is wrong.
+func (v value) reference() string {
+	placeholder := v.placeholder()
+	if placeholder == "" {
+		return ""
+	}
+	if _, err := v.found.resolve(placeholder, secret.Resolve); err != nil {
+		report := v.found.unread.add
+		if errors.Is(err, secret.ErrNoCredential) {
+			report = v.found.unread.warn
+		}
+		report(v.as(theBlock), problem{message: fmt.Sprintf("cannot read this secret: %v", err)})
+	}
+	return placeholder
+}
+
+// placeholder returns the placeholder for the file or credential that v names. It is empty if v is wrong.
+func (v value) placeholder() string {
+	const legal = `a string, { file = "/etc/haldir/secret" }, or { credential = "name" }`
+	switch at := fileName(v.node); {
+	case at == nil:
+		v.found.add(v.as(theBlock), problem{message: "this names no file with a secret", legal: legal})
+	case at.Key == "file" && !filepath.IsAbs(at.Text), at.Key == "credential" && (at.Text == "" || strings.Contains(at.Text, "/")):
+		v.found.add(v.as(theBlock), problem{message: "not the absolute path of a file, or the name of a credential", legal: legal})
+	default:
+		return secret.Placeholder(at.Key + " " + at.Text)
+	}
+	return ""
+}
+
+// resolve returns and records the text that a placeholder stands for. It calls read only if the text is not known.
+func (r *reading) resolve(placeholder string, read func(string) (string, error)) (text string, err error) {
+	if text = cmp.Or(r.secrets.Reveal(placeholder), r.known.Reveal(placeholder)); text == "" {
+		if text, err = read(placeholder); err != nil {
+			return "", err
+		}
+	}
+	if r.secrets == nil {
+		r.secrets = make(secret.Values)
+	}
+	r.secrets[placeholder] = config.Secret(text)
+	return text, nil
+}
+
+// reveal returns the text that a value stands for. The result known is false if the value is a secret
+// that could not be read.
+func (r *reading) reveal(text string) (revealed string, known bool) {
+	revealed = r.secrets.Reveal(text)
+	return revealed, revealed != "" || text == ""
+}
+
+// checkSecrets reports secrets that this director needs and could not read. Without its password, a virtual router
+// would become a second master, so a missing password is an error. A node can start without the other secrets.
+func (doc *document) checkSecrets() (found findings) {
+	for _, f := range doc.unread {
+		if !doc.here {
+			break
+		}
+		switch {
+		case f.severity == isWarning && doc.opt.Ahead:
+		case f.node.Key == "authentication":
+			f.severity = isError
+		default:
+			f.severity = isFault
+		}
+		found = append(found, f)
+	}
+	return found
+}

@@ -1,0 +1,190 @@
+package load
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// serviceBlock is one [[service]]: the result, and the places of its parts.
+type serviceBlock struct {
+	config.Service
+	*table
+	listen []listenField
+	real   []realField
+	unread bool       // some real server has an error
+	sorry  *realField // nil if there is none, or if it has an error
+	marked []config.Range
+	// withoutPort is the type of a check that lacks a port but needs one; empty if there is no such check.
+	withoutPort string
+}
+
+type listenField struct {
+	field[string]
+	at netip.AddrPort
+	to uint16 // the last port of a range that is not split into single ports
+}
+
+type realField struct {
+	field[string]
+	config.Real
+}
+
+var defaultService = defaults[config.Service](serviceKeys)
+
+var defaultReal = defaults[config.Real](realKeys)
+
+func (l *loader) decodeService(t *table) *serviceBlock {
+	b := &serviceBlock{Service: defaultService(), table: t}
+	t.fill(serviceKeys, &b.Service)
+	l.decodeListeners(t, b)
+	b.Service.Attributes.SchedulerFlags = b.schedulerFlags()
+	b.checkAttributes()
+	if b.Forward != "tun" {
+		b.Attributes.Tunnel = config.Tunnel{}
+	}
+	checks, alone := l.decodeChecks(t, nil, false)
+	b.Service.Checks = checks
+	b.Service.Notify = l.decodeNotify(t, serviceNotifyKeys, config.ServiceNotifyStates())
+	l.decodeReals(t, b, alone)
+	b.Service.Listen = slicesx.Map(b.listen, func(f listenField) netip.AddrPort { return f.at })
+	return b
+}
+
+func (l *loader) decodeReals(t *table, b *serviceBlock, check *table) {
+	reals, _ := t.tables("real")
+	b.real = make([]realField, 0, len(reals))
+	for _, rt := range reals {
+		r := defaultReal()
+		rt.fill(realKeys, &r)
+		rt.checkThresholds(r)
+		r.Checks, _ = l.decodeChecks(rt, check, true)
+		address := rt.text("address", realLegal)
+		if address.good {
+			if at, ok := resolve(l, address, parseReal); ok {
+				r.Address, r.Port = at.Addr(), at.Port()
+				b.real = append(b.real, realField{field: address, Real: r})
+			}
+		}
+	}
+	b.unread = len(b.real) < len(reals)
+}
+
+func (t *table) checkThresholds(r config.Real) {
+	switch {
+	case t.isSet("lower") && t.child("upper") == nil:
+		t.found.add(t.at("lower"), problem{message: "no effect without upper", legal: "set upper too, or leave it out"})
+	case t.isSet("lower") && t.isSet("upper") && r.Lower > r.Upper:
+		t.found.add(t.at("lower"), problem{message: fmt.Sprintf("greater than upper = %d", r.Upper), legal: fmt.Sprintf("1 to %d", r.Upper)})
+	}
+}
+
+// finishService derives what depends on the virtual addresses and on other keys.
+func (l *loader) finishService(b *serviceBlock) {
+	s := &b.Service
+	for _, at := range s.Listen {
+		if holder := l.holders[at.Addr()]; holder != nil {
+			s.VRRP, s.Single = holder.VRRP.Name, holder.single(b)
+			break
+		}
+	}
+	s.Redirect = s.Redirect && s.Forward == "dr"
+	if s.Stateless && s.Forward != "nat" && b.child("scheduler") == nil {
+		s.Scheduler = statelessScheduler
+	}
+	b.finishSorry(l.host, l.finishReals(b))
+	b.finishMark()
+}
+
+// finishReals adds the real servers to the result, and reports what is wrong with them. It returns a map from each
+// server's address in IPVS to its place in the file.
+func (l *loader) finishReals(b *serviceBlock) firsts[netip.AddrPort] {
+	seen := make(firsts[netip.AddrPort], len(b.real)*len(b.listen))
+	b.Service.Real = make([]config.Real, 0, len(b.real))
+	for i := range b.real {
+		r := &b.real[i]
+		what := b.finishReal(l.host, r)
+		for _, listen := range b.listen {
+			if what.message != "" {
+				break
+			}
+			key := b.inKernel(r.Real, listen.at)
+			if first, ok := seen[key]; ok && first.node != r.node {
+				what.message = fmt.Sprintf("%s is already a real server of this service, at %s", key, first.seenFrom(r.place))
+			}
+			seen[key] = r.place
+		}
+		b.unread = !l.found.accept(r.place, what) || b.unread
+		b.Service.Real = append(b.Service.Real, r.Real)
+	}
+	return seen
+}
+
+// finishReal removes the server's port if it equals the listeners' port, so that equivalent configurations have the
+// same form. It returns what is wrong with the server.
+func (b *serviceBlock) finishReal(h *host, r *realField) problem {
+	if h.vips[r.Address] {
+		return problem{
+			message: fmt.Sprintf("%s is a virtual address, which the director itself has", r.Address),
+			legal:   "the real server's own address",
+		}
+	}
+	if r.Port == 0 || !b.sound("forward") {
+		return problem{}
+	}
+	switch i := slices.IndexFunc(b.listen, func(f listenField) bool { return f.at.Port() != r.Port }); {
+	case i < 0:
+		r.Port = 0
+	case !b.mapsPorts() && b.sound("receive"):
+		return problem{
+			message: fmt.Sprintf("port %d differs from port %d of the service, and %s cannot change ports", r.Port, b.listen[i].at.Port(), b.Forward),
+			legal:   b.portLegal(),
+			// The address without its port is what works with this forwarding mode.
+			suggestion: strconv.Quote(r.Address.String()),
+		}
+	}
+	r.Redirects = b.Service.Redirect && r.Real.Port != 0
+	return problem{}
+}
+
+// readWhole reports whether all real servers were read and nothing is wrong with them.
+func (b *serviceBlock) readWhole() bool { return len(b.real) > 0 && !b.unread }
+
+// totalWeight is the sum of all real servers' weights.
+func (b *serviceBlock) totalWeight() (sum uint64) {
+	for _, r := range b.Service.Real {
+		sum += uint64(r.Weight)
+	}
+	return sum
+}
+
+// How a real server accepts the packets of DR: it has the virtual address, or it redirects them
+// to its own address.
+const (
+	receiveAddress  = "address"
+	receiveRedirect = "redirect"
+)
+
+// mapsPorts reports whether real servers may have a port of their own.
+func (b *serviceBlock) mapsPorts() bool { return b.Service.Forward == "nat" || b.Service.Redirect }
+
+// inKernel returns the address and port of a real server in IPVS. For a server that redirects, IPVS
+// uses the listener's port.
+func (b *serviceBlock) inKernel(r config.Real, listen netip.AddrPort) netip.AddrPort {
+	if r.Port == 0 || b.Service.Redirect {
+		r.Port = listen.Port()
+	}
+	return netip.AddrPortFrom(r.Address, r.Port)
+}
+
+// portLegal returns what to write instead of a port that is not allowed.
+func (b *serviceBlock) portLegal() string {
+	if b.Service.Forward == "dr" {
+		return `the address without a port, receive = "redirect", or forward = "nat"`
+	}
+	return `the address without a port, or forward = "nat"`
+}

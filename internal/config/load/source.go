@@ -1,0 +1,176 @@
+package load
+
+import (
+	"io/fs"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/syntax"
+	"github.com/haldir-lb/haldir/internal/util/secret"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// source is the text of one file and its rank in the order of reading.
+type source struct {
+	name string
+	rank int
+	syntax.Source
+	mode fs.FileMode // zero if the text is not from a file
+	// unread is the error from reading the file, if any.
+	unread error
+}
+
+// part is the part of a node that a place refers to.
+type part uint8
+
+const (
+	theValue part = iota
+	theKey
+	theBlock // like theValue, but messages do not show the value
+)
+
+// place is a position in a file.
+type place struct {
+	src  *source
+	node *syntax.Node // nil for the whole file
+	part part
+}
+
+func (p place) as(part part) place {
+	p.part = part
+	return p
+}
+
+func (p place) offset() int {
+	switch {
+	case p.node == nil:
+		return 0
+	case p.part == theKey:
+		return int(p.node.KeyAt)
+	}
+	return int(p.node.Start)
+}
+
+// seenFrom formats p for a message about q: "line 7", or "file:7" if the files differ.
+func (p place) seenFrom(q place) string {
+	line := p.src.Line(p.offset())
+	if p.src == q.src {
+		return "line " + strconv.Itoa(line)
+	}
+	return p.src.name + ":" + strconv.Itoa(line)
+}
+
+// firsts maps each thing to the place where it first occurs.
+type firsts[K comparable] map[K]place
+
+// claim records the place of a thing. If the thing already has a place, claim reports the given problem, mentions the
+// earlier place in it, and returns false.
+func (f firsts[K]) claim(thing K, at place, report *findings, what problem) bool {
+	first, again := f[thing]
+	if again {
+		what.message += ", at " + first.seenFrom(at)
+		report.add(at, what)
+	} else {
+		f[thing] = at
+	}
+	return !again
+}
+
+// severity is the effect of a finding on the configuration; see rules.
+type severity uint8
+
+const (
+	isError severity = iota
+	isFault
+	isWarning
+)
+
+// finding is one problem and where it is.
+type finding struct {
+	place
+	problem
+	severity severity
+}
+
+// problem describes an error in a value, without its place. The zero value means that there is none.
+type problem struct {
+	message, legal, suggestion string
+}
+
+type findings []finding
+
+func (f *findings) add(p place, what problem) { *f = append(*f, finding{p, what, isError}) }
+
+func (f *findings) fault(p place, what problem) { *f = append(*f, finding{p, what, isFault}) }
+
+func (f *findings) warn(p place, what problem) { *f = append(*f, finding{p, what, isWarning}) }
+
+func (f findings) haveErrors() bool {
+	return slices.ContainsFunc(f, func(f finding) bool { return f.severity == isError })
+}
+
+// diagnose returns the findings of one severity in the order of the files. It removes duplicates, which occur because a
+// table is read again for each table that inherits from it.
+func (f findings) diagnose(severity severity) config.Diagnostics {
+	all := config.Diagnostics(slicesx.Map(slicesx.Filter(f, func(f finding) bool { return f.severity == severity }), finding.diagnostic))
+	sortDiagnostics(all)
+	return slices.Compact(all)
+}
+
+// reading collects findings while the files are read. It marks the values that have an
+// error, so that one mistake gets one message.
+type reading struct {
+	findings
+	invalid map[*syntax.Node]bool
+	secrets secret.Values
+	known   secret.Values // see Options.Known
+	unread  findings      // why a secret has no value
+}
+
+func (r *reading) add(p place, what problem) {
+	if p.node != nil {
+		r.invalid[p.node] = true
+	}
+	r.findings.add(p, what)
+}
+
+// accept returns true if the given problem is the zero value. Otherwise it adds the problem as an error.
+func (r *reading) accept(p place, what problem) bool {
+	if what.message != "" {
+		r.add(p, what)
+	}
+	return what.message == ""
+}
+
+func (f finding) diagnostic() config.Diagnostic {
+	d := config.Diagnostic{File: f.src.name, Message: f.message, Legal: f.legal, Suggestion: f.suggestion, Rank: f.src.rank}
+	if f.src.unread == nil {
+		d.Line, d.Column = f.src.Position(f.offset())
+	}
+	if f.node == nil {
+		return d
+	}
+	d.Path = strings.TrimSpace(f.node.Path())
+	if f.part == theValue && f.node.Kind == syntax.String && f.severity == isError {
+		meant := strings.TrimSpace(syntax.Visible(f.node.Text))
+		if name := syntax.FirstInvisible(f.node.Text); name != "" {
+			d.Message += "; there is " + name + " in it, which is invisible"
+			d.Suggestion = strconv.Quote(meant)
+		} else if d.Suggestion == "" && meant != "" && meant != f.node.Text && !isTemplate(meant) {
+			d.Message += "; it starts or ends with a space"
+			d.Suggestion = strconv.Quote(meant)
+		}
+	}
+	if f.part == theValue {
+		d.Value = syntax.Shorten(f.src.Text[f.node.Start:f.node.End])
+	}
+	if len(d.Value) > len("{}") && f.node.Holds(syntax.Table) && f.node.Holds(syntax.String) { // it may contain a secret
+		d.Value = map[syntax.Kind]string{syntax.Table: "{…}", syntax.Array: "[…]"}[f.node.Kind]
+	}
+	if len(d.Value) > 0 && mayBeSecret(f.node) {
+		d.Value, d.Suggestion = secret.Mask, ""
+	}
+	return d
+}

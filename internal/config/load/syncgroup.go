@@ -1,0 +1,96 @@
+package load
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/syntax"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// groupBlock is one [[sync_group]]: the result, and the places of its parts.
+type groupBlock struct {
+	config.SyncGroup
+	*table
+	members []field[string]
+	track   []trackBlock
+}
+
+func (l *loader) decodeGroup(t *table) *groupBlock {
+	g := &groupBlock{table: t}
+	t.fill(syncGroupKeys, &g.SyncGroup)
+	g.members, _ = t.strings("members", "names of [[vrrp]] blocks")
+	g.track = l.decodeTrack(t)
+	g.Track, g.Notify = trackers(g.track), l.decodeNotify(t, groupNotifyKeys, config.NotifyStates())
+	g.Members = slicesx.Map(g.members, field[string].text)
+	if len(g.members) == 1 {
+		t.found.add(g.members[0].place, problem{message: "a group with one member has no effect", legal: "at least two members"})
+	}
+	return g
+}
+
+// checkGroups checks the members of all groups.
+func (doc *document) checkGroups() {
+	member := firsts[string]{}
+	for _, g := range doc.groups {
+		var blocks []*vrrpBlock
+		for _, m := range g.members {
+			if !m.good || !member.claim(m.value, m.place, &doc.report, problem{message: "already a member of a group", legal: "each [[vrrp]] in one group"}) {
+				continue
+			}
+			names := slicesx.Map(doc.vrrp, func(b *vrrpBlock) string { return b.VRRP.Name })
+			i := slices.Index(names, m.value)
+			if i < 0 {
+				doc.report.add(m.place, problem{message: "there is no [[vrrp]] with this name", legal: syntax.Shorten(list(names)), suggestion: nearestQuoted(m.value, names)})
+				continue
+			}
+			for _, other := range blocks {
+				if doc.reportDifference(m.place, doc.vrrp[i], other) {
+					break
+				}
+			}
+			blocks = append(blocks, doc.vrrp[i])
+		}
+	}
+}
+
+// reportDifference reports the first difference that matters between two members. It returns false if there is none.
+func (doc *document) reportDifference(at place, b, other *vrrpBlock) bool {
+	if doc.nodesUnknown {
+		return false
+	}
+	nodes := doc.config.Nodes()
+	for _, node := range nodes {
+		with, without := b, other
+		if b.Priorities.For(node) == 0 {
+			with, without = other, b
+		}
+		if with.Priorities.For(node) != 0 && without.Priorities.For(node) == 0 {
+			doc.report.add(at, problem{
+				message: fmt.Sprintf("%s has a priority in vrrp %q but none in vrrp %q", node, with.VRRP.Name, without.VRRP.Name),
+				legal:   "members with the same nodes",
+			})
+			return true
+		}
+	}
+	for i, x := range nodes {
+		for _, y := range nodes[i+1:] {
+			if order(b, x, y) != order(other, x, y) {
+				doc.report.warn(at, problem{message: fmt.Sprintf("%s and %s have a different order in vrrp %q: the order in vrrp %q counts",
+					x, y, other.VRRP.Name, min(b.VRRP.Name, other.VRRP.Name))})
+				return true
+			}
+		}
+	}
+	if b.VRRP.Preempt != other.VRRP.Preempt {
+		doc.report.warn(at, problem{message: fmt.Sprintf("preempt differs from vrrp %q: the group preempts only if all members do", other.VRRP.Name)})
+	}
+	return b.VRRP.Preempt != other.VRRP.Preempt
+}
+
+// order compares the priorities of two nodes.
+func order(b *vrrpBlock, x, y string) int {
+	return cmp.Compare(b.Priorities.For(x), b.Priorities.For(y))
+}

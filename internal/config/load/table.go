@@ -1,0 +1,234 @@
+package load
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/config/syntax"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// table reads one TOML table. Read all expected keys by name, then call finish, which reports unknown
+// and missing keys.
+type table struct {
+	place
+	found   *reading
+	section *section
+	known   []string // the allowed keys; shared with the field section, if that is set
+	needed  []string // the required keys; shared in the same way
+	meant   []string // the suggested names for the unknown keys, or "" for a key without a suggestion
+	// base supplies the values of keys that this table lacks. It may be nil.
+	base *table
+}
+
+// value is one value of a table or a list.
+type value struct {
+	place
+	found *reading
+}
+
+// field is a value that was read as a T. The flag set is true if the key is present, and the flag good is true if no
+// error was found in its value.
+type field[T any] struct {
+	place
+	value T
+	set   bool
+	good  bool
+}
+
+// or returns the value, or fallback if the value is missing or has an error.
+func (f field[T]) or(fallback T) T {
+	if f.good {
+		return f.value
+	}
+	return fallback
+}
+
+func (f field[T]) text() T { return f.value }
+
+func (f field[T]) isGood() bool { return f.good }
+
+// sound reports whether the value has no error, so that rules may use it or its default.
+func (f field[T]) sound() bool { return f.good || !f.set }
+
+// get returns the value of a key, and whether it is set.
+func (t *table) get(key string) (value, bool) {
+	if t.section == nil && !slices.Contains(t.known, key) {
+		t.known = append(t.known, key)
+	}
+	switch n := t.child(key); {
+	case n != nil:
+		return t.valueOf(n), true
+	case t.base != nil:
+		return t.base.get(key)
+	}
+	return value{t.place, t.found}, false
+}
+
+func (t *table) valueOf(n *syntax.Node) value { return value{place{src: t.src, node: n}, t.found} }
+
+// child returns the value of key in the table itself, or nil.
+func (t *table) child(key string) *syntax.Node { return t.node.Child(key) }
+
+// textOf returns the text of a value in the table itself, or fallback if it is missing.
+func (t *table) textOf(key, fallback string) string {
+	if n := t.child(key); n != nil {
+		return n.Text
+	}
+	return fallback
+}
+
+// at returns the place of a key, or of the table if the key is missing.
+func (t *table) at(key string) place {
+	if n := t.child(key); n != nil {
+		return place{src: t.src, node: n}
+	}
+	return t.as(theBlock)
+}
+
+// isSet reports whether the table has the key, without an error.
+func (t *table) isSet(key string) bool {
+	n := t.child(key)
+	return n != nil && !t.found.invalid[n]
+}
+
+// sound reports whether the value of key has no error, so that rules may use it or its default.
+func (t *table) sound(key string) bool { return t.child(key) == nil || t.isSet(key) }
+
+// keys returns the keys in the table itself, in order.
+func (t *table) keys() []string {
+	return slicesx.Map(t.node.Children, func(n *syntax.Node) string { return n.Key })
+}
+
+// require notes that key must be present.
+func (t *table) require(key string) { t.needed = append(t.needed, key) }
+
+// finish reports unknown and missing keys.
+func (t *table) finish() {
+	for _, n := range t.node.Children {
+		if slices.Contains(t.known, n.Key) {
+			continue
+		}
+		what := t.unknownKey(n)
+		for part := range strings.SplitSeq(what.suggestion, ", ") {
+			name, _, _ := strings.Cut(part, " ")
+			t.meant = append(t.meant, strings.Trim(name, "[]"))
+		}
+		t.found.add(t.at(n.Key).as(theKey), what)
+	}
+	for _, key := range t.needed {
+		if !t.has(key) && !slices.Contains(t.meant, key) && !t.belongsToParent(key) {
+			t.found.add(t.as(theBlock), problem{message: fmt.Sprintf("the key %q is missing", key)})
+		}
+	}
+}
+
+// misnamed reports whether the table probably has key under a misspelt name.
+func (t *table) misnamed(key string) bool {
+	return slices.ContainsFunc(t.node.Children, func(n *syntax.Node) bool {
+		return !slices.Contains(t.known, n.Key) && strings.Trim(t.unknownKey(n).suggestion, "[]") == key
+	})
+}
+
+// belongsToParent reports whether a key of this table was put into one of its subtables by mistake.
+func (t *table) belongsToParent(key string) bool {
+	return slices.ContainsFunc(t.node.Children, func(n *syntax.Node) bool {
+		c := n.Child(key)
+		return c != nil && (t.found.invalid[c] || n.Key == "priority" && isStray(c))
+	})
+}
+
+// has reports whether key is here or in the base.
+func (t *table) has(key string) bool {
+	return t.child(key) != nil || t.base != nil && t.base.has(key)
+}
+
+// unlike returns the problem of a value that has the wrong type.
+func (v value) unlike(wanted, legal, suggestion string) problem {
+	return problem{"expected " + wanted + ", not " + v.node.Kind.String(), legal, suggestion}
+}
+
+// mismatch reports that v has the wrong type.
+func (v value) mismatch(wanted, legal, suggestion string) {
+	v.found.add(v.place, v.unlike(wanted, legal, suggestion))
+}
+
+// written returns the text of the value in the file.
+func (v value) written() string { return v.src.Text[v.node.Start:v.node.End] }
+
+// table returns the table called key, or nil if there is none.
+func (t *table) table(key string) *table {
+	if v, present := t.get(key); present {
+		return v.table()
+	}
+	return nil
+}
+
+// inner returns a subtable that the method fill has already read, or nil if key is missing or is not a table.
+func (t *table) inner(key string) *table {
+	if n := t.child(key); n != nil && n.Kind == syntax.Table {
+		return t.valueOf(n).table()
+	}
+	return nil
+}
+
+// table returns v as a table. If v is not a table, it reports an error and returns nil.
+func (v value) table() *table {
+	if v.node.Kind != syntax.Table {
+		v.mismatch("a table", "["+v.node.Header()+"] followed by its keys", "")
+		return nil
+	}
+	return &table{place: v.place, found: v.found}
+}
+
+// tables returns the tables of the array of tables called key.
+func (t *table) tables(key string) (tables []*table, ok bool) {
+	v, present := t.get(key)
+	if !present {
+		return nil, true
+	}
+	opens := "[[" + v.node.Header() + "]] before each"
+	switch {
+	case v.node.Origin == syntax.Implicit && t.misnamed(key):
+		return nil, false // finish reports the misspelt name of the parent
+	case v.node.Kind == syntax.Table:
+		legal := opens + " of them"
+		if strings.HasPrefix(v.written(), "{") {
+			legal = "[ ] around it"
+		}
+		v.found.add(v.as(theBlock), problem{message: "expected a list of tables, not one table", legal: legal})
+		return nil, false
+	case v.node.Kind != syntax.Array:
+		v.mismatch("a list of tables", opens+" of them", "")
+		return nil, false
+	case len(v.node.Children) == 0:
+		v.found.add(v.place, problem{message: "an empty list", legal: opens + " table"})
+		return nil, false
+	}
+	for _, element := range v.elements() {
+		if element.node.Kind != syntax.Table {
+			element.mismatch("a table", opens+" of them", "")
+			return nil, false
+		}
+		tables = append(tables, element.table())
+	}
+	return tables, true
+}
+
+// oneOrMore returns the table called key, or all tables if it is a list.
+func (t *table) oneOrMore(key string) []*table {
+	if n := t.child(key); n != nil && n.Kind == syntax.Array {
+		tables, _ := t.tables(key)
+		return tables
+	}
+	if c := t.table(key); c != nil {
+		return []*table{c}
+	}
+	return nil
+}
+
+func (v value) elements() []value { return slicesx.Map(v.node.Children, v.below) }
+
+// below returns the value of a node inside v.
+func (v value) below(n *syntax.Node) value { return value{place{src: v.src, node: n}, v.found} }

@@ -1,0 +1,326 @@
+package load
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"text/template"
+	"text/template/parse"
+
+	"github.com/hashicorp/go-sockaddr"
+	sockaddrtemplate "github.com/hashicorp/go-sockaddr/template"
+
+	"github.com/haldir-lb/haldir/internal/config/syntax"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// host evaluates templates over this host's addresses. It omits the virtual ones, which would
+// change the result on the master.
+type host struct {
+	opt  Options
+	vips map[netip.Addr]bool
+
+	results map[string]string // results by template
+
+	// The results of Options.Addresses: all addresses, including virtual ones, and the error.
+	addresses []HostAddress
+	unlisted  error
+}
+
+var errNoAddresses = errors.New("templates cannot be evaluated here")
+
+// newHost reads the addresses of this host.
+func newHost(opt Options) *host {
+	h := &host{opt: opt, vips: map[netip.Addr]bool{}, results: map[string]string{}, unlisted: errNoAddresses}
+	if opt.Addresses != nil {
+		h.addresses, h.unlisted = opt.Addresses()
+	}
+	return h
+}
+
+// errHost marks errors that are caused by this host, not by the template.
+var errHost = errors.New("not on this host")
+
+// one returns and records the result of a template that must yield exactly one word. It evaluates the template only if
+// Options.Known lacks the result. ofHost is true if the problem is on this host and not in the template.
+func (h *host) one(text string, evaluate func(text string) (string, problem, bool)) (result string, what problem, ofHost bool) {
+	result, known := h.opt.Known.Templates[text]
+	if !known {
+		result, what, ofHost = evaluate(text)
+	}
+	if what.message == "" {
+		h.results[text] = result
+	}
+	return result, what, ofHost
+}
+
+// overAll evaluates a template over all addresses.
+func (h *host) overAll(text string) (result string, what problem, ofHost bool) {
+	return h.evaluate(text, func(HostAddress) bool { return true })
+}
+
+// preferIPv4 evaluates a template in a field that takes an address. It prefers IPv4 to IPv6, and ignores link-local
+// addresses.
+func (h *host) preferIPv4(text string) (result string, what problem, ofHost bool) {
+	result, what, ofHost = h.evaluate(text, func(a HostAddress) bool { return a.Prefix.Addr().Is4() })
+	if what.message == yieldsNothing {
+		global := func(a HostAddress) bool { return a.Prefix.Addr().Is6() && !a.Prefix.Addr().IsLinkLocalUnicast() }
+		if six, wrong, _ := h.evaluate(text, global); wrong.message == "" {
+			return six, wrong, false
+		}
+	}
+	return result, what, ofHost
+}
+
+const yieldsNothing = "the template yields nothing on this host"
+
+func (h *host) evaluate(text string, use func(HostAddress) bool) (result string, what problem, ofHost bool) {
+	switch {
+	case h.opt.Addresses == nil:
+		return "", problem{message: h.unlisted.Error()}, true
+	case h.unlisted != nil:
+		return "", problem{message: "cannot evaluate the template: " + h.unlisted.Error()}, true
+	}
+	usable := slicesx.Filter(h.own(), use)
+	output, frame, err := h.expand(text, usable)
+	if err != nil {
+		return "", problem{message: "the template fails: " + templateReason(err)}, errors.Is(err, errHost)
+	}
+	words := strings.FieldsFunc(output, func(r rune) bool { return r == ',' || r == ' ' || r == '\t' || r == '\n' || r == '\r' })
+	slices.Sort(words)
+	words = slices.Compact(words)
+	if strings.TrimSpace(output) == frame {
+		words = nil // only text around the actions
+	}
+	switch len(words) {
+	case 1:
+		return words[0], problem{}, false
+	case 0:
+		return "", problem{
+			message: yieldsNothing,
+			legal:   "exactly one result from " + describe(usable),
+		}, true
+	}
+	return "", problem{
+		message: fmt.Sprintf("the template yields %d results on this host: %s", len(words), syntax.Shorten(list(words))),
+		legal:   `exactly one result; "include" and "exclude" narrow a list, "limit 1" takes its first`,
+	}, true
+}
+
+// own lists the addresses of this host without the virtual ones.
+func (h *host) own() []HostAddress {
+	return slicesx.Filter(h.addresses, func(a HostAddress) bool { return !h.vips[a.Prefix.Addr()] })
+}
+
+// describe lists addresses for a message.
+func describe(addresses []HostAddress) string {
+	if len(addresses) == 0 {
+		return "no addresses"
+	}
+	const most = 8
+	words := slicesx.Map(addresses, func(a HostAddress) string { return a.Prefix.String() + " on " + a.Interface.Name })
+	if more := len(words) - most; more > 0 {
+		words = append(words[:most], fmt.Sprintf("and %d more", more))
+	}
+	return list(words)
+}
+
+// templateReason returns the text of an error without the position that text/template adds. That position counts from
+// the start of the value, not of the file.
+func templateReason(err error) string {
+	text := err.Error()
+	if _, after, ok := strings.Cut(text, ">: "); ok {
+		text = after
+	} else if rest, ok := strings.CutPrefix(text, "template: "); ok {
+		if parts := strings.SplitN(rest, ": ", 2); len(parts) == 2 {
+			text = parts[1]
+		}
+	}
+	text = strings.TrimSuffix(text, ": "+errHost.Error())
+	text, _, _ = strings.Cut(strings.TrimPrefix(text, "error calling "), "\n")
+	return text
+}
+
+// expand runs text as a go-sockaddr template over addresses.
+//
+// template.ParseIfAddrs is not enough: it passes the addresses only as the dot. Functions such as
+// GetInterfaceIP would read the host again, including virtual addresses, and functions for the default
+// route would run the ip program. So expand replaces them with functions that use the given addresses and
+// the kernel's route table. The replacements are also stricter: an expression must match the whole interface name, and
+// they return all results, not only the first.
+//
+// The result frame is the literal text of the template, outside its actions.
+func (h *host) expand(text string, addresses []HostAddress) (output, frame string, err error) {
+	all := make(sockaddr.IfAddrs, 0, len(addresses))
+	for _, a := range addresses {
+		ip, err := sockaddr.NewIPAddr(a.Prefix.String())
+		if err != nil {
+			return "", "", fmt.Errorf("reading address %s: %w", a.Prefix, err)
+		}
+		all = append(all, sockaddr.IfAddr{SockAddr: ip, Interface: a.Interface})
+	}
+	t, err := template.New("").Option("missingkey=error").
+		Funcs(sockaddrtemplate.FilterFuncs).Funcs(sockaddrtemplate.HelperFuncs).Funcs(local{h, all}.functions()).Parse(text)
+	if err != nil {
+		return "", "", err
+	}
+	if t.Tree == nil { // only definitions
+		return "", "", nil
+	}
+	for _, node := range t.Root.Nodes {
+		if literal, ok := node.(*parse.TextNode); ok {
+			frame += string(literal.Text)
+		}
+	}
+	var out strings.Builder
+	if err := t.Execute(&out, all); err != nil {
+		return "", "", err
+	}
+	return out.String(), strings.TrimSpace(frame), nil
+}
+
+// resolve parses the value of f, or the result of its template.
+func resolve[T any](l *loader, f field[string], parse func(string) (T, problem)) (parsed T, ok bool) {
+	if !isTemplate(f.value) {
+		parsed, what := parse(f.value)
+		return parsed, l.found.accept(f.place, what)
+	}
+	text, what, _ := l.host.one(f.value, l.host.preferIPv4)
+	if what.message == "" {
+		if parsed, what = parse(text); what.message != "" {
+			what = problem{message: fmt.Sprintf("the template yields %q: %s", text, what.message), legal: what.legal}
+		}
+	}
+	return parsed, l.found.accept(f.place, what)
+}
+
+// local provides the template functions that replace those of go-sockaddr. They use the field all, which holds the
+// host's addresses without the virtual ones.
+type local struct {
+	host *host
+	all  sockaddr.IfAddrs
+}
+
+func (l local) functions() template.FuncMap {
+	return template.FuncMap{
+		"GetAllInterfaces":     func() sockaddr.IfAddrs { return l.all },
+		"GetDefaultInterfaces": l.onDefaultRoute,
+		"GetPrivateInterfaces": func() (sockaddr.IfAddrs, error) { return l.reachable(private) },
+		"GetPublicInterfaces":  func() (sockaddr.IfAddrs, error) { return l.reachable(public) },
+		"GetPrivateIP":         func() (string, error) { return addressesOf(l.reachable(private)) },
+		"GetPublicIP":          func() (string, error) { return addressesOf(l.reachable(public)) },
+		"GetPrivateIPs":        func() (string, error) { return addressesOf(filter(l.all, forwardable, private)) },
+		"GetPublicIPs":         func() (string, error) { return addressesOf(filter(l.all, forwardable, public)) },
+		"GetInterfaceIP":       func(name string) (string, error) { return addressesOf(filter(l.all, called(name), forwardable)) },
+		"GetInterfaceIPs":      func(name string) (string, error) { return addressesOf(filter(l.all, called(name))) },
+		"attr":                 attr,
+		"sort":                 sortBy,
+	}
+}
+
+// onDefaultRoute returns the addresses of the default route's interface.
+func (l local) onDefaultRoute() (sockaddr.IfAddrs, error) {
+	find := l.host.opt.DefaultInterface
+	if find == nil {
+		find = defaultInterface
+	}
+	name, err := find()
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", err, errHost)
+	}
+	return slicesx.Filter(l.all, func(a sockaddr.IfAddr) bool { return a.Name == name }), nil
+}
+
+var errNoDefaultRoute = errors.New("this host has no default route")
+
+// defaultInterface returns the interface of the default route in this network namespace, for IPv4 or
+// else for IPv6.
+func defaultInterface() (string, error) {
+	routes, err := netif.DefaultRoutes(context.Background())
+	if err != nil {
+		return "", err
+	}
+	if len(routes) == 0 {
+		return "", errNoDefaultRoute
+	}
+	ipv4 := slices.IndexFunc(routes, func(r netif.Route) bool { return !r.Gateway.Is6() })
+	return routes[max(ipv4, 0)].Interface, nil
+}
+
+// reachable returns the usable addresses in a scope on the default route's interface.
+func (l local) reachable(scope addressFilter) (sockaddr.IfAddrs, error) {
+	list, err := l.onDefaultRoute()
+	if err != nil {
+		return nil, err
+	}
+	return filter(list, forwardable, up, scope)
+}
+
+// addressFilter is a call of the template function "include" or "exclude", with its arguments.
+type addressFilter struct {
+	apply           func(selector, value string, list sockaddr.IfAddrs) (sockaddr.IfAddrs, error)
+	selector, value string
+}
+
+func filter(list sockaddr.IfAddrs, filters ...addressFilter) (sockaddr.IfAddrs, error) {
+	for _, f := range filters {
+		var err error
+		if list, err = f.apply(f.selector, f.value, list); err != nil {
+			return nil, err
+		}
+	}
+	return list, nil
+}
+
+// The filters that the go-sockaddr functions use.
+var (
+	private     = addressFilter{sockaddr.IncludeIfs, "rfc", "6890"}
+	public      = addressFilter{sockaddr.ExcludeIfs, "rfc", "6890"}
+	forwardable = addressFilter{sockaddr.IncludeIfs, "flag", "forwardable"}
+	up          = addressFilter{sockaddr.IncludeIfs, "flag", "up"}
+)
+
+// called matches interfaces whose whole name matches expression.
+func called(expression string) addressFilter {
+	return addressFilter{sockaddr.IncludeIfs, "name", "^(?:" + expression + ")$"}
+}
+
+func addressesOf(list sockaddr.IfAddrs, err error) (string, error) {
+	if err != nil {
+		return "", err
+	}
+	return attr("address", list)
+}
+
+// attr returns the attribute of every element, separated by spaces.
+func attr(selector string, of any) (string, error) {
+	switch of := of.(type) {
+	case sockaddr.IfAddr:
+		return sockaddr.IfAttr(selector, of)
+	case sockaddr.IfAddrs:
+		words := make([]string, len(of))
+		for i, a := range of {
+			word, err := sockaddr.IfAttr(selector, a)
+			if err != nil {
+				return "", err
+			}
+			words[i] = word
+		}
+		return strings.Join(words, " "), nil
+	}
+	return "", fmt.Errorf("attr %q expects addresses, got %T", selector, of)
+}
+
+// sortBy is go-sockaddr's sort without the key "default", which would run the ip program.
+func sortBy(keys string, list sockaddr.IfAddrs) (sockaddr.IfAddrs, error) {
+	for key := range strings.SplitSeq(keys, ",") {
+		if strings.TrimLeft(strings.ToLower(strings.TrimSpace(key)), "+-") == "default" {
+			return nil, errors.New(`the key "default" is not available: use GetDefaultInterfaces`)
+		}
+	}
+	return sockaddr.SortIfBy(keys, list)
+}

@@ -1,0 +1,321 @@
+package load
+
+import (
+	"cmp"
+	"errors"
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/syntax"
+	"github.com/haldir-lb/haldir/internal/track"
+	"github.com/haldir-lb/haldir/internal/util/script"
+	"github.com/haldir-lb/haldir/internal/util/secret"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/spelling"
+)
+
+// trackBlock is one element of a "track" list: the result, and the places of its parts.
+type trackBlock struct {
+	config.Tracker
+	head    place
+	subject place
+	weight  field[int64]
+	command []string // of a script
+	user    string
+}
+
+// trackSubjects are the keys that say what to track. Each tracker has one of them.
+func trackSubjects() []string {
+	return []string{"interface", "script", "file", "process", "gateway", "service", "check"}
+}
+
+// trackDecoders maps each subject to the function that reads the keys of such a tracker.
+var trackDecoders = map[string]func(*loader, *table, *trackBlock){
+	"interface": (*loader).decodeTrackInterface, "script": (*loader).decodeTrackScript, "file": (*loader).decodeTrackFile,
+	"process": (*loader).decodeTrackProcess, "gateway": (*loader).decodeTrackGateway, "service": (*loader).decodeTrackService,
+	"check": (*loader).decodeTrackHealth,
+}
+
+// decodeTrack reads the list called track. It omits trackers with errors.
+func (l *loader) decodeTrack(t *table) []trackBlock {
+	if n := t.child("track"); n != nil && n.Kind == syntax.Array && len(n.Children) > 0 && n.Children[0].Kind == syntax.String {
+		for _, e := range n.Children {
+			if e.Kind == syntax.String {
+				t.found.add(place{src: t.src, node: e}.as(theBlock), trackedByName(e.Text))
+			}
+		}
+		return nil
+	}
+	tables, _ := t.tables("track")
+	var blocks []trackBlock
+	for _, c := range tables {
+		if b, ok := l.decodeTracker(c); ok {
+			blocks = append(blocks, b)
+		}
+	}
+	return blocks
+}
+
+func (l *loader) decodeTracker(t *table) (trackBlock, bool) {
+	b := trackBlock{head: t.as(theBlock)}
+	given := slicesx.Filter(trackSubjects(), func(key string) bool { return t.child(key) != nil })
+	// A gateway may have an interface too.
+	if slices.Contains(given, "gateway") {
+		given = slices.DeleteFunc(given, func(key string) bool { return key == "interface" })
+	}
+	switch len(given) {
+	case 0:
+		if slices.ContainsFunc(t.keys(), func(key string) bool { return spelling.Nearest(key, trackSubjects()) != "" }) {
+			t.known = trackSubjects()
+			t.finish() // suggests the right key
+		} else {
+			t.found.add(b.head, t.untrackable())
+		}
+		return b, false
+	case 1:
+	default:
+		t.found.add(t.at(given[1]), problem{message: "a tracker has only one subject, and this one already has " + given[0], legal: "a tracker { … } for each"})
+		return b, false
+	}
+	before := len(t.found.findings)
+	b.Label = t.name("name").value
+	b.weight = t.number("weight", -track.MaxWeight, track.MaxWeight)
+	trackDecoders[given[0]](l, t, &b)
+	t.finish()
+	if b.weight.good && b.weight.value == 0 {
+		t.found.add(b.weight.place, problem{message: "a weight of 0 has no effect", legal: "-254 to 254; without a weight, the node is ineligible while the tracker is down"})
+	}
+	b.Weight = int(b.weight.value)
+	return b, !t.found.findings[before:].haveErrors()
+}
+
+func (l *loader) decodeTrackInterface(t *table, b *trackBlock) {
+	f, delay := t.iface(), span{high: 255 * time.Second}
+	b.Kind, b.Subject, b.subject = config.TrackInterface, f.value, f.place
+	b.DownDelay, b.UpDelay = t.duration("down_delay", delay).value, t.duration("up_delay", delay).value
+}
+
+func (l *loader) decodeTrackScript(t *table, b *trackBlock) {
+	words := t.command("script")
+	b.command, b.user = slicesx.Map(words, field[string].text), t.name("user").or("nobody")
+	if process := searchedProcess(b.command); process != "" {
+		what := problem{message: "unless this runs as root, it may not find the process", legal: "a tracker without a script", suggestion: "process = " + strconv.Quote(process)}
+		if filepath.IsAbs(b.command[0]) {
+			t.found.warn(t.at("script").as(theKey), what)
+		} else {
+			t.found.add(t.at("script").as(theKey), what)
+		}
+	} else if len(words) > 0 && words[0].good && !filepath.IsAbs(b.command[0]) {
+		t.found.add(words[0].place, problem{message: "not an absolute path", legal: commandLegal + ownCheck(strings.Join(b.command, " "))})
+	}
+	b.Kind = config.TrackScript
+	if len(words) > 0 {
+		b.subject, b.Subject = words[0].place, secret.Command(b.command).String()
+	}
+	options := healthcheck.Encode(healthcheck.Exec{Command: b.command, User: b.user})
+	b.Check = decodeTrackCheck(t, "exec", options, defaultTimes)
+}
+
+func (l *loader) decodeTrackFile(t *table, b *trackBlock) {
+	path := read[string](t, "file", matching("an absolute path", "not an absolute path", func(path string) bool {
+		return filepath.IsAbs(path) && !strings.ContainsAny(path, "\x00{}")
+	}))
+	when := t.choice("up_when", healthcheck.FileStates())
+	number := t.boolean("number")
+	b.Kind, b.Subject, b.subject = config.TrackFile, path.value, path.place
+	kind, options := "file", healthcheck.Encode(healthcheck.File{Path: path.value, UpWhen: when.or("present")})
+	if number.value {
+		if when.good {
+			t.found.add(when.place, problem{message: "no effect with number = true", legal: "up_when or number = true"})
+		}
+		if b.weight.good {
+			t.found.add(b.weight.place, problem{message: "no effect with number = true: the number in the file changes the priority", legal: "weight or number = true"})
+		}
+		b.Kind, kind, options = config.TrackNumber, track.TypeNumber, track.Encode(track.Number{Path: path.value})
+	}
+	b.Check = decodeTrackCheck(t, kind, options, checkTimes{every: time.Second, rise: 1, fall: 1})
+}
+
+func (l *loader) decodeTrackProcess(t *table, b *trackBlock) {
+	const legal = "the name of a program, without its path"
+	name := t.str("process", legal)
+	arguments := t.str("arguments", "words of the command line, separated by single spaces")
+	least := t.number("at_least", 1, 100000)
+	if f := name; f.good && (f.value == "" || strings.ContainsAny(f.value, "/\x00")) {
+		what := problem{message: "not the name of a program", legal: legal}
+		if base := filepath.Base(f.value); isName(base) {
+			what.suggestion = strconv.Quote(base)
+		}
+		t.found.add(f.place, what)
+	}
+	b.Kind, b.Subject, b.subject = config.TrackProcess, name.value, name.place
+	if what := wrongProcess(name.value); name.good && what.message != "" {
+		t.found.fault(t.at("process").as(theKey), what)
+	} else if program, rest, ok := strings.Cut(name.value, " "); ok && name.good && !arguments.set {
+		t.found.warn(t.at("process").as(theKey), problem{
+			message: "the name of a program has no spaces", legal: "only the name, and a separate key for the arguments",
+			suggestion: "process = " + strconv.Quote(program) + ", arguments = " + strconv.Quote(strings.TrimSpace(rest)),
+		})
+	}
+	if arguments.good && arguments.value != "" {
+		b.Subject += " " + arguments.value
+	}
+	options := track.Encode(track.Process{Name: name.value, Arguments: arguments.value, AtLeast: int(least.or(1))})
+	b.Check = decodeTrackCheck(t, track.TypeProcess, options, checkTimes{every: time.Second, rise: 1, fall: 1})
+}
+
+func (l *loader) decodeTrackGateway(t *table, b *trackBlock) {
+	const legal = "an IPv4 or IPv6 address"
+	f := t.str("gateway", legal)
+	by := t.choice("by", []string{config.TrackPing, config.TrackARP})
+	iface := t.iface()
+	address, _ := netip.ParseAddr(f.value)
+	if f.good && (!isUnicast(address) || address.Is4In6()) {
+		t.found.add(f.place, problem{message: "not the address of a host", legal: legal})
+	}
+	b.Kind, b.Subject, b.subject, b.Address = by.or(config.TrackPing), f.value, f.place, address
+	kind, options := b.Kind, healthcheck.Options("")
+	switch {
+	case b.Kind == config.TrackARP && !iface.set && by.sound():
+		t.found.add(by.place, problem{message: "the interface of the gateway is missing", legal: `set interface too: interface = "eth0"`})
+	case b.Kind == config.TrackARP:
+		l.name(iface, iface.value, "the tracker is down")
+		kind, options = track.TypeNeighbour, track.Encode(track.Neighbour{Interface: iface.value})
+	case iface.set && by.sound():
+		t.found.add(iface.place, problem{message: "no effect on a ping, which follows the routes", legal: `interface only with by = "arp"`})
+	}
+	b.Check = decodeTrackCheck(t, kind, options, checkTimes{every: time.Second, rise: defaultTimes.rise, fall: defaultTimes.fall})
+}
+
+func (l *loader) decodeTrackService(t *table, b *trackBlock) {
+	f := t.name("service")
+	t.choice("below", []string{"quorum"})
+	b.Kind, b.Subject, b.subject = config.TrackService, f.value, f.place
+}
+
+// decodeTrackHealth reads a health check like that of a real server. Its default address is this
+// host.
+func (l *loader) decodeTrackHealth(t *table, b *trackBlock) {
+	b.Kind, b.subject = config.TrackCheck, t.at("check").as(theKey)
+	b.Check = decodeTrackCheck(t, "", "", defaultTimes)
+	v, _ := t.get("check")
+	if v.node.Kind != syntax.Table {
+		v.mismatch("a table", `{ type = "http", port = 8080, path = "/healthz" }`, "")
+		return
+	}
+	c := v.table()
+	aim, own, known := l.decodeTarget(c, true, true)
+	if !known {
+		return
+	}
+	if own.name == "ping" {
+		c.require("address") // a ping of this host always succeeds
+	}
+	if !own.portless {
+		c.require("port")
+	}
+	b.Check.Type, b.Check.Port, b.Check.Source, b.Check.Reset = aim.Type, aim.Port, aim.Source, aim.Reset
+	b.Check.Options = l.readOptions(own, c)
+	if own.portless && c.isSet("path") && strings.Contains(c.child("path").Text, "{port}") {
+		c.found.add(c.at("path"), problem{message: "{port} has no value here, because a tracker has no real server"})
+	}
+	for _, key := range []string{"every", "timeout", "rise", "fall"} {
+		if c.child(key) != nil {
+			c.known = append(c.known, key)
+			c.found.add(c.at(key).as(theKey), problem{message: "this key belongs next to check", legal: "{ check = { … }, " + key + " = … }"})
+		}
+	}
+	c.finish()
+	b.Address = cmp.Or(aim.Address, config.Loopback(false))
+	b.Subject = checkSubject(*b.Check, b.Address)
+}
+
+func decodeTrackCheck(t *table, kind string, options healthcheck.Options, times checkTimes) *config.Check {
+	c := &config.Check{Type: kind, Options: options}
+	readTimes(c, t, times)
+	return c
+}
+
+func trackers(blocks []trackBlock) []config.Tracker {
+	return slicesx.Map(blocks, func(b trackBlock) config.Tracker { return b.Tracker })
+}
+
+// checkTracks checks the trackers of each virtual router and each group.
+func (doc *document) checkTracks() {
+	for _, b := range doc.vrrp {
+		doc.checkTrack(b.track, b.VRRP.Interface)
+	}
+	for _, g := range doc.groups {
+		doc.checkTrack(g.track, "")
+	}
+}
+
+// checkTrack checks trackers against one another, the services and this host. primary is the
+// interface of the virtual router.
+func (doc *document) checkTrack(blocks []trackBlock, primary string) {
+	seen := firsts[string]{}
+	for _, b := range blocks {
+		again := problem{message: "tracked already"}
+		if b.Kind == config.TrackCheck {
+			again.legal = "a different name for each, if the checks differ"
+		}
+		switch {
+		case !seen.claim(b.Name()+strings.Join(b.command, " "), b.subject, &doc.report, again):
+		case b.Kind == config.TrackInterface && b.Subject == primary:
+			what := problem{message: "the router's own interface is always tracked"}
+			if b.DownDelay > 0 {
+				what.message += ", without down_delay"
+			}
+			doc.report.warn(b.subject, what)
+		case b.Kind == config.TrackInterface:
+			doc.warnLacking(b.subject, b.Subject, "the tracker is down")
+		case b.Kind == config.TrackService:
+			doc.checkTrackedService(b)
+		case b.Kind == config.TrackScript:
+			doc.checkProgram(b.subject, b.command, b.user, isError)
+		}
+	}
+}
+
+func (doc *document) checkTrackedService(b trackBlock) {
+	names := slicesx.Map(doc.services, func(s *serviceBlock) string { return s.Service.Name })
+	switch {
+	case len(names) == 0:
+		doc.report.add(b.subject, problem{message: "there is no [[service]]", legal: `process = "haproxy" for a program on this host`})
+	case !slices.Contains(names, b.Subject):
+		doc.report.add(b.subject, problem{message: "there is no [[service]] with this name", legal: syntax.Shorten(list(names)), suggestion: nearestQuoted(b.Subject, names)})
+	}
+}
+
+// checkProgram checks that a user can run a program, and that no other user can change the program. If another user can
+// change it, the last argument is the severity. Without Options.RequireDirector, a problem is only a warning. In a
+// configuration that was accepted before, it is only a fault, so that the configuration stays valid.
+func (doc *document) checkProgram(at place, command []string, user string, unsafe severity) {
+	var err error
+	if doc.opt.Program != nil {
+		err = doc.opt.Program(command, user)
+	}
+	known := doc.opt.Known.Node != ""
+	if err != nil && (doc.opt.RequireDirector || known) {
+		severity := isFault
+		if errors.Is(err, script.ErrUnsafe) && !known {
+			severity = unsafe
+		}
+		doc.report = append(doc.report, finding{at, problem{message: err.Error(), legal: programLegal}, severity})
+		return
+	}
+	if err == nil && doc.opt.Runnable != nil && len(command) > 0 {
+		err = doc.opt.Runnable(command[0], user)
+	}
+	if err != nil {
+		doc.report.warn(at, problem{message: "on this host: " + err.Error()})
+	}
+}
+
+const programLegal = "a program that only root can change, in folders that only root can change"

@@ -1,0 +1,147 @@
+package load
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/script"
+)
+
+func TestTrackValues(t *testing.T) {
+	got := load(t, "testdata/good/track.toml", testHost())
+	check := func(kind string, every, timeout time.Duration, rise, fall int, options string) *config.Check {
+		return &config.Check{Type: kind, Every: every, Timeout: timeout, Rise: rise, Fall: fall, Options: healthcheck.Options(options)}
+	}
+	want := []config.Tracker{
+		{Kind: "interface", Subject: "eth10", Weight: -60, DownDelay: 500 * time.Millisecond, UpDelay: 2 * time.Second},
+		{Kind: "script", Subject: "/usr/lib/haldir/uplink ***",
+			Check: check("exec", 5*time.Second, 3*time.Second, 3, 2, `{"command":["/usr/lib/haldir/uplink","--fast"],"user":"daemon"}`)},
+		{Kind: "file", Subject: "/run/haldir/serve", Check: check("file", time.Second, time.Second, 1, 1, `{"path":"/run/haldir/serve","up_when":"present"}`)},
+		{Kind: "file", Subject: "/etc/haldir/drain", Weight: -254, Check: check("file", time.Second, time.Second, 1, 1, `{"path":"/etc/haldir/drain","up_when":"absent"}`)},
+		{Kind: "number", Subject: "/run/haldir/shift", Check: check("number", time.Second, time.Second, 1, 1, `{"path":"/run/haldir/shift"}`)},
+		{Kind: "process", Subject: "named -u bind", Check: check("process", 200*time.Millisecond, 200*time.Millisecond, 1, 1, `{"name":"named","arguments":"-u bind","at_least":2}`)},
+		{Kind: "ping", Subject: "192.0.2.254", Address: netip.MustParseAddr("192.0.2.254"), Check: check("ping", time.Second, time.Second, 2, 3, "")},
+		{Kind: "arp", Subject: "2001:db8::1", Weight: 20, Address: netip.MustParseAddr("2001:db8::1"), Check: check("arp", time.Second, time.Second, 2, 3, `{"interface":"eth10"}`)},
+		{Kind: "service", Subject: "web"},
+	}
+	if diff := cmp.Diff(want, got.VRRP[0].Track, cmpopts.EquateComparable(netip.Addr{})); diff != "" {
+		t.Errorf("trackers differ (-want +got):\n%s", diff)
+	}
+	if len(got.Warnings) != 0 {
+		t.Errorf("warnings: %v", got.Warnings)
+	}
+}
+
+// Trackers share a check only if all its settings are equal.
+func TestTrackersShareOnlyEqualChecks(t *testing.T) {
+	a := config.Tracker{Kind: "ping", Subject: "192.0.2.254", Check: &config.Check{Type: "ping", Every: time.Second}}
+	b, c := a, a
+	b.Weight = -5
+	c.Check = &config.Check{Type: "ping", Every: 2 * time.Second}
+	if a.Target() != b.Target() || a.Target() == c.Target() {
+		t.Errorf("targets %q, %q and %q, want the first two alike", a.Target(), b.Target(), c.Target())
+	}
+	if got := (config.Tracker{Kind: "interface", Subject: "eth1"}).Target(); got != "" {
+		t.Errorf("an interface has the check %q", got)
+	}
+}
+
+// The name of a check contains its target, but masks parts that may be a secret.
+func TestNamesOfTrackedChecks(t *testing.T) {
+	for check, want := range map[string]string{
+		`{ port = 22 }`: "tcp 127.0.0.1:22",
+		`{ type = "http", port = 6443, path = "/healthz" }`:                        "http 127.0.0.1:6443/healthz",
+		`{ type = "http", port = 80 }`:                                             "http 127.0.0.1:80/",
+		`{ type = "https", port = 443, path = "/api/v1/ready" }`:                   "https 127.0.0.1:443/api/v1/ready",
+		`{ type = "http", port = 80, path = "/d41d8cd98f" }`:                       "http 127.0.0.1:80/***",
+		`{ type = "http", port = 80, path = "/healthz?token=x" }`:                  "http 127.0.0.1:80/***",
+		`{ type = "redis", port = 6379, address = "2001:db8::7" }`:                 "redis [2001:db8::7]:6379",
+		`{ type = "ping", address = "192.0.2.254" }`:                               "ping 192.0.2.254",
+		`{ type = "file", path = "/run/drained" }`:                                 "file /run/drained",
+		`{ type = "exec", port = 80, command = ["/usr/lib/haldir/ask", "token"] }`: "exec 127.0.0.1:80 by /usr/lib/haldir/ask",
+	} {
+		c := load(t, write(t, "a.toml", strings.Replace(tracked, "TRACKER", "{ check = "+check+" }", 1)), testHost())
+		if got := c.VRRP[0].Track[0].Name(); got != want {
+			t.Errorf("%s is called %q, want %q", check, got, want)
+		}
+	}
+}
+
+// A program with different arguments is a different tracker, although the arguments are masked as secrets.
+func TestTrackersWithDifferentSecretsAreDifferent(t *testing.T) {
+	c := &config.Config{SyncGroups: []config.SyncGroup{{Name: "all", Members: []string{"a", "b"}}}}
+	for _, name := range []string{"a", "b"} {
+		options := healthcheck.Encode(healthcheck.Exec{Command: []string{"/uplink", name}, User: "nobody"})
+		c.VRRP = append(c.VRRP, config.VRRP{Name: name, Track: []config.Tracker{{Kind: config.TrackScript, Subject: "/uplink ***", Check: &config.Check{Type: "exec", Options: options}}}})
+	}
+	if got := c.Trackers(c.VRRP[0]); len(got) != 2 {
+		t.Errorf("the group tracks %v, want two scripts", got)
+	}
+}
+
+const tracked = `[[vrrp]]
+name = "edge"
+interface = "eth0"
+router_id = 51
+addresses = ["192.0.2.100/24"]
+track = [TRACKER]
+`
+
+// If a tracker cannot work on this host, a director reports a fault and any other host a warning.
+func TestTrackedThingsOfThisHost(t *testing.T) {
+	unsafe := func(command []string, _ string) error { return errors.New(command[0] + ": others can change it") }
+	for _, test := range []struct {
+		tracker         string
+		director, other string // the expected messages; empty for none
+		fault           bool
+	}{
+		{`{ script = ["/tmp/x"] }`, "/tmp/x: others can change it", "on this host: /tmp/x: others can change it", true},
+		{`{ interface = "eth7" }`, `this host has no interface "eth7" now`, "", false},
+		{`{ interface = "eth0" }`, "the router's own interface is always tracked", "the router's own interface is always tracked", false},
+		{`{ interface = "eth0", down_delay = "1s" }`, "always tracked, without down_delay", "always tracked, without down_delay", false},
+	} {
+		for _, director := range []bool{true, false} {
+			opt := testHost()
+			opt.Program, opt.RequireDirector = unsafe, director
+			c, err := Files(write(t, "a.toml", strings.Replace(tracked, "TRACKER", test.tracker, 1)), opt)
+			want, said := test.other, ""
+			if director {
+				want = test.director
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			if all := append(c.Faults, c.Warnings...); len(all) > 0 {
+				said = all.Error()
+			}
+			if (len(c.Faults) > 0) != (director && test.fault) || !strings.Contains(said, want) || (want == "") != (said == "") {
+				t.Errorf("%s, as director %v: %d faults, said %q, want %q", test.tracker, director, len(c.Faults), said, want)
+			}
+		}
+	}
+}
+
+// Nothing checks the program of a tracker again before it runs, so a node does not start if another user can replace it. A
+// running node continues.
+func TestTrackerThatOthersCanReplace(t *testing.T) {
+	opt := testHost()
+	opt.RequireDirector = true
+	opt.Program = func(command []string, _ string) error { return fmt.Errorf("%s: %w", command[0], script.ErrUnsafe) }
+	file := write(t, "a.toml", strings.Replace(tracked, "TRACKER", `{ script = ["/tmp/x"] }`, 1))
+	if _, err := Files(file, opt); err == nil || !strings.Contains(err.Error(), "/tmp/x") {
+		t.Errorf("at the start: %v, want an error", err)
+	}
+	opt.Known.Node = "lvs1"
+	if c, err := Files(file, opt); err != nil || len(c.Faults) != 1 {
+		t.Errorf("after a crash: %v, want only a fault", err)
+	}
+}

@@ -1,0 +1,147 @@
+package load
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/config/syntax"
+	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
+)
+
+// This file recognises common mistakes in trackers, and suggests corrections.
+
+// besideCheck returns the tracker keys that belong next to the key "check", not inside it.
+func besideCheck() []string { return []string{"name", "weight", "every", "timeout", "rise", "fall"} }
+
+// insideCheck corrects a tracker whose health check keys are not inside a "check" table. It returns the same keys, with
+// that table added. It returns an empty string if a key may contain a secret, or belongs neither to a check nor to a
+// tracker.
+func (t *table) insideCheck() string {
+	var inside, beside []string
+	for _, n := range t.node.Children {
+		text := n.Key + " = " + t.valueOf(n).written()
+		switch {
+		case slices.Contains(besideCheck(), n.Key):
+			beside = append(beside, text)
+		case slices.Contains([]string{"type", "port", "address"}, n.Key) || n.Key == "path" && ordinary().MatchString(n.Text):
+			inside = append(inside, text)
+		default:
+			return ""
+		}
+	}
+	if len(inside) == 0 {
+		return ""
+	}
+	return strings.Join(append([]string{"check = { " + strings.Join(inside, ", ") + " }"}, beside...), ", ")
+}
+
+// untrackable returns the problem of a tracker without a subject.
+func (t *table) untrackable() problem {
+	if n := t.child("unit"); n != nil && n.Kind == syntax.String && isName(unitProgram(n.Text)) {
+		return t.instead("a tracker looks for a process, not for a unit", "process = "+strconv.Quote(unitProgram(n.Text)))
+	}
+	if check := t.insideCheck(); check != "" {
+		return t.instead("the keys of a health check belong in check", check)
+	}
+	if slices.ContainsFunc(t.keys(), func(key string) bool { return key == "type" || checkHome(key) != "" }) {
+		return problem{message: "the keys of a health check belong in check", legal: `check = { type = "http", port = 80, path = "/health" }`}
+	}
+	return problem{message: "the subject of the tracker is missing", legal: "one of " + list(trackSubjects()) + `, as in { process = "haproxy" } or { check = { port = 80 } }`}
+}
+
+// instead returns a problem that suggests replacing the whole content of the table with the given keys.
+func (t *table) instead(message, keys string) problem {
+	if t.node.Start == t.node.End { // a table with a header: its keys are on separate lines, so there is no single text to replace
+		return problem{message: message, legal: keys}
+	}
+	return problem{message: message, suggestion: "{ " + keys + " }"}
+}
+
+// checkOutside returns the problem of a check that is not in a tracker.
+func (t *table) checkOutside(n *syntax.Node) problem {
+	what := problem{message: "unknown key: a check of the server on this host belongs in a tracker", legal: "track = [{ check = { port = 80 } }]"}
+	if n.Kind != syntax.Table {
+		return what
+	}
+	check := t.valueOf(n).table().insideCheck()
+	switch {
+	case check == "":
+	case n.Start == n.End:
+		what.legal = "[[vrrp.track]], then " + check
+	default:
+		what.legal, what.suggestion = "", "track = [{ "+check+" }]"
+	}
+	return what
+}
+
+// webPorts maps URL schemes to their default ports.
+var webPorts = map[string]string{"http": "80", "https": "443"}
+
+// webURL parses an http or https URL. It returns nil for any other text.
+func webURL(text string) *url.URL {
+	if u, err := url.Parse(text); err == nil && webPorts[u.Scheme] != "" && u.Hostname() != "" {
+		return u
+	}
+	return nil
+}
+
+// ofURL converts a server URL to the keys of a health check, or returns an empty string. A path that may contain a
+// secret is replaced with a placeholder.
+func ofURL(text string) string {
+	u := webURL(text)
+	if u == nil {
+		return ""
+	}
+	keys := fmt.Sprintf("type = %q, port = %s", u.Scheme, cmp.Or(u.Port(), webPorts[u.Scheme]))
+	if address, err := netip.ParseAddr(u.Hostname()); err == nil && !address.IsLoopback() {
+		keys += fmt.Sprintf(", address = %q", address)
+	}
+	switch {
+	case u.Path == "" || u.Path == "/":
+	case ordinary().MatchString(u.Path) && u.RawQuery == "":
+		keys += fmt.Sprintf(", path = %q", u.Path)
+	default:
+		keys += `, path = "/…"`
+	}
+	return keys
+}
+
+// unitProgram returns the program that a systemd unit is usually named after.
+func unitProgram(unit string) string {
+	for _, kind := range []string{".service", ".socket", ".target"} {
+		unit = strings.TrimSuffix(unit, kind)
+	}
+	return unit
+}
+
+// wrongProcess returns the problem of a process name that is in fact the name of a systemd unit, or a title from the
+// output of ps.
+func wrongProcess(name string) problem {
+	if program := unitProgram(name); program != name && isName(program) {
+		return problem{message: "this is a unit of systemd: no process has this name", legal: "the name of a program", suggestion: "process = " + strconv.Quote(program)}
+	}
+	if program, _, isTitle := strings.Cut(name, ":"); isTitle && isName(program) {
+		return problem{message: "this is the title of a process, not the name of its program", legal: "the name of a program", suggestion: "process = " + strconv.Quote(program)}
+	}
+	return problem{}
+}
+
+// trackedByName returns the problem of a tracker that is a string, and suggests the table that was probably meant.
+func trackedByName(text string) problem {
+	what := problem{message: "expected a table, not a string", legal: `{ process = "haproxy" } or { check = { port = 80 } }`}
+	switch name := unitProgram(text); {
+	case ethernet().MatchString(text):
+		what.legal, what.suggestion = "", "{ interface = "+strconv.Quote(text)+" }"
+	case isName(name):
+		what.legal, what.suggestion = "", "{ process = "+strconv.Quote(name)+" }"
+	}
+	return what
+}
+
+// ethernet matches the usual names of interfaces.
+var ethernet = lazyregexp.New(`^(eth|en[opsx]|ens|bond|br|vlan|wlan|team)[0-9a-z.]*[0-9]$`)

@@ -1,0 +1,87 @@
+package load
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/secret"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// ordinary matches paths of plain words. Any other path might contain a secret token.
+var ordinary = lazyregexp.New(`^(/(v[0-9]+|[a-z._-]{0,16}))+$`)
+
+// checkSubject describes a check and its destination without secrets.
+func checkSubject(c config.Check, address netip.Addr) string {
+	options, err := c.Options.Keys()
+	if err != nil {
+		return c.Type
+	}
+	where := c.Type + " " + netip.AddrPortFrom(address, c.Port).String()
+	path, _ := options["path"].(string)
+	switch c.Type {
+	case "ping":
+		return c.Type + " " + address.String()
+	case "file":
+		return c.Type + " " + path
+	case "exec":
+		if command, _ := options["command"].([]any); len(command) > 0 {
+			return fmt.Sprintf("%s by %s", where, command[0])
+		}
+	case "http", "https":
+		if !ordinary().MatchString(path) {
+			path = "/" + secret.Mask
+		}
+		return where + path
+	}
+	return where
+}
+
+// canonicalTrack returns the canonical form of trackers, sorted by name because their order has no
+// meaning.
+func canonicalTrack(trackers []config.Tracker) []map[string]any {
+	return slicesx.Map(sortedBy(trackers, config.Tracker.Name), canonicalTracker)
+}
+
+func canonicalTracker(t config.Tracker) map[string]any {
+	c := map[string]any{}
+	if t.Check != nil {
+		c = canonicalCheck(*t.Check)
+		delete(c, "type")
+	}
+	move := func(from, to string) {
+		c[to] = c[from]
+		delete(c, from)
+	}
+	switch t.Kind {
+	case config.TrackInterface:
+		c["interface"], c["up_delay"], c["down_delay"] = t.Subject, safetext.Duration(t.UpDelay), safetext.Duration(t.DownDelay)
+	case config.TrackScript:
+		move("command", "script")
+	case config.TrackFile:
+		move("path", "file")
+	case config.TrackNumber:
+		move("path", "file")
+		c["number"] = true
+	case config.TrackProcess:
+		move("name", "process")
+	case config.TrackPing, config.TrackARP:
+		c["gateway"], c["by"] = t.Address.String(), t.Kind
+	case config.TrackCheck:
+		own := c
+		c = map[string]any{"check": own}
+		for _, key := range []string{"every", "timeout", "rise", "fall"} {
+			c[key] = own[key]
+			delete(own, key)
+		}
+		own["type"], own["address"] = t.Check.Type, t.Address.String()
+	case config.TrackService:
+		c["service"], c["below"] = t.Subject, "quorum"
+	}
+	maps.Copy(c, withoutEmpty(map[string]any{"name": t.Label, "weight": t.Weight}))
+	return c
+}

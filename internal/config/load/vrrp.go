@@ -1,0 +1,250 @@
+package load
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/syntax"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// vrrpBlock is one [[vrrp]]: the result, and the places of its parts.
+type vrrpBlock struct {
+	config.VRRP
+	*table
+	iface     field[string]
+	addresses []listed[config.ExtraAddress]
+	peers     []listed[netip.Addr]
+	extra     []listed[config.ExtraAddress]
+	moving    []listed[config.ExtraAddress] // addresses, then extra
+	routes    []listed[config.Route]
+	rules     []listed[config.Rule]
+	byNode    map[string]field[int64]
+	track     []trackBlock
+	// These are true if errors left the list addresses or the list peers incomplete.
+	addressesUnread, peersUnread bool
+}
+
+// defaultPriority is from RFC 9568, section 5.2.4.
+const defaultPriority = 100
+
+// byNetwork is an example of a template, which finds an interface by its network.
+const byNetwork = `: '{{ GetAllInterfaces | include "network" "192.0.2.0/24" | attr "name" }}'`
+
+var defaultVRRP = defaults[config.VRRP](vrrpKeys)
+
+func (l *loader) decodeVRRP(t *table) *vrrpBlock {
+	b := &vrrpBlock{VRRP: defaultVRRP(), table: t}
+	t.fill(vrrpKeys, &b.VRRP)
+	legal := interfaceLegal
+	if n := t.child("interface"); n != nil && n.Kind == syntax.Table {
+		legal += "; if the nodes have different ones, a template" + byNetwork
+	}
+	b.iface = t.text("interface", legal)
+	b.checkAdverts()
+	peers, peersRead := readList(t, "peers", parsed[netip.Addr]{peerLegal, parsePeer}, refusePeer)
+	b.peers, b.Peers, b.peersUnread = peers, meanings(peers), !peersRead
+	l.nodesUnknown = !l.decodePriority(t, b) || l.nodesUnknown
+	var addresses []field[string]
+	complete := true
+	if list := t.child("addresses"); list == nil || list.Kind != syntax.Array || len(list.Children) > 0 {
+		addresses, complete = t.strings("addresses", vipLegal)
+	}
+	if len(addresses) > 255 {
+		t.found.add(addresses[255].place, problem{message: "an advert can contain only 255 addresses", legal: "at most 255, and any others in the key also"})
+		addresses, complete = addresses[:255], false
+	}
+	b.addresses = slicesx.Map(addresses, func(f field[string]) listed[config.ExtraAddress] { return listed[config.ExtraAddress]{field: f} })
+	extra, extraRead := readList[config.ExtraAddress](t, "also", parsed[config.ExtraAddress]{alsoLegal, parseExtraAddress}, nil)
+	b.extra = extra
+	b.routes, _ = readList[config.Route](t, "routes", parsed[config.Route]{routeLegal, parseRoute}, nil)
+	b.rules, _ = readList[config.Rule](t, "rules", parsed[config.Rule]{ruleLegal, parseRule}, nil)
+	for _, f := range b.extra {
+		l.name(f.field, f.is.Interface, "the address is missing")
+	}
+	for _, f := range b.routes {
+		l.name(f.field, f.is.Interface, "the route is missing")
+	}
+	b.checkGARP()
+	b.track = l.decodeTrack(t)
+	b.VRRP.Notify = l.decodeNotify(t, vrrpNotifyKeys, config.NotifyStates())
+	units, _ := readList(t, "units", parsed[string]{unitLegal, parseUnit}, once[string]("this unit occurs twice", unitLegal))
+	b.VRRP.Units = meanings(units)
+	b.VRRP.Move = l.decodeMove(t, !complete || len(addresses)+len(b.extra) > 0)
+	l.vipsUnknown = l.vipsUnknown || !complete || !extraRead
+	if t.has("peers") && b.VMAC {
+		t.found.add(t.at("vmac"), problem{
+			message: "vmac does not work with peers, because switches learn the MAC address from multicast adverts",
+			legal:   "only without peers",
+		})
+	}
+	if t.isSet("preempt_delay") && t.isSet("preempt") && !b.Preempt {
+		t.found.add(t.at("preempt_delay"), problem{message: "no effect with preempt = false", legal: "only one of the two keys"})
+	}
+	if complete && len(addresses)+len(b.extra)+len(b.routes)+len(b.rules) == 0 && b.VRRP.Notify == nil && b.VRRP.Move == nil && len(b.VRRP.Units) == 0 {
+		t.found.warn(t.at("addresses"), problem{message: "this virtual router has no effect: it has no addresses and no hooks", legal: vipLegal + "; or a program in [vrrp.move] that moves them"})
+	}
+	b.VRRP.Track = trackers(b.track)
+	b.Also, b.Routes, b.Rules = meanings(b.extra), meanings(b.routes), meanings(b.rules)
+	for _, e := range b.Also {
+		l.host.vips[e.Prefix.Addr()] = true
+	}
+	return b
+}
+
+// decodePriority reads one number, or a table of numbers by node name. It returns false if the node names are unknown
+// because of an error.
+func (l *loader) decodePriority(t *table, b *vrrpBlock) bool {
+	switch v, ok := t.get("priority"); {
+	case !ok || v.node.Kind == syntax.Integer:
+		f := t.number("priority", 1, 255)
+		if f.sound() {
+			b.Priorities.All = uint8(f.or(defaultPriority))
+		}
+		return f.sound()
+	case v.node.Kind != syntax.Table:
+		v.mismatch("a number or a table of nodes", "1 to 255, or { lvs1 = 150, lvs2 = 100 }", "")
+	case len(v.node.Children) == 0:
+		v.found.add(v.place, problem{message: "an empty table", legal: "a priority for each director: { lvs1 = 150, lvs2 = 100 }"})
+	case !v.dotted():
+		return l.decodePriorities(v.table(), b)
+	}
+	return false
+}
+
+func (l *loader) decodePriorities(nodes *table, b *vrrpBlock) bool {
+	b.byNode, b.Priorities.ByNode = map[string]field[int64]{}, map[string]uint8{}
+	for _, node := range nodes.keys() {
+		switch at := nodes.at(node).as(theKey); {
+		case isStray(at.node):
+			l.found.add(at, problem{
+				message: "this key of [[vrrp]] is in the table of nodes",
+				legal:   "the key above [vrrp.priority], or priority = { lvs1 = 150, lvs2 = 100 }",
+			})
+			l.vipsUnknown = l.vipsUnknown || node == "addresses" || node == "also"
+		case !isName(node):
+			l.found.add(at, problem{message: "not the name of a node", legal: nameLegal})
+		default: // the name of a node is known even if its priority is wrong
+			b.byNode[node] = nodes.number(node, 1, 255)
+			b.Priorities.ByNode[node] = uint8(b.byNode[node].or(defaultPriority))
+		}
+	}
+	return len(b.byNode) == len(nodes.node.Children)
+}
+
+// isStray reports whether an entry in a table of priorities is a key of [[vrrp]] that follows the
+// header [vrrp.priority] by mistake.
+func isStray(n *syntax.Node) bool { return vrrpKeys.find(n.Key) != nil }
+
+// checkGARP checks that each burst of announcements ends before the next one.
+func (b *vrrpBlock) checkGARP() {
+	t, g := b.inner("garp"), b.GARP
+	if t == nil || !t.sound("burst") || !t.sound("spacing") {
+		return
+	}
+	length := time.Duration(g.Burst-1) * g.Spacing
+	next, after := "again", g.Again
+	if !t.sound(next) || after == 0 || after > length {
+		next, after = "refresh", g.Refresh
+	}
+	if !t.sound(next) || after == 0 || after > length {
+		return
+	}
+	at, what := t.at(next), "the first burst is not complete by then"
+	if !t.has(next) {
+		at, what = t.place, fmt.Sprintf("the first burst takes longer than %s = %q", next, safetext.Duration(after))
+	}
+	t.found.add(at, problem{message: what, legal: fmt.Sprintf("more than (burst - 1) * spacing = %q", safetext.Duration(length))})
+}
+
+// resolveVIPs sets the addresses of all blocks. Templates come last, because they ignore the other
+// virtual addresses.
+func (l *loader) resolveVIPs() {
+	for _, templates := range []bool{false, true} {
+		var vips []netip.Addr
+		for _, b := range l.vrrp {
+			for i := range b.addresses {
+				if f := &b.addresses[i]; f.good && isTemplate(f.value) == templates {
+					if f.is, f.good = resolve(l, f.field, b.parseAddress(l)); f.good {
+						vips = append(vips, f.is.Prefix.Addr())
+					}
+				}
+			}
+		}
+		for _, a := range vips {
+			l.host.vips[a] = true
+		}
+	}
+	for _, b := range l.vrrp {
+		good := slicesx.Filter(b.addresses, listed[config.ExtraAddress].isGood)
+		b.addressesUnread = len(good) < len(b.addresses)
+		l.vipsUnknown = l.vipsUnknown || b.addressesUnread
+		b.addresses, b.moving = good, slices.Concat(good, b.extra)
+		b.VRRP.Addresses = slicesx.Map(good, func(f listed[config.ExtraAddress]) netip.Prefix { return f.is.Prefix })
+		b.VRRP.Attributes = slicesx.Filter(meanings(good), func(e config.ExtraAddress) bool { return e != config.ExtraAddress{Prefix: e.Prefix} })
+	}
+}
+
+// parseAddress returns a parser that works like parseExtraAddress. If the prefix length is missing, this parser
+// suggests the length of the address's network.
+func (b *vrrpBlock) parseAddress(l *loader) func(string) (config.ExtraAddress, problem) {
+	return func(text string) (config.ExtraAddress, problem) {
+		e, what := parseExtraAddress(text)
+		if address, err := netip.ParseAddr(text); err == nil && what.suggestion != "" {
+			if bits := b.networkLength(l, address); bits > 0 {
+				what.suggestion = strconv.Quote(netip.PrefixFrom(address, bits).String())
+			}
+		}
+		return e, what
+	}
+}
+
+// networkLength returns the prefix length of the network that contains an address. It takes the length from a netmask
+// in the block, or else from this host's addresses. It returns 0 if neither provides one.
+func (b *vrrpBlock) networkLength(l *loader, address netip.Addr) int {
+	for _, n := range b.node.Children {
+		if mask := net.ParseIP(n.Text).To4(); foreignByTable["vrrp"][n.Key] == netmask && mask != nil && address.Is4() {
+			bits, _ := net.IPMask(mask).Size()
+			return bits
+		}
+	}
+	for _, a := range l.host.addresses {
+		if a.Prefix.Contains(address) && !a.Prefix.IsSingleIP() {
+			return a.Prefix.Bits()
+		}
+	}
+	return 0
+}
+
+// dotted reports an error if v contains unquoted names with dots, which TOML reads as tables. It returns true in that
+// case.
+func (v value) dotted() bool {
+	var pairs []string
+	found := false
+	for _, n := range v.node.Children {
+		leaf := n
+		for leaf.Kind == syntax.Table && len(leaf.Children) > 0 {
+			leaf, found = leaf.Children[0], true
+		}
+		pairs = append(pairs, n.Key+" = "+leaf.Text)
+	}
+	if !found {
+		return false
+	}
+	what := problem{message: "expected the names of the nodes, not their addresses", legal: "short host names: { lvs1 = 150, lvs2 = 100 }"}
+	if slices.ContainsFunc(v.table().keys(), func(key string) bool { return strings.Trim(key, "0123456789") != "" }) {
+		what = problem{
+			message: "TOML needs quotes around a name with dots, but the name of a node ends before the first dot",
+			legal:   "{ lvs1 = 150, lvs2 = 100 }", suggestion: "{ " + list(pairs) + " }",
+		}
+	}
+	v.found.add(v.place, what)
+	return true
+}

@@ -1,0 +1,261 @@
+package load
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/syntax"
+	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// bracketed converts a comma-separated string to a TOML list. It returns an
+// empty string if that cannot be what the user meant.
+func bracketed(text string) string {
+	var words []string
+	for word := range strings.SplitSeq(text, ",") {
+		word = strings.TrimSpace(word)
+		if strings.HasPrefix(word, "*") || strings.HasPrefix(word, ":") {
+			return "" // all addresses of the host, which are not supported
+		}
+		if word != "" {
+			words = append(words, strconv.Quote(word))
+		}
+	}
+	return "[" + list(words) + "]"
+}
+
+// shellWords splits a command line as a shell does, with quotes. It reports false if the line
+// needs a shell.
+func shellWords(line string) (words []string, ok bool) {
+	var word strings.Builder
+	quote, open := rune(0), false
+	for _, r := range line {
+		switch {
+		case quote != 0 && r == quote:
+			quote = 0
+		case quote != 0:
+			word.WriteRune(r)
+		case r == '"' || r == '\'':
+			quote, open = r, true
+		case r == ' ' || r == '\t':
+			if open {
+				words = append(words, word.String())
+				word.Reset()
+			}
+			open = false
+		case strings.ContainsRune("|&;<>()$`*?~", r):
+			return nil, false
+		default:
+			open = true
+			word.WriteRune(r)
+		}
+	}
+	if open {
+		words = append(words, word.String())
+	}
+	return words, quote == 0 && len(words) > 0
+}
+
+const (
+	commandLegal = "the absolute path of a program, then its arguments"
+	shellLegal   = `["/bin/sh", "-c", "…"]`
+)
+
+// command reads a program with its arguments: a list, or one string as in other programs.
+func (t *table) command(key string) []field[string] {
+	v, there := t.get(key)
+	if !there || v.node.Kind != syntax.String {
+		words, _ := t.strings(key, commandLegal)
+		t.found.warnCommand(words)
+		return words
+	}
+	split, ok := shellWords(v.node.Text)
+	switch {
+	case !ok:
+		t.found.add(v.as(theBlock), problem{message: "haldir does not run commands in a shell", legal: shellLegal + ownCheck(v.node.Text)})
+		return nil
+	case len(split) > 1:
+		t.found.warn(v.as(theBlock), problem{message: "this string is split at its spaces", legal: `a list: ["/usr/lib/x", "--full"]`})
+	}
+	words := slicesx.Map(split, func(word string) field[string] {
+		return field[string]{place: v.place, value: word, set: true, good: true}
+	})
+	t.found.warnCommand(words)
+	return words
+}
+
+// variable matches a word that a shell would replace.
+var variable = lazyregexp.New(`^\$\{?([A-Z_]+)\}?$`)
+
+// warnCommand warns of commands that need a shell.
+func (f *reading) warnCommand(words []field[string]) {
+	for i, w := range words {
+		switch {
+		case !w.good:
+		case i == 0 && len(words) == 1 && strings.ContainsAny(w.value, " \t"):
+			f.warn(w.as(theBlock), problem{message: "the path of a program contains spaces: haldir does not split it", legal: `["/usr/lib/x", "--full"], or ` + shellLegal})
+		case i > 0 && variable().MatchString(w.value):
+			f.warn(w.as(theBlock), problem{message: "the program gets " + w.value + " unchanged, because no shell replaces it", legal: "read the variable in the program"})
+		}
+	}
+}
+
+var (
+	localURL  = lazyregexp.New(`\b(https?)://(?:localhost|127\.0\.0\.1|\[::1\])(?::(\d+))?`)
+	localPort = lazyregexp.New(`\b(?:nc|ncat|netcat)\b.*\b(?:localhost|127\.0\.0\.1)\s+(\d+)`)
+)
+
+// ownCheck suggests the tracker that replaces a command. It omits the path of a URL, which may
+// be a secret.
+func ownCheck(line string) string {
+	if m := localURL().FindStringSubmatch(line); m != nil {
+		return fmt.Sprintf(`; or without a program: check = { type = "%s", port = %s, path = "/…" }`, m[1], cmp.Or(m[2], webPorts[m[1]]))
+	}
+	if m := localPort().FindStringSubmatch(line); m != nil {
+		return fmt.Sprintf(`; or without a program: check = { type = "tcp", port = %s }`, m[1])
+	}
+	return ""
+}
+
+// searchedProcess returns the name of the process that a command looks for, or an empty string. It accepts pgrep and
+// pkill only with -x, because otherwise they also match a part of a process name.
+func searchedProcess(words []string) string {
+	if len(words) < 2 || !isName(words[len(words)-1]) {
+		return ""
+	}
+	options := strings.Join(words[1:len(words)-1], " ")
+	switch filepath.Base(words[0]) + " " + options {
+	case "killall -0", "pkill -0 -x", "pidof ", "pgrep -x":
+		return words[len(words)-1]
+	}
+	return ""
+}
+
+// warnAddresses warns of a virtual address that is the host's only address on the interface.
+// Only the address owner can send adverts from it.
+func (doc *document) warnAddresses(b *vrrpBlock) {
+	if b.Priorities.For(doc.node) == 255 {
+		return
+	}
+	for _, f := range b.addresses {
+		vip := f.is.Prefix.Addr()
+		own := doc.host.on(b.Interface, vip)
+		other := func(a netip.Addr) bool { return a != vip && !a.IsLinkLocalUnicast() }
+		if slices.Contains(own, vip) && !slices.ContainsFunc(own, other) {
+			doc.report.fault(f.place, problem{
+				message: fmt.Sprintf("%s is the only address of this host on %s: another master would take it away", vip, b.Interface),
+				legal:   "an address that does not belong to any host",
+			})
+		}
+	}
+}
+
+// warnSource warns of an interface without an address to send adverts from.
+func (doc *document) warnSource(b *vrrpBlock) {
+	for _, p := range b.VRRP.Addresses {
+		if doc.host.unlisted == nil && len(doc.host.on(b.Interface, p.Addr())) == 0 {
+			doc.report.warn(b.iface.place, problem{
+				message: fmt.Sprintf("this host has no %s address on this interface to send adverts from, so it cannot become master", family(p.Addr())),
+				legal:   "an interface with an address of its own",
+			})
+			return
+		}
+	}
+}
+
+// on returns this host's addresses on an interface, limited to the address family of the argument like.
+func (h *host) on(ifname string, like netip.Addr) []netip.Addr {
+	own := slicesx.Filter(h.addresses, func(a HostAddress) bool { return a.Interface.Name == ifname && a.Prefix.Addr().Is4() == like.Is4() })
+	return slicesx.Map(own, func(a HostAddress) netip.Addr { return a.Prefix.Addr() })
+}
+
+// warnLabels warns of labels that ifconfig does not show.
+func (doc *document) warnLabels(b *vrrpBlock) {
+	for _, f := range b.addresses {
+		if label := f.is.Label; label != "" && f.is.Interface == "" && b.Interface != "" && label != b.Interface && !strings.HasPrefix(label, b.Interface+":") {
+			doc.report.warn(f.place, problem{
+				message: "label " + label + " does not begin with the name of the interface, so ifconfig does not show it", legal: alsoLegal,
+				suggestion: strconv.Quote(strings.Replace(f.value, "label "+label, "label "+b.Interface+":"+label, 1)),
+			})
+		}
+	}
+}
+
+// warnReals warns of IPv6 addresses whose last group looks like a port, and of a service without any weight.
+func (doc *document) warnReals(b *serviceBlock) {
+	for _, r := range b.real {
+		if !r.Address.Is6() || r.Port != 0 {
+			continue
+		}
+		host, port, ok := portWithoutBrackets(r.value)
+		listens := slices.ContainsFunc(b.listen, func(f listenField) bool { return f.at.Port() == port })
+		if ok && (listens || slices.Contains([]uint16{80, 443, 8080, 8443}, port)) {
+			doc.report.warn(r.place, problem{
+				message: fmt.Sprintf("this is the address %s without a port", r.Address),
+				legal:   strconv.Quote(netip.AddrPortFrom(host, port).String()) + " for an address with a port",
+			})
+		}
+	}
+	if b.readWhole() && b.totalWeight() == 0 {
+		doc.report.warn(b.place, problem{message: "all real servers have weight 0: the service accepts no connections"})
+	}
+}
+
+// warnPersistence warns of a persistence mask for an address family that no listener uses.
+func (doc *document) warnPersistence(b *serviceBlock) {
+	four := slices.ContainsFunc(b.Listen, func(at netip.AddrPort) bool { return at.Addr().Is4() })
+	six := slices.ContainsFunc(b.Listen, func(at netip.AddrPort) bool { return at.Addr().Is6() })
+	if b.isSet("persistence_prefix") && !six {
+		doc.report.warn(b.at("persistence_prefix"), problem{message: "no effect: this is for IPv6, and all listeners use IPv4", legal: fmt.Sprintf(`persistence_mask = "/%d"`, min(b.Attributes.PersistencePrefix6, 32))})
+	}
+	if b.isSet("persistence_mask") && !four {
+		doc.report.warn(b.at("persistence_mask"), problem{message: "no effect: this is for IPv4, and all listeners use IPv6", legal: "persistence_prefix"})
+	}
+}
+
+// escape matches an escape sequence, which works only in double quotes.
+var escape = lazyregexp.New(`\\(r|n|t|x[0-9a-fA-F]{2}|u[0-9a-fA-F]{4})`)
+
+// warnEscapes warns of escape sequences in single quotes.
+func (t *table) warnEscapes(keys ...string) {
+	for _, key := range keys {
+		n := t.child(key)
+		if n == nil || n.Kind != syntax.String || t.src.Text[n.Start] != '\'' || !escape().MatchString(n.Text) {
+			continue
+		}
+		t.found.warn(t.at(key).as(theBlock), problem{message: "TOML does not replace escapes in single quotes, so this check would always fail", legal: "double quotes"})
+	}
+}
+
+// placeholder matches a word that looks like a placeholder in a path.
+var placeholder = lazyregexp.New(`\{[A-Za-z_]+\}`)
+
+func (t *table) warnPlaceholders(f field[string]) {
+	for _, word := range placeholder().FindAllString(f.value, -1) {
+		if word != "{address}" && word != "{port}" {
+			t.found.warn(f.place, problem{message: word + " is not a placeholder", legal: "{address}, {port}"})
+		}
+	}
+}
+
+// warnAside warns of files in the drop-in folder that look like configuration but are not read.
+// rank is their place in the order of the files.
+func warnAside(path string, rank int) (warnings config.Diagnostics) {
+	if filepath.Base(Main(path)) != mainFile {
+		return nil
+	}
+	names, _ := inDropInFolder(Main(path)) // Files reports the error
+	for _, name := range names {
+		if ending := strings.ToLower(filepath.Ext(name)); (ending == ".toml" || ending == ".conf" || ending == ".tml") && !strings.HasSuffix(name, ".toml") {
+			warnings = append(warnings, config.Diagnostic{File: name, Rank: rank, Message: "this file is not read", Legal: "a name that ends in .toml"})
+		}
+	}
+	return warnings
+}

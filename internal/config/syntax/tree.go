@@ -1,0 +1,360 @@
+// Package syntax turns TOML text into a tree of values with their positions, or explains why the text is not TOML and
+// what to write instead. It alone uses the TOML parser.
+package syntax
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pelletier/go-toml/v2/unstable"
+
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// Kind is the type of a TOML value.
+type Kind uint8
+
+// The kinds of values.
+const (
+	String Kind = iota + 1
+	Integer
+	Float
+	Bool
+	DateTime
+	Array
+	Table
+)
+
+func (k Kind) String() string {
+	return [...]string{"nothing", "a string", "a number", "a fraction", "true or false", "a date or time", "a list", "a table"}[k]
+}
+
+// Origin records how a table or list was created. That decides what may be added to it.
+type Origin uint8
+
+// The origins of tables and lists.
+const (
+	Inline   Origin = iota // as a value: nothing can be added
+	Implicit               // by the header or dotted key of one of its values
+	Explicit               // by its own header
+)
+
+// Node is a value in a file, with its position.
+type Node struct {
+	Key        string // its name in a table
+	Text       string // the content of a string, or the text of another single value
+	Parent     *Node
+	Children   []*Node          // of a table or a list
+	names      map[string]*Node // indexes a table's children by key, except the first fewKeys of them
+	KeyAt      uint32           // offset of the key, or of the header of a table
+	Start, End uint32           // offsets of the value; equal if the table has a header
+	index      uint32           // the position among the children of its parent
+	Kind       Kind
+	Origin     Origin
+}
+
+// maxDepth limits the nesting of values. The schema needs less than 8.
+const maxDepth = 32
+
+// fewKeys is how many keys of a table are searched one by one. For so few, that is faster than a map.
+const fewKeys = 16
+
+// Child returns the value of the given key in a table, or nil.
+func (n *Node) Child(name string) *Node {
+	if c, found := slicesx.Find(n.Children[:min(len(n.Children), fewKeys)], func(c *Node) bool { return c.Key == name }); found {
+		return c
+	}
+	return n.names[name]
+}
+
+// Path returns the name of n for messages: its block, then the keys below that.
+func (n *Node) Path() string {
+	if n.Parent == nil {
+		return ""
+	}
+	before := n.Parent.Path()
+	if n.Parent.Kind == Array {
+		if name := n.Child("name"); n.Parent.Parent != nil && n.Parent.Parent.Parent == nil && name != nil && name.Kind == String && name.Text != "" {
+			return before + " " + Shorten(strconv.Quote(name.Text)) + " "
+		}
+		return before + "[" + strconv.Itoa(int(n.index)) + "]"
+	}
+	if before != "" && !strings.HasSuffix(before, " ") {
+		before += "."
+	}
+	return before + keyText(n.Key)
+}
+
+// Header returns the TOML path of n without indices, such as service.real.
+func (n *Node) Header() string {
+	header := ""
+	for ; n.Parent != nil; n = n.Parent {
+		if n.Parent.Kind == Table {
+			header = "." + keyText(n.Key) + header
+		}
+	}
+	return strings.TrimPrefix(header, ".")
+}
+
+// keyText formats a key for a file.
+func keyText(key string) string {
+	if key == "" || strings.TrimLeft(key, bare) != "" {
+		return strconv.Quote(key)
+	}
+	return key
+}
+
+// bare lists the characters that an unquoted key may contain.
+const bare = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-"
+
+// Integer returns the value of an integer, and whether n is one.
+func (n *Node) Integer() (int64, bool) {
+	if n.Kind != Integer {
+		return 0, false
+	}
+	i, err := strconv.ParseInt(strings.TrimPrefix(n.Text, "+"), 0, 64)
+	return i, err == nil
+}
+
+// Float returns the value of a float or an integer.
+func (n *Node) Float() float64 {
+	if i, ok := n.Integer(); ok {
+		return float64(i)
+	}
+	f, _ := strconv.ParseFloat(strings.ReplaceAll(n.Text, "_", ""), 64) // the parser has checked it
+	return f
+}
+
+// Holds reports whether n, or a value inside it, has the given kind.
+func (n *Node) Holds(kind Kind) bool {
+	return n.Kind == kind || slices.ContainsFunc(n.Children, func(c *Node) bool { return c.Holds(kind) })
+}
+
+// add appends a child, and returns it.
+func (n *Node) add(c *Node) *Node {
+	c.Parent, c.index = n, uint32(len(n.Children))
+	n.Children = append(n.Children, c)
+	if n.Kind == Table && c.index >= fewKeys {
+		if n.names == nil {
+			n.names = map[string]*Node{}
+		}
+		n.names[c.Key] = c
+	}
+	return c
+}
+
+// treeBuilder builds the tree of one text.
+type treeBuilder struct {
+	text   string
+	root   *Node
+	schema Schema
+}
+
+// Parse builds the tree of a text from the expressions of the parser.
+func Parse(text string, schema Schema) (*Node, *Error) {
+	if bad := invalidText(text); bad >= 0 {
+		return nil, &Error{Start: bad, Cause: Cause{Message: "not UTF-8 text", Legal: "a file in UTF-8"}}
+	}
+	g := &treeBuilder{text: text, schema: schema, root: &Node{Kind: Table, Origin: Explicit}}
+	var p unstable.Parser
+	p.Reset([]byte(text))
+	current := g.root
+	for p.NextExpression() {
+		var slip *Error
+		switch e := p.Expression(); e.Kind {
+		case unstable.KeyValue:
+			_, slip = g.pair(current, e, 0)
+		case unstable.Table, unstable.ArrayTable:
+			current, slip = g.header(e)
+		}
+		if slip != nil {
+			return nil, slip
+		}
+	}
+	if slip, ok := errors.AsType[*unstable.ParserError](p.Error()); ok {
+		return nil, explain(text, int(p.Range(slip.Highlight).Offset), slip.Message, schema)
+	}
+	return g.root, nil
+}
+
+// header finds or creates the table of a header.
+func (g *treeBuilder) header(e *unstable.Node) (*Node, *Error) {
+	keys := e.Key()
+	keys.Next()
+	start := uint32(strings.LastIndexByte(g.text[:keys.Node().Raw.Offset], '['))
+	list := e.Kind == unstable.ArrayTable
+	if list {
+		start--
+	}
+	table, err := g.descend(g.root, &keys, start)
+	if err != nil {
+		return nil, err
+	}
+	name := string(keys.Node().Data)
+	old := table.Child(name)
+	switch {
+	case old == nil:
+		old = table.add(newTable(name, start, Explicit))
+		if list {
+			old.Kind = Array
+		}
+	case !list && old.Kind == Table && old.Origin == Implicit:
+		old.Origin, old.KeyAt, old.Start, old.End = Explicit, start, start, start
+	case !list || old.Kind != Array || old.Origin != Explicit:
+		return nil, g.secondHeader(old, start, list)
+	}
+	if !list {
+		return old, nil
+	}
+	return old.add(newTable("", start, Explicit)), nil
+}
+
+// newTable returns a table that a header or a dotted key creates.
+func newTable(key string, at uint32, origin Origin) *Node {
+	return &Node{Key: key, KeyAt: at, Start: at, End: at, Kind: Table, Origin: origin}
+}
+
+// descend follows all parts of a dotted key except the last one. It leaves the iterator keys at that last part.
+func (g *treeBuilder) descend(table *Node, keys *unstable.Iterator, at uint32) (*Node, *Error) {
+	for depth := 0; !keys.IsLast(); depth++ {
+		if depth == maxDepth {
+			return nil, g.deep(keys.Node().Raw.Offset)
+		}
+		name := string(keys.Node().Data)
+		c := table.Child(name)
+		if c == nil {
+			c = table.add(newTable(name, at, Implicit))
+		}
+		if c.Kind == Array && c.Origin == Explicit {
+			c = c.Children[len(c.Children)-1]
+		}
+		if c.Kind != Table || c.Origin == Inline {
+			return nil, g.twice(c, keys.Node().Raw.Offset)
+		}
+		table = c
+		keys.Next()
+	}
+	return table, nil
+}
+
+// pair adds a key with its value to a table, and returns where the value ends.
+func (g *treeBuilder) pair(table *Node, e *unstable.Node, depth int) (uint32, *Error) {
+	keys := e.Key()
+	keys.Next()
+	table, err := g.descend(table, &keys, keys.Node().Raw.Offset)
+	if err != nil {
+		return 0, err
+	}
+	last := keys.Node()
+	name := string(last.Data)
+	if old := table.Child(name); old != nil {
+		return 0, g.twice(old, last.Raw.Offset)
+	}
+	n, err := g.value(e.Value(), g.skip(last.Raw.Offset+last.Raw.Length), depth)
+	if err != nil {
+		return 0, err
+	}
+	n.Key, n.KeyAt = name, last.Raw.Offset
+	table.add(n)
+	return n.End, nil
+}
+
+var scalarKinds = map[unstable.Kind]Kind{unstable.Bool: Bool, unstable.Integer: Integer, unstable.Float: Float}
+
+// value creates the node for the value at the offset start.
+func (g *treeBuilder) value(v *unstable.Node, start uint32, depth int) (*Node, *Error) {
+	if depth == maxDepth {
+		return nil, g.deep(start)
+	}
+	n := &Node{KeyAt: start, Start: start, End: start + v.Raw.Length}
+	switch v.Kind {
+	case unstable.String:
+		n.Kind, n.Text = String, string(v.Data)
+		return n, nil
+	case unstable.Array, unstable.InlineTable:
+	default:
+		n.Kind = cmp.Or(scalarKinds[v.Kind], DateTime)
+		n.Text = g.text[n.Start:n.End]
+		return n, nil
+	}
+	n.Kind, n.End = Array, start+1
+	if v.Kind == unstable.InlineTable {
+		n.Kind = Table
+	}
+	for children := v.Children(); children.Next(); {
+		child := children.Node()
+		if child.Kind == unstable.KeyValue {
+			end, err := g.pair(n, child, depth+1)
+			if err != nil {
+				return nil, err
+			}
+			n.End = end
+			continue
+		}
+		item, err := g.value(child, g.skip(n.End), depth+1)
+		if err != nil {
+			return nil, err
+		}
+		n.add(item)
+		n.End = item.End
+	}
+	n.End = g.skip(n.End) + 1
+	return n, nil
+}
+
+// skip returns the offset of the next value, or of the end of the list or table.
+func (g *treeBuilder) skip(at uint32) uint32 {
+	for ; ; at++ {
+		switch g.text[at] {
+		case ' ', '\t', '\r', '\n', ',', '=':
+		case '#':
+			at += uint32(strings.IndexByte(g.text[at:], '\n'))
+		default:
+			return at
+		}
+	}
+}
+
+func (g *treeBuilder) deep(at uint32) *Error {
+	return &Error{Start: int(at), Cause: Cause{Message: fmt.Sprintf("nested more than %d levels deep", maxDepth)}}
+}
+
+// twice returns the error of a second value with the same key.
+func (g *treeBuilder) twice(old *Node, at uint32) *Error {
+	return &Error{Start: int(at), Cause: Cause{
+		Message: fmt.Sprintf("%s is already set, at line %d", keyText(old.Key), g.line(old)), Legal: "each key only once",
+	}}
+}
+
+// secondHeader returns the error of a header whose name is already in use.
+func (g *treeBuilder) secondHeader(old *Node, at uint32, list bool) *Error {
+	name := old.Header()
+	single, double := "["+name+"]", "[["+name+"]]"
+	slip := &Error{Start: int(at), End: int(at) + strings.IndexByte(g.text[at:]+"\n", '\n')}
+	slip.End = int(at) + len(withoutComment(g.text[at:slip.End]))
+	switch {
+	case list && old.Kind == Table && old.Origin == Implicit:
+		// A table inside the list has its header before the first header of the list.
+		inner := old.Children[0]
+		slip.Start, slip.End = int(inner.KeyAt), int(inner.KeyAt)
+		slip.Cause = Cause{Message: "this belongs to a " + double + ", but there is none above it", Legal: "below the " + double + " that it belongs to"}
+	case !list && old.Kind == Array && old.Origin == Explicit:
+		slip.Cause = Cause{Message: "there are several tables with this name", Legal: double + " before each of them", Suggestion: double}
+	case old.Kind == Table && g.schema.Repeats(name):
+		slip.Cause = Cause{Message: fmt.Sprintf("a second %s, after that of line %d", single, g.line(old)), Legal: double + " before each of them, including the first"}
+	default:
+		slip.Cause = Cause{Message: fmt.Sprintf("the table %s exists already, at line %d", name, g.line(old)), Legal: "one " + single + " with all of its keys"}
+	}
+	return slip
+}
+
+func (g *treeBuilder) line(n *Node) int { return 1 + strings.Count(g.text[:n.KeyAt], "\n") }
+
+// invalidText returns the offset of the first byte that is not UTF-8 text, or -1.
+func invalidText(text string) int {
+	return strings.IndexByte(strings.ToValidUTF8(text, "\x00"), 0)
+}

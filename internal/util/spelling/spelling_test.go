@@ -1,0 +1,38 @@
+package spelling
+
+import (
+	"testing"
+)
+
+func TestNearest(t *testing.T) {
+	candidates := []string{"addresses", "interval", "interface", "rr", "wrr"}
+	for word, want := range map[string]string{
+		"adresses":   "addresses",
+		"address":    "addresses",
+		"Interval":   "interval",
+		"intrevals":  "interval",
+		"itnerface":  "interface",
+		"interfaces": "interface",
+		"r":          "rr",
+		"xyz":        "",
+		"":           "",
+		"a-very-long-word-that-is-longer-than-any-key-of-any-schema-could-ever-be": "",
+	} {
+		if got := Nearest(word, candidates); got != want {
+			t.Errorf("Nearest(%q) = %q, want %q", word, got, want)
+		}
+	}
+}
+
+func TestDistance(t *testing.T) {
+	for _, test := range []struct {
+		a, b string
+		want int
+	}{
+		{"", "", 0}, {"", "ab", 2}, {"ab", "AB", 0}, {"ab", "ba", 1}, {"kitten", "sitting", 3}, {"name", "nmae", 1},
+	} {
+		if got := distance(test.a, test.b); got != test.want {
+			t.Errorf("distance(%q, %q) = %d, want %d", test.a, test.b, got, test.want)
+		}
+	}
+}
