@@ -27,7 +27,8 @@ const (
 	EventConfigure
 	// EventSource changes the address that the router sends from.
 	EventSource
-	// EventRise turns a backup into a master, together with its SyncGroup.
+	// EventRise turns a backup into a master, together with its SyncGroup. It also ends the handover of a router that is
+	// eligible again, and has heard no successor.
 	EventRise
 	// EventYield turns a master into a backup, together with its SyncGroup.
 	EventYield

@@ -1,6 +1,7 @@
 package vrrp
 
 import (
+	"net/netip"
 	"slices"
 	"time"
 )
@@ -106,8 +107,11 @@ func (g *SyncGroup) ready() bool {
 // awaitGroup ends a member's own wait. The member takes over as soon as the group is ready.
 func (m *Machine) awaitGroup() { m.asBackup.ready, m.deadline = true, time.Time{} }
 
-// rise takes over with the group.
+// rise takes over with the group. A router that is eligible again before it has heard a successor is master again.
 func (m *Machine) rise(now time.Time, reason Reason) {
+	if m.unsucceeded() && m.cfg.Ineligible == "" {
+		m.enterMaster(now, reason, netip.Addr{})
+	}
 	if m.state != Backup {
 		return
 	}

@@ -322,7 +322,7 @@ func (l *loop) reconfigure(now time.Time, r *router, cfg *RouterConfig) {
 		if !sameAddresses(cfg.Addresses, r.cfg.Addresses) {
 			r.previous = r.cfg.Addresses
 		}
-		own := *cfg
+		own, wasIneligible := *cfg, r.cfg.Ineligible != ""
 		r.cfg = &own
 		l.step(now, r, Event{Kind: EventConfigure, Config: cfg})
 		if r.machine != nil {
@@ -330,9 +330,27 @@ func (l *loop) reconfigure(now time.Time, r *router, cfg *RouterConfig) {
 		}
 		l.updateSource(now, r)
 		l.startUsable(now, r.link)
+		if wasIneligible {
+			l.stayMaster(now, r)
+		}
 	}
 	// A usable router in Init was not eligible before, or its group was not.
 	if r.state() == Init && r.usable && r.cfg.Ineligible == "" {
 		l.start(now, r, ReasonEligible)
+	}
+}
+
+// stayMaster ends the handover of a router that is eligible again, unless a successor was heard. Otherwise the router
+// would give up its addresses, only to take them again. The members of a group stay master together, or not at all.
+func (l *loop) stayMaster(now time.Time, r *router) {
+	members := []*router{r}
+	if r.group != nil {
+		members = r.group.routers
+	}
+	if slices.ContainsFunc(members, func(m *router) bool { return !m.canRun() || m.machine == nil || !m.machine.unsucceeded() }) {
+		return
+	}
+	for _, m := range members {
+		l.step(now, m, Event{Kind: EventRise, Reason: ReasonEligible})
 	}
 }

@@ -30,7 +30,7 @@ const rivalSpacing = time.Second
 //	               successor heard, bound passed, Fault
 //
 // After a handover on request, Leaving ends in Backup, or in Master if there was no
-// successor.
+// successor. A master that stops for ReasonNotLeader skips Leaving.
 type Machine struct {
 	cfg    *RouterConfig // never modified
 	source netip.Addr
@@ -112,7 +112,7 @@ func (m *Machine) Step(now time.Time, ev Event) []Action {
 	case EventReclaim:
 		m.ceded = m.ceded && m.state == Leaving
 	case EventFault:
-		if m.state != Init {
+		if m.state != Init || m.reason == ReasonNotLeader { // that reason is no fault, so it must not hide one
 			m.enterInit(now, ev.Reason)
 		}
 	case EventConfigure:
@@ -191,7 +191,7 @@ func (m *Machine) resume(now time.Time, r *Resume) {
 	inTime := r.Silent > 0 && r.Silent < m.cfg.Patience()
 	switch {
 	case r.State == Master && inTime && !eligible:
-		m.enterLeaving(now, m.cfg.Ineligible, false)
+		m.resignFor(now, m.cfg.Ineligible)
 		return
 	case r.State == Master && inTime:
 		m.enterMaster(now, reason, r.Displaced)
@@ -199,7 +199,7 @@ func (m *Machine) resume(now time.Time, r *Resume) {
 		m.sentAt = now.Add(-r.Silent)
 		m.start(now, ReasonStalled)
 		return
-	case r.State == Leaving:
+	case r.State == Leaving && m.cfg.Ineligible != ReasonNotLeader:
 		m.enterLeaving(now, reason, r.Ceded && eligible)
 	case r.State == Backup && eligible && r.Master.IsValid() && r.MasterInterval > 0:
 		m.master, m.masterInterval = r.Master, r.MasterInterval
@@ -235,10 +235,22 @@ func (m *Machine) stop(now time.Time, reason Reason) {
 	case Backup:
 		m.enterInit(now, reason)
 	case Master:
-		m.enterLeaving(now, reason, false)
+		m.resignFor(now, reason)
 	case Leaving:
-		m.asLeaving.rejoins = false
+		if m.asLeaving.rejoins = false; reason == ReasonNotLeader {
+			m.enterInit(now, reason)
+		}
 	}
+}
+
+// resignFor makes a master leave the election. It serves until it has heard a successor, unless it must not serve at all.
+func (m *Machine) resignFor(now time.Time, reason Reason) {
+	if reason != ReasonNotLeader {
+		m.enterLeaving(now, reason, false)
+		return
+	}
+	m.send(now, m.resign)
+	m.enterInit(now, reason)
 }
 
 // endMaintenance lets the router preempt again if it was in maintenance.

@@ -38,6 +38,11 @@ func (m *Machine) receiveAsLeaving(now time.Time, from netip.Addr, p *Packet) {
 	}
 }
 
+// unsucceeded reports whether the router is leaving the election, and has heard no successor yet.
+func (m *Machine) unsucceeded() bool {
+	return m.state == Leaving && !m.asLeaving.rejoins && !m.asLeaving.successor
+}
+
 func (m *Machine) endLeaving(now time.Time) {
 	reason := ReasonHandoverTimeout
 	if m.asLeaving.successor {

@@ -21,6 +21,7 @@ const (
 	ReasonEligible        Reason = "eligible again"        // RouterConfig.Ineligible is no longer set
 	ReasonMaintenance     Reason = "maintenance"           // RouterConfig.Ineligible, set by an operator
 	ReasonTracker         Reason = "tracker down"          // RouterConfig.Ineligible, set because a tracker failed
+	ReasonNotLeader       Reason = "not the leader"        // RouterConfig.Ineligible; a master resigns, and waits for no successor
 	ReasonWaiting         Reason = "tracker not checked"   // RouterConfig.Ineligible, before the first check of a tracker
 	ReasonSuccessor       Reason = "successor heard"       // end of Leaving
 	ReasonHandoverTimeout Reason = "no successor heard"    // end of Leaving, after HandoverBound

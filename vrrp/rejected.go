@@ -34,6 +34,12 @@ func (u *rejected) reject(d *Datagram, reason DropReason, at time.Time) {
 	}
 }
 
+// lasts reports whether adverts were still being dropped at a time, or later. The sender might use a longer interval
+// than this router: one second is usual.
+func (u *rejected) lasts(at time.Time, cfg *RouterConfig) bool {
+	return u.from.IsValid() && at.Sub(u.at) < 4*max(cfg.Interval, time.Second)
+}
+
 // isCARP reports whether a message belongs to CARP, which uses the same protocol number and multicast group as VRRP.
 // Where VRRP has the number of addresses, CARP puts the length of the data after the header, in units of 4 octets.
 // That data is a counter and an HMAC.

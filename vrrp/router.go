@@ -178,6 +178,10 @@ func (r *router) status(now time.Time) RouterStatus {
 		s.Ceded = r.machine.Ceded()
 		s.Displaced = r.machine.asMaster.displaced
 	}
+	u := &r.rejected
+	if mended := r.heard.From == u.from && r.heard.at.After(u.at); s.State == Master && u.lasts(s.Since, r.cfg) && !mended {
+		s.Rejected = u.problem(r.cfg)
+	}
 	if r.heard.From.IsValid() {
 		s.Heard = new(r.heard.Heard)
 		s.Heard.Age = now.Sub(r.heard.at)
@@ -198,8 +202,7 @@ func (r *router) problem(now time.Time) string {
 	if now.Sub(r.heard.at) > 4*r.heard.Interval {
 		mismatch = ""
 	}
-	// The sender might use a longer interval than this router: one second is usual.
-	if r.rejected.from.IsValid() && now.Sub(r.rejected.at) < 4*max(r.cfg.Interval, time.Second) {
+	if r.rejected.lasts(now, r.cfg) {
 		mismatch = r.rejected.problem(r.cfg)
 	}
 	if own := r.ownProblem(); own != "" || r.group == nil {

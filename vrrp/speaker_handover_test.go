@@ -2,6 +2,7 @@ package vrrp_test
 
 import (
 	"maps"
+	"strings"
 	"testing"
 	"time"
 
@@ -113,16 +114,103 @@ func TestIneligibleRouterTakesNoPartUntilItIsEligible(t *testing.T) {
 		// The router is eligible again before the handover has ended.
 		a.Set([]vrrp.RouterConfig{held}, nil)
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
-		time.Sleep(4 * time.Second)
-		w.want("13.21875s a sends 0", "13.21875s a: master to leaving: maintenance",
-			"17.21875s a: leaving to init: no successor heard", "17.21875s a: init to backup: eligible again")
+		w.want("13.21875s a sends 0", "13.21875s a sends 200",
+			"13.21875s a: master to leaving: maintenance", "13.21875s a: leaving to master: eligible again")
 
 		// The return of a link does not start an ineligible router.
 		a.Set([]vrrp.RouterConfig{held}, nil)
+		time.Sleep(4 * time.Second)
+		w.want("13.21875s a sends 0", "13.21875s a: master to leaving: maintenance", "17.21875s a: leaving to init: no successor heard")
 		a.Link("eth0", false)
 		a.Link("eth0", true)
 		time.Sleep(10 * time.Second)
-		w.want("17.21875s a: backup to init: maintenance", "17.21875s a: init to init: maintenance")
+		w.want("17.21875s a: init to init: maintenance")
+	})
+}
+
+func TestEligibleRouterStaysMasterOnlyWithoutSuccessor(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a, b := w.node("a", alpha), w.node("b", beta)
+		a.Set([]vrrp.RouterConfig{config(200)}, nil)
+		b.Set([]vrrp.RouterConfig{config(100)}, nil)
+		time.Sleep(5 * time.Second)
+		a.Standing("edge", 200, vrrp.ReasonTracker)
+		for b.status().State != vrrp.Master {
+			time.Sleep(time.Millisecond)
+		}
+		time.Sleep(time.Millisecond)
+		a.Standing("edge", 200, "")
+		if got := a.status().State; got != vrrp.Leaving {
+			w.Errorf("after it has heard a successor it is %v, want it to end the handover", got)
+		}
+	})
+}
+
+func TestGroupStaysMasterWhenAllMembersAreEligibleAgain(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a := w.node("a", alpha)
+		first, second := config(200), config(200)
+		first.Group, second.Group, second.Name, second.VRID = "both", "both", "second", first.VRID+1
+		a.Set([]vrrp.RouterConfig{first, second}, nil)
+		time.Sleep(5 * time.Second)
+		want := func(state vrrp.State) {
+			w.Helper()
+			all, err := a.Status(w.Context())
+			if err != nil || all[0].State != state || all[1].State != state {
+				w.Fatalf("%+v, %v, want both %v", all, err, state)
+			}
+		}
+		a.Standing(first.Name, 200, vrrp.ReasonTracker)
+		a.Standing(second.Name, 200, vrrp.ReasonTracker)
+		a.Standing(first.Name, 200, "")
+		want(vrrp.Leaving)
+		a.Standing(second.Name, 200, "")
+		want(vrrp.Master)
+	})
+}
+
+func TestFormerLeaderWaitsForNoSuccessor(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a := w.node("a", alpha)
+		a.Set([]vrrp.RouterConfig{config(200)}, nil)
+		time.Sleep(4 * time.Second)
+		w.took()
+		a.Standing("edge", 200, vrrp.ReasonNotLeader)
+		w.want("4s a sends 0", "4s a: master to init: not the leader")
+		a.Link("eth0", false)
+		w.want("4s a: init to init: link down")
+		a.Link("eth0", true)
+		w.want("4s a: init to init: not the leader")
+
+		// A handover that has begun for another reason ends too.
+		a.Standing("edge", 200, "")
+		time.Sleep(4 * time.Second)
+		a.Standing("edge", 200, vrrp.ReasonTracker)
+		w.took()
+		a.Standing("edge", 200, vrrp.ReasonNotLeader)
+		w.want("8s a: leaving to init: not the leader")
+	})
+}
+
+func TestMasterRemembersWhyItDroppedAdverts(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a, b := w.node("a", alpha), w.node("b", beta)
+		other := config(100)
+		other.Version = 2
+		a.Set([]vrrp.RouterConfig{config(200)}, nil)
+		b.Set([]vrrp.RouterConfig{other}, nil)
+		time.Sleep(5 * time.Second)
+		b.Link("eth0", false)
+		time.Sleep(time.Minute)
+		if got := a.status(); got.Problem != "" || !strings.Contains(got.Rejected, "version 2 instead of 3") {
+			w.Errorf("the problem is %q, and the last rejection %q", got.Problem, got.Rejected)
+		}
+		b.Set([]vrrp.RouterConfig{config(250)}, nil)
+		b.Link("eth0", true)
+		time.Sleep(10 * time.Second)
+		if got := a.status().Rejected; got != "" {
+			w.Errorf("after valid adverts the last rejection is %q", got)
+		}
 	})
 }
 

@@ -82,6 +82,10 @@ type RouterStatus struct {
 	// Problem describes what keeps the router from working, or a mismatch with another
 	// router; empty if there is neither.
 	Problem string `json:"problem"`
+	// Rejected describes the last dropped advert of another router, however old it is. It is empty unless this router
+	// is master and has dropped that router's adverts since it took over. A second master may be silent: keepalived
+	// postpones its own advert for each advert that it drops.
+	Rejected string `json:"rejected,omitempty"`
 	// Blocked tells which adverts the firewall of this host drops.
 	Blocked Blocked `json:"blocked,omitzero"`
 	// LatestLateness and MaxLateness are the delays with which timers were handled.
