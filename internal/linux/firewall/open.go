@@ -68,8 +68,8 @@ func (b Blocker) commands(p Path, accept []Match) []string {
 	}
 	switch b.Program {
 	case "firewalld":
-		options := strings.Join(each(" %s", func(m Match) string { return m.Firewalld }), "")
-		return []string{"firewall-cmd --permanent" + b.Zone + options, "firewall-cmd --reload"}
+		// One call cannot add both a protocol and a port.
+		return each("firewall-cmd --permanent"+b.Zone+" %s", func(m Match) string { return m.Firewalld })
 	case "ufw":
 		direction := "in"
 		if p.Out {
@@ -90,20 +90,28 @@ func (b Blocker) commands(p Path, accept []Match) []string {
 // commandLine leaves out the blockers on that path that drop only some packets.
 func commandLine(blockers map[Path][]Blocker, accept ...Match) string {
 	var all []string
-	lasting := true
+	programs := make(map[string]bool)
 	for _, p := range slices.SortedFunc(maps.Keys(blockers), func(p, q Path) int { return cmp.Compare(fmt.Sprint(p), fmt.Sprint(q)) }) {
 		most := slices.MaxFunc(blockers[p], func(b, c Blocker) int { return cmp.Compare(b.drops, c.drops) })
 		for _, b := range blockers[p] {
 			if b.drops < most.drops {
 				continue
 			}
-			lasting = lasting && (b.Program == "firewalld" || b.Program == "ufw")
+			programs[b.Program] = true
 			all = slicesx.Include(all, b.commands(p, accept)...)
 		}
 	}
-	text := strings.Join(all, "; ")
-	if !lasting {
-		text += " # and add these rules to the file of your firewall"
+	if programs["firewalld"] {
+		all = append(all, "firewall-cmd --reload")
 	}
-	return text
+	comment := ""
+	if programs["ufw"] && slices.Contains(accept, Adverts) {
+		comment = " # before ufw 0.36.2, replace proto vrrp by: from ADDRESS of the other node"
+	}
+	delete(programs, "firewalld")
+	delete(programs, "ufw")
+	if len(programs) > 0 {
+		comment += " # and add these rules to the file of your firewall"
+	}
+	return strings.Join(all, " && ") + comment
 }

@@ -131,11 +131,15 @@ func (r Rules) blockers(p Path) []Blocker {
 	return all
 }
 
+// zoneChains are the chains in which firewalld selects a zone: up to version 1 and from version 2, each with nftables
+// and with iptables.
+var zoneChains = []string{"filter_INPUT_ZONES", "INPUT_ZONES", "filter_INPUT_POLICIES", "INPUT_POLICIES"}
+
 // manager returns the program that manages a chain.
 func (r Rules) manager(c *nftables.Chain) string {
 	has := func(name string) bool { _, found := r.rules[keyOf(c.Table, name)]; return found }
 	switch {
-	case has("filter_INPUT_ZONES"), has("INPUT_ZONES"):
+	case c.Table.Name == "firewalld", slices.ContainsFunc(zoneChains, has):
 		return "firewalld"
 	case has("ufw-user-input"), has("ufw6-user-input"):
 		return "ufw"
@@ -184,7 +188,7 @@ func (r Rules) drops(chain nft.Chain, passed []nft.Chain) drops {
 
 // zone returns the firewall-cmd option that selects the zone of an interface.
 func (r Rules) zone(table *nftables.Table, ifname string) string {
-	for _, chain := range []string{"filter_INPUT_ZONES", "INPUT_ZONES"} {
+	for _, chain := range zoneChains {
 		for _, rule := range r.rules[keyOf(table, chain)] {
 			matches := true
 			for _, e := range rule.Exprs {
@@ -195,7 +199,7 @@ func (r Rules) zone(table *nftables.Table, ifname string) string {
 				case *expr.Cmp:
 					matches = matches && isName(e.Data, ifname)
 				case *expr.Verdict:
-					if _, zone, found := strings.Cut(e.Chain, "IN_"); found && matches && identifier.MatchString(zone) {
+					if _, zone, found := strings.Cut(e.Chain, "IN_"); found && matches && identifier.MatchString(zone) && !strings.HasPrefix(zone, "policy_") {
 						return " --zone=" + zone
 					}
 				default:

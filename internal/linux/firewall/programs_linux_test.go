@@ -1,0 +1,154 @@
+package firewall
+
+import (
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// site is a machine with a real firewall, and its neighbour.
+type site struct {
+	*testing.T
+	*testenv.Machine
+	neighbour *testenv.Netns
+}
+
+func newSite(t *testing.T, folders ...string) site {
+	s := site{t, testenv.NewMachine(t, testenv.NewNetns(t), folders...), testenv.NewNetns(t)}
+	s.Connect(t, "eth0", s.neighbour)
+	s.Do(t, func() { testenv.Must(t, testenv.SetUp("eth0", "192.0.2.2/24")) })
+	s.neighbour.Do(t, func() { testenv.Must(t, testenv.SetUp("eth0", "192.0.2.50/24")) })
+	return s
+}
+
+func (s site) run(script string) { s.Helper(); s.Machine.Run(s.T, script) }
+
+// flow is a kind of packets from the neighbour.
+type flow struct{ network, address string }
+
+var (
+	directors = []flow{{"ip4:112", "192.0.2.2"}, {"udp", "192.0.2.2:9513"}, {"tcp", "192.0.2.2:9513"}}
+	metrics   = []flow{{"tcp", "192.0.2.2:9512"}}
+)
+
+// passes reports whether a packet passes the firewall.
+func (s site) passes(f flow) bool {
+	const wait = 200 * time.Millisecond
+	var listener net.Listener
+	var receiver net.PacketConn
+	var sender net.Conn
+	var err error
+	s.Do(s.T, func() {
+		if f.network == "tcp" {
+			listener, err = net.Listen(f.network, f.address)
+		} else {
+			receiver, err = net.ListenPacket(f.network, f.address)
+		}
+	})
+	testenv.Must(s, err)
+	s.neighbour.Do(s.T, func() { sender, err = net.DialTimeout(f.network, f.address, wait) })
+	if err == nil {
+		defer sender.Close()
+	}
+	if listener != nil {
+		testenv.Must(s, listener.Close())
+		return err == nil
+	}
+	defer receiver.Close()
+	testenv.Must(s, err)
+	_, err = sender.Write([]byte("a packet"))
+	testenv.Must(s, err)
+	testenv.Must(s, receiver.SetReadDeadline(time.Now().Add(wait)))
+	_, _, err = receiver.ReadFrom(make([]byte, 100))
+	return err == nil
+}
+
+// opens checks that the firewall drops the flows until a command has run.
+func (s site) opens(command string, flows []flow) {
+	s.Helper()
+	for _, f := range flows {
+		if s.passes(f) {
+			s.Fatalf("%v passes before %s", f, command)
+		}
+	}
+	s.run(command)
+	for _, f := range flows {
+		testenv.Await(s, f.network+" to pass after "+command, func() bool { return s.passes(f) })
+	}
+}
+
+// remedy returns the command that the status shows.
+func (s site) remedy(program string) (command string) {
+	s.Helper()
+	var err error
+	s.Do(s.T, func() { command, err = HowToOpen(s.Context(), Path{Interface: "eth0"}) })
+	if err != nil || !strings.HasPrefix(command, program+" ") {
+		s.Fatalf("the remedy is %q, %v, want a command of %s", command, err, program)
+	}
+	return command
+}
+
+// printed returns a program's lines in the block of commands that contains a text.
+func (s site) printed(page, containing, program string) (script string) {
+	s.Helper()
+	for line := range strings.Lines(testenv.Commands(s, page, containing)) {
+		if strings.HasPrefix(strings.TrimSpace(line), program+" ") {
+			script += line
+		}
+	}
+	return script
+}
+
+// opensAsPrinted runs the remedy and the commands of the pages. The script reset closes the firewall again.
+func (s site) opensAsPrinted(program, reset string) {
+	s.opens(s.remedy(program), directors)
+	s.run(reset)
+	readme := s.printed("README.md", "vrrp", program)
+	s.opens(readme, directors)
+	if page := s.printed("docs/vrrp.md", "--add-protocol", program); page != readme {
+		s.Errorf("docs/vrrp.md has\n%sbut the README\n%s", page, readme)
+	}
+	s.opens(s.printed("docs/metrics.md", "9512", program), metrics)
+}
+
+func TestCommandsOpenFirewalld(t *testing.T) {
+	testenv.Long(t)
+	testenv.Program(t, "firewall", "firewalld")
+	s := newSite(t, "/etc/firewalld")
+	s.run("mkdir /run/dbus; dbus-daemon --system --fork; firewall-offline-cmd --zone=work --add-interface=eth0; firewall-offline-cmd --set-default-zone=work")
+	s.Start(t, "firewalld", "firewalld --nofork --nopid --log-target console")
+	testenv.Await(t, "firewalld", func() bool { _, err := s.Try("firewall-cmd --state"); return err == nil })
+	if remedy := s.remedy("firewall-cmd"); !strings.Contains(remedy, " --zone=work ") {
+		t.Errorf("the remedy does not name the zone of the interface: %s", remedy)
+	}
+	s.opensAsPrinted("firewall-cmd", `sed -i '/<port\|<protocol/d' /etc/firewalld/zones/work.xml; firewall-cmd --complete-reload`)
+}
+
+func TestCommandsOpenUFW(t *testing.T) {
+	testenv.Long(t)
+	testenv.Program(t, "firewall", "ufw")
+	s := newSite(t, "/etc/ufw")
+	const reset = "ufw --force reset; ufw logging off; ufw --force enable"
+	s.run(reset)
+	s.opensAsPrinted("ufw", reset)
+	s.run(reset)
+	s.opens(testenv.Commands(t, "docs/vrrp.md", "ufw allow in on eth0 from"), directors)
+}
+
+func TestRemedyOpensOwnRules(t *testing.T) {
+	for program, rules := range map[string]string{
+		"nft":      "nft 'add table inet filter; add chain inet filter input { type filter hook input priority 0; policy drop; }'",
+		"iptables": "iptables -P INPUT DROP",
+	} {
+		t.Run(program, func(t *testing.T) {
+			testenv.Long(t)
+			testenv.Program(t, "firewall", program)
+			s := newSite(t)
+			s.run(rules)
+			s.opens(s.remedy(program), directors)
+		})
+	}
+}

@@ -1,0 +1,78 @@
+package testenv
+
+import (
+	"bufio"
+	"os/exec"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// Machine is a network namespace with its own processes and mounts. Programs of the system can run there with their usual
+// paths. They all end with the test.
+type Machine struct {
+	*Netns
+	init *exec.Cmd
+	off  func()
+}
+
+// NewMachine makes a machine of a namespace. Its /run is empty. Each of the folders is a copy, which ends with the test.
+func NewMachine(tb testing.TB, n *Netns, folders ...string) *Machine {
+	tb.Helper()
+	const script = `mount --make-rprivate /; mount -t proc proc /proc; mount -t tmpfs -o mode=755 run /run; mkdir /run/lock
+		for folder; do copy=$(mktemp -d -p /run); cp -a "$folder/." "$copy"; mount --bind "$copy" "$folder"; done
+		echo ready; read -r _`
+	m := &Machine{Netns: n, init: exec.Command("bash", append([]string{"-ec", script, "init"}, folders...)...)}
+	m.init.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWPID}
+	in, err := m.init.StdinPipe() // it also closes if the test is killed
+	Must(tb, err)
+	out, err := m.init.StdoutPipe()
+	Must(tb, err)
+	m.init.Stderr = m.init.Stdout
+	n.Do(tb, func() { err = m.init.Start() })
+	Must(tb, err)
+	m.off = func() { _, _ = in.Close(), m.init.Wait() }
+	tb.Cleanup(m.off)
+	if line, err := bufio.NewReader(out).ReadString('\n'); line != "ready\n" {
+		tb.Fatalf("starting a machine: %q, %v", line, err)
+	}
+	return m
+}
+
+// Crash kills all processes of the machine.
+func (m *Machine) Crash() { m.off() }
+
+// Enter returns the command that runs its further arguments on the machine.
+func (m *Machine) Enter() []string {
+	return []string{"nsenter", "--target", strconv.Itoa(m.init.Process.Pid), "--mount", "--net", "--pid"}
+}
+
+// Try runs a script on the machine, and returns its output. The script ends at the first error.
+func (m *Machine) Try(script string) (string, error) {
+	args := append(m.Enter(), "bash", "-ec", "PATH=$PATH:/usr/sbin:/sbin\n"+script)
+	out, err := exec.Command(args[0], args[1:]...).CombinedOutput()
+	return strings.TrimSpace(string(out)), err
+}
+
+// Run is like Try, but an error fails the test.
+func (m *Machine) Run(tb testing.TB, script string) string {
+	tb.Helper()
+	out, err := m.Try(script)
+	if err != nil {
+		tb.Fatalf("%s: %v\n%s", script, err, out)
+	}
+	return out
+}
+
+// Start runs a command in the background. If the test fails, it logs the end of the output.
+func (m *Machine) Start(tb testing.TB, name, command string) {
+	tb.Helper()
+	m.Run(tb, command+" >>/run/"+name+".log 2>&1 </dev/null & echo $! >/run/"+name+".pid")
+	tb.Cleanup(func() {
+		if tb.Failed() {
+			out, _ := m.Try("tail -n 40 /run/" + name + ".log")
+			tb.Logf("%s:\n%s", name, out)
+		}
+	})
+}
