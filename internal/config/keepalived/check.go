@@ -250,7 +250,7 @@ func (t *translator) misc(c *statement, b *block) bool {
 		t.notes.do(c.Place, c.name, "has no misc_path, so keepalived ignores it")
 		return false
 	}
-	user := t.user(c.get("user").arg(0))
+	user := t.user(c.get("user"), 0)
 	if words = t.runnable(line, words, user); words == nil {
 		return false
 	}

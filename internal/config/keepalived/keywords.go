@@ -76,10 +76,7 @@ var keywords = map[string]map[string]string{
 			thread_timer_expired debug native_ipv6 linkbeat_use_polling kernel_rx_buf_size promote_secondaries old_unicast_checksum no_virtual_ipaddress`,
 	}),
 	"authentication": textByKeyword(map[string]string{"": "auth_type auth_pass"}),
-	"auth_hmac": textByKeyword(map[string]string{
-		"": "key active_key mode",
-		"haldir always drops replayed adverts, and nodes that know each other need no synchronised clocks": "anti_replay time_window",
-	}),
+	"auth_hmac":      textByKeyword(map[string]string{"": "key active_key mode anti_replay time_window"}),
 	"vrrp_sync_group": textByKeyword(map[string]string{
 		"": `group track_interface track_script track_file track_process notify notify_master notify_backup notify_fault notify_stop
 			global_tracking sync_group_tracking_weight`,

@@ -31,11 +31,11 @@ func (t *translator) hooks(at Place, b *block, head string, all ...hook) {
 		if len(words) == 0 {
 			continue
 		}
-		who := t.user(h.line.arg(1))
-		if len(h.line.args) > 1 && t.onNode && !t.hasUser(who) {
+		if who := h.line.arg(1); who != "" && t.onNode && !t.hasUser(who) {
 			t.notes.do(h.line.Place, h.line.text(), "keepalived reads %s as a user, which this machine does not have, and does not run the program: quote a command with its arguments", shorten(who))
 			continue
 		}
+		who := t.user(h.line, 1)
 		if words = t.runnable(h.line, words, who); words == nil {
 			continue
 		}

@@ -2,7 +2,6 @@ package keepalived
 
 import (
 	"bytes"
-	"cmp"
 	"io/fs"
 	"path"
 	"slices"
@@ -120,10 +119,16 @@ func (t *translator) reportPidof(line *statement, words []string) {
 	}
 }
 
-// user returns the user that runs a script: the given one, or else the one for all scripts,
-// or else keepalived_script if it exists, or else root.
-func (t *translator) user(given string) string {
-	if name := cmp.Or(given, t.global.get("script_user").arg(0)); name != "" {
+// user returns the user that runs a script: the argument i of a statement, or else the user for all scripts,
+// or else keepalived_script if it exists, or else root. A group may follow the user.
+func (t *translator) user(s *statement, i int) string {
+	if s.arg(i) == "" {
+		s, i = t.global.get("script_user"), 0
+	}
+	if name := s.arg(i); name != "" {
+		if group := s.arg(i + 1); group != "" && group != name {
+			t.notes.do(s.Place, group, "haldir runs a program with the groups of its user: if the program needs this group, add %s to it", shorten(name))
+		}
 		return name
 	}
 	const own = "keepalived_script"

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -79,6 +80,10 @@ func (r *reader) read(name, shown string) error {
 			i++
 			text = strings.TrimSuffix(text, `\`) + "\n" + strings.TrimSpace(uncomment(lines[i]))
 		}
+		if bare := inQuotes().ReplaceAllString(text, ""); strings.ContainsFunc(bare, isInvisible) {
+			c, _ := slicesx.Find([]rune(bare), isInvisible)
+			r.notes.do(at, text, "contains the invisible character %U, which keepalived reads as part of a word: replace it by a space or remove it, and import again", c)
+		}
 		if err := r.line(at, text, 0); err != nil {
 			return err
 		}
@@ -86,13 +91,17 @@ func (r *reader) read(name, shown string) error {
 	return nil
 }
 
+// isInvisible reports whether a character looks like a space or like nothing, although it separates no words.
+func isInvisible(c rune) bool { return c > unicode.MaxASCII && unicode.In(c, unicode.Z, unicode.Cf) }
+
 // inside converts a path to the form of fs.FS.
 func inside(name string) string { return strings.TrimPrefix(path.Clean("/"+name), "/") }
 
 var (
-	definition = lazyregexp.New(`^(?:@\S+\s+)?\$([A-Za-z_][A-Za-z0-9_]*)=`)
-	variable   = lazyregexp.New(`\$\{([A-Za-z_][A-Za-z0-9_]*)\}|\$([A-Za-z_][A-Za-z0-9_]*)(?:\s|$)`)
-	included   = lazyregexp.New(`^include[rmwba]?\s+(\S.*)$`)
+	definition  = lazyregexp.New(`^(?:@\S+\s+)?\$([A-Za-z_][A-Za-z0-9_]*)=`)
+	variable    = lazyregexp.New(`\$\{([A-Za-z_][A-Za-z0-9_]*)\}|\$([A-Za-z_][A-Za-z0-9_]*)(?:\s|$)`)
+	environment = lazyregexp.New(`\$\{_ENV\s+([^}\s]+)\s*\}`)
+	included    = lazyregexp.New(`^include[rmwba]?\s+(\S.*)$`)
 )
 
 // line expands one line to any number of lines.
@@ -104,6 +113,12 @@ func (r *reader) line(at Place, text string, depth int) error {
 		r.full = true
 		r.notes.do(at, text, "its variables and includes make the configuration too large: the rest was not read")
 		return nil
+	}
+	if !strings.HasPrefix(text, "@") && !definition().MatchString(text) {
+		var err error
+		if text, err = r.withoutEnvironment(at, text); err != nil {
+			return err
+		}
 	}
 	if m := included().FindStringSubmatch(text); m != nil {
 		return r.include(at, strings.Trim(m[1], `"'`))
@@ -134,6 +149,21 @@ func (r *reader) line(at Place, text string, depth int) error {
 	}
 	r.lines = append(r.lines, line{at, text})
 	return nil
+}
+
+// withoutEnvironment replaces each ${_ENV NAME} by <NAME>, because the environment of keepalived is unknown. That is
+// possible in quoted text, which is only copied, and in the line of a key, which is not imported.
+func (r *reader) withoutEnvironment(at Place, text string) (string, error) {
+	const unknown = "keepalived takes this from its environment, which the import cannot read"
+	if words := queue(strings.Fields(text)); words.peek() != "key" {
+		if use := environment().FindString(inQuotes().ReplaceAllString(text, "")); use != "" {
+			return "", fmt.Errorf("%v: %s: %s: write the value into a copy of the file, and import that", at, shorten(use), unknown)
+		}
+		for _, m := range environment().FindAllStringSubmatch(text, -1) {
+			r.notes.do(at, m[0], "%s: replace <%s> in the result by the value", unknown, shorten(m[1]))
+		}
+	}
+	return environment().ReplaceAllString(text, "<$1>"), nil
 }
 
 // substitute replaces each defined variable once.

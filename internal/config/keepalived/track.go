@@ -195,7 +195,7 @@ func (t *translator) script(d *statement, k *tracker) bool {
 	interval, every := t.positive("interval", second, d)
 	k.every = t.within(interval, every, 100*time.Millisecond, time.Hour, time.Millisecond)
 	k.fall, k.rise = t.number(d.get("fall"), 0, 1, 100, 1), t.number(d.get("rise"), 0, 1, 100, 1)
-	user := t.user(d.get("user").arg(0))
+	user := t.user(d.get("user"), 0)
 	if name := processOf(words, user); name != "" {
 		k.subject, k.command = "process = "+quote(name), words
 		t.reportPidof(line, words)

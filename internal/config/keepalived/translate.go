@@ -24,6 +24,7 @@ type translator struct {
 	sync     *block
 	timeouts *block
 	grouped  map[string]*statement // sync groups, by the instances in them
+	signs    []string              // the number and the value of the first active_key
 	ordered  int                   // the number of rules that were given a priority
 	lastMark int                   // the last firewall mark that was given to a service
 }

@@ -53,7 +53,10 @@ func (t *translator) router(s, i *statement, id int) *router {
 	r.text(s.Place, "name", name)
 	r.copy("interface", i)
 	r.number(s.get("virtual_router_id").Place, "router_id", id)
-	r.mac = cmp.Or(s.get("use_vmac").arg(0), r.ifname)
+	r.mac = r.ifname
+	if name := s.get("use_vmac").arg(0); name != "" && !isMAC(name) {
+		r.mac = name
+	}
 	addresses, excluded := t.addresses(s, r)
 	r.six = len(r.addresses) > 0 && r.addresses[0].Addr().Is6() || len(r.addresses) == 0 && strings.Contains(s.get("unicast_src_ip").arg(0), ":")
 	if n := r.network(); i == nil && n.IsValid() {
@@ -135,7 +138,8 @@ func (t *translator) authentication(s *statement, r *router) {
 // hmac translates the signatures of adverts. Strict mode enforces them.
 func (t *translator) hmac(s *statement, r *router, strict bool) {
 	active := s.get("active_key").arg(0)
-	if !slices.ContainsFunc(s.all("key"), func(key *statement) bool { return active != "" && key.arg(0) == active }) {
+	key := firstOf(s.all("key"), func(key *statement) bool { return active != "" && key.arg(0) == active })
+	if key == nil {
 		t.notes.differs(s.Place, s.name, "left out: keepalived signs nothing, because active_key names none of its keys")
 		return
 	}
@@ -146,6 +150,17 @@ func (t *translator) hmac(s *statement, r *router, strict bool) {
 	}
 	r.text(s.Place, "hmac", mode)
 	t.notes.do(s.Place, s.name, "write its keys to /etc/haldir/pair.key, that of active_key first, each in a line such as `vrrp 1 HEX` (docs/vrrp.md)")
+	if t.signs == nil {
+		t.signs = key.args
+	}
+	if !slices.Equal(t.signs, key.args) {
+		t.notes.do(key.Place, "key "+active, "an earlier instance signs with a different key, but haldir signs with one key for all: give all instances the same key before you switch, or both nodes become master")
+	}
+	for _, option := range s.all("anti_replay", "time_window") {
+		if option.text() != "anti_replay time" {
+			t.notes.do(option.Place, option.text(), "remove it from keepalived before you switch: with it, a clock that was once ahead makes both nodes master. haldir always drops replayed adverts")
+		}
+	}
 }
 
 // election translates the priority, the interval and preemption.
@@ -237,8 +252,14 @@ func (t *translator) vmac(s *statement, r *router) {
 	default:
 		r.set(v.Place, "vmac", "true")
 		t.notes.do(v.Place, v.name, "haldir chooses the name of the virtual interface: change firewall rules that use the old name. haldir status --all shows the new one")
+		if i := slices.IndexFunc(v.args, isMAC); i >= 0 {
+			t.notes.do(v.Place, v.args[i], "haldir uses the MAC address of the standard instead (docs/vrrp.md): remove this one from keepalived on all nodes before you switch")
+		}
 	}
 }
+
+// isMAC reports whether an argument of use_vmac is a MAC address. The name of an interface has no colon.
+func isMAC(argument string) bool { return strings.Contains(argument, ":") }
 
 // garp translates the schedule of announcements.
 func (t *translator) garp(s *statement, r *router) {
