@@ -10,12 +10,14 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/script"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // patience is the longest time for which a program without a timeout delays other hooks. It is also the timeout of an
@@ -65,7 +67,7 @@ func (n *Notifier) finishLate(e Event, err error) {
 
 // execute runs the program of a hook with Options.Run.
 func (n *Notifier) execute(ctx context.Context, e Event, h Hook) error {
-	got, err := n.Run(ctx, script.Command{Args: h.arguments(e), Env: e.environment(), User: h.User})
+	got, err := n.Run(ctx, script.Command{Args: h.arguments(e), Env: append(e.environment(), proxyVariables()...), User: h.User})
 	output := script.FirstLine(got.Output)
 	if output != "" {
 		output = ": " + output
@@ -110,11 +112,18 @@ func (n *Notifier) post(e Event, h Hook) error {
 // errMalformed means that a server did not understand a request (status 400).
 var errMalformed = errors.New("answered 400 Bad Request")
 
-// client follows no redirects and uses no proxy. It keeps no connections open, because events are
-// rare.
+// proxyVariables returns the variables of this process that select a proxy, so that programs use the same one as URLs.
+func proxyVariables() []string {
+	return slicesx.Filter(os.Environ(), func(variable string) bool {
+		name, _, _ := strings.Cut(strings.ToLower(variable), "=")
+		return name == "http_proxy" || name == "https_proxy" || name == "no_proxy"
+	})
+}
+
+// client follows no redirects. It keeps no connections open, because events are rare.
 var client = &http.Client{
 	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	Transport:     &http.Transport{DisableKeepAlives: true, TLSHandshakeTimeout: 10 * time.Second, MaxResponseHeaderBytes: 64 << 10},
+	Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, TLSHandshakeTimeout: 10 * time.Second, MaxResponseHeaderBytes: 64 << 10},
 }
 
 // Post sends JSON to a URL. Any response with a status of 200 to 299 is a success.
