@@ -69,12 +69,12 @@ groups:
           summary: "{{ $labels.pair }}: the {{ $labels.process }} of {{ $labels.instance }} died and was restarted"
           description: haldir events and the log have the reason.
 
-      # The backup takes over if adverts are about three intervals late.
+      # The backup takes over if adverts are about three intervals late. The last bucket ends at 1 s, so the limit stays below that.
       - alert: HaldirLateAdverts
         expr: |
           histogram_quantile(1, sum by (job, instance, pair, le) (rate(haldir_vrrp_advert_lateness_seconds_bucket[5m])))
-            > on (job, instance) group_left () min by (job, instance) (haldir_vrrp_interval_seconds) / 2
+            > on (job, instance) group_left () clamp_max(min by (job, instance) (haldir_vrrp_interval_seconds), 1) / 2
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.pair }}: {{ $labels.instance }} sent adverts more than half an interval late"
+          summary: "{{ $labels.pair }}: {{ $labels.instance }} sent adverts more than half an interval or half a second late"
           description: The machine is too busy, or too slow for this interval.

@@ -105,8 +105,11 @@ func TestDashboardHasData(t *testing.T) {
 	testenv.Must(t, err)
 	var dashboard struct {
 		Panels []struct {
-			Title   string
-			Targets []struct{ Expr string }
+			Title, Type string
+			Targets     []struct {
+				Expr    string
+				Instant bool
+			}
 		}
 	}
 	testenv.Must(t, json.Unmarshal(data, &dashboard))
@@ -117,6 +120,9 @@ func TestDashboardHasData(t *testing.T) {
 	var got string
 	defer func() { t.Log("last result: ", got) }()
 	for _, panel := range dashboard.Panels {
+		if panel.Targets[0].Instant != (panel.Type == "stat") {
+			t.Errorf("%s: only tiles make instant queries, which leave out series that have ended", panel.Title)
+		}
 		expression := strings.NewReplacer("$pair", ".*", "$__rate_interval", "10s").Replace(panel.Targets[0].Expr)
 		testenv.Await(t, "data of every pair for "+panel.Title, func() bool {
 			values := query(expression)

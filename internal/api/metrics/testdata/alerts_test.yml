@@ -1,5 +1,5 @@
 # promtool test rules: a scrape every 15 s.
-rule_files: [../../../etc/monitoring/alerts.yml]
+rule_files: [../../../../etc/monitoring/alerts.yml]
 evaluation_interval: 15s
 tests:
   - name: a healthy pair with a planned handover after 5 minutes, a reload and a maintenance of 3 minutes
@@ -66,3 +66,16 @@ tests:
           - {labels: '{alertname="HaldirRedundancyUnknown", pair="busy"}', value: 1}
           - {labels: '{alertname="HaldirProcessDied", pair="busy"}', value: 1}
           - {labels: '{alertname="HaldirLateAdverts", pair="busy"}', value: 1}
+
+  - name: late adverts at a long interval
+    interval: 15s
+    input_series:
+      - {series: 'haldir_vrrp_interval_seconds{job="haldir", pair="slow", instance="s1", router="edge"}', values: '5x80'}
+      - {series: 'haldir_vrrp_advert_lateness_seconds_bucket{job="haldir", pair="slow", instance="s1", le="0.5"}', values: '0+2x80'}
+      - {series: 'haldir_vrrp_advert_lateness_seconds_bucket{job="haldir", pair="slow", instance="s1", le="1"}', values: '0+2x80'}
+      - {series: 'haldir_vrrp_advert_lateness_seconds_bucket{job="haldir", pair="slow", instance="s1", le="+Inf"}', values: '0+3x80'}
+    promql_expr_test:
+      - expr: 'count by (alertname, pair) (ALERTS{alertstate="firing"})'
+        eval_time: 11m
+        exp_samples:
+          - {labels: '{alertname="HaldirLateAdverts", pair="slow"}', value: 1}
