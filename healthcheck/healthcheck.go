@@ -36,6 +36,10 @@ type Target struct {
 	// Reset makes the check end its connections with a reset. That leaves no TIME_WAIT entry, but many servers log the
 	// reset.
 	Reset bool `json:"reset,omitempty"`
+	// Leader marks a check that only the leader of a cluster passes. An answer that fails it has the reason
+	// ReasonNotLeader, and takes effect at once. Fall counts only checks without an answer. If 127.0.0.1 refuses the
+	// connection, the check tries the other IPv4 addresses of this host.
+	Leader bool `json:"leader,omitempty"`
 	// Every is the time from the start of one check to the start of the next; at
 	// least MinEvery.
 	Every time.Duration `json:"every"`

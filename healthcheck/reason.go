@@ -14,6 +14,7 @@ const (
 	ReasonVIP         Reason = "virtual address not served" // the server answers only at its own address
 	ReasonPresent     Reason = "file present"
 	ReasonAbsent      Reason = "file absent"
+	ReasonNotLeader   Reason = "not the leader" // see Target.Leader; the detail holds the answer
 	ReasonRefused     Reason = "connection refused"
 	ReasonTimeout     Reason = "timeout"
 	ReasonUnreachable Reason = "unreachable"              // no route, or no answer to ARP or neighbour solicitations

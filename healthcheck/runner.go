@@ -302,6 +302,9 @@ func (r *Runner) guarded(ctx context.Context, now time.Time, check Checker, t Ta
 			result = Result{Outcome: Inconclusive, Reason: ReasonPanic, Detail: fmt.Sprint(p)}
 		}
 	}()
+	if t.Leader {
+		return checkLeader(ctx, now, check, t)
+	}
 	return check(ctx, now, t)
 }
 

@@ -70,6 +70,7 @@ type entry struct {
 	begun         time.Time // start of the running check, or of the last one
 	troubled      time.Time // time of the last check that did not pass
 	history       history
+	unanswered    int    // consecutive failures without an answer, see excuse
 	light         bool   // the connector can make the check
 	lane          *lane  // of the running check, or of the last one
 	socket        int    // of the running check in the light lane
@@ -114,7 +115,7 @@ func (b *scheduler) set(now time.Time, targets []Target, known map[string]Verdic
 			b.remove(e)
 			e = b.add(now, t, check, err, Verdict{}, len(targets))
 		default:
-			e.check, e.light = check, b.isLight(t)
+			e.check, e.light = check, b.isLight(t) && !t.Leader
 			b.retime(now, e, t)
 		}
 		if e.state == refused {
@@ -133,7 +134,7 @@ func (b *scheduler) set(now time.Time, targets []Target, known map[string]Verdic
 // add adds a new target; count is the total number of targets. If err is not nil, it explains why the target has no
 // checker, and the target is refused.
 func (b *scheduler) add(now time.Time, t Target, check Checker, err error, known Verdict, count int) *entry {
-	e := &entry{target: t, check: check, light: b.isLight(t), state: idle}
+	e := &entry{target: t, check: check, light: b.isLight(t) && !t.Leader, state: idle}
 	e.verdict = Verdict{ID: t.ID, Status: Unknown, Since: now}
 	if known.Status.normal() != Unknown {
 		e.verdict = known
@@ -252,7 +253,7 @@ func (b *scheduler) finish(now time.Time, e *entry, run uint64, r Result, took t
 
 // judge records a result, schedules the next check, and appends the verdict to out if it has to be published.
 func (b *scheduler) judge(out []Verdict, now time.Time, e *entry, r Result, took time.Duration) []Verdict {
-	before, v := e.verdict, e.verdictAfter(now, r, took)
+	before, v := e.verdict, e.verdictAfter(now, e.excuse(r), took)
 	e.verdict = v
 	if r.Outcome != Pass {
 		e.troubled = now

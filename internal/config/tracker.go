@@ -36,6 +36,8 @@ type Tracker struct {
 	// Weight changes the priority, -254..254. With zero, the router is not eligible while the tracker
 	// is down.
 	Weight int
+	// Leader is true if the tracker is meant to be up on one node only. It then has a Check, and no weight.
+	Leader bool
 	// UpDelay and DownDelay debounce an interface, 0..255s.
 	UpDelay, DownDelay time.Duration
 	// Check is nil for interfaces and services. Its Type is defined in package healthcheck or in package track.
@@ -68,6 +70,9 @@ func (t Tracker) Target() string {
 	}
 	h := fnv.New32a()
 	fmt.Fprintf(h, "%s %s", t.Address, t.Check.Identity())
+	if t.Leader {
+		fmt.Fprint(h, " leader")
+	}
 	return fmt.Sprintf("track %s #%08x", t.Name(), h.Sum32())
 }
 
@@ -123,6 +128,9 @@ func (t Tracker) String() string {
 	parts := []string{t.Name()}
 	if t.Weight != 0 {
 		parts = append(parts, fmt.Sprintf("weight %+d", t.Weight))
+	}
+	if t.Leader {
+		parts = append(parts, "leader")
 	}
 	if t.UpDelay != 0 || t.DownDelay != 0 {
 		parts = append(parts, fmt.Sprintf("down after %s, up after %s", safetext.Duration(t.DownDelay), safetext.Duration(t.UpDelay)))

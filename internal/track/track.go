@@ -66,6 +66,8 @@ type Factor struct {
 	// Server is true if the tracker shows whether a server on this host answers clients. NeverUp is true if the tracker
 	// has never been up on this host.
 	Server, NeverUp bool
+	// Follows is true if the tracker is down only because another node is the leader, or none is. That is no fault.
+	Follows bool
 }
 
 // required reports whether the tracker affects only the eligibility.
@@ -118,6 +120,8 @@ type EffectivePriority struct {
 	Eligible bool
 	// Waiting is true if the router is ineligible only because a tracker is not checked yet.
 	Waiting bool
+	// Follows is true if this node is known not to be the leader. If nothing else keeps it out, Why is NotLeader.
+	Follows bool
 	// LastResort is true if the router serves only if no better node can. Priority then equals the constant LastResort.
 	LastResort bool
 	// Why lists the trackers that affect the result; empty if there are none.
@@ -125,6 +129,22 @@ type EffectivePriority struct {
 	// Unserved lists the servers of this host that do not answer, as in "tcp 127.0.0.1:80 is down". It is empty if all
 	// answer, or if no tracker watches them. The weights of the trackers do not matter.
 	Unserved string
+}
+
+// NotLeader is the value of EffectivePriority.Why on a healthy replica. Other directors compare their messages with it.
+const NotLeader = string(vrrp.ReasonNotLeader)
+
+// Ineligible returns why the router must not be master, or "" if it may.
+func (s EffectivePriority) Ineligible() vrrp.Reason {
+	switch {
+	case s.Eligible:
+		return ""
+	case s.Follows:
+		return vrrp.ReasonNotLeader
+	case s.Waiting:
+		return vrrp.ReasonWaiting
+	}
+	return vrrp.ReasonTracker
 }
 
 // Judge returns the effective priority of a router with a base priority of 1..255.
@@ -142,6 +162,8 @@ func Judge(base uint8, factors []Factor, before EffectivePriority, late bool) Ef
 	for _, f := range factors {
 		known := f.Status != Unknown
 		switch {
+		case f.Follows:
+			s.Follows = true
 		case f.Fails():
 			s.Eligible = false
 			why = append(why, f.Name+" "+f.state())
@@ -168,6 +190,9 @@ func Judge(base uint8, factors []Factor, before EffectivePriority, late bool) Ef
 			why = append(why, fmt.Sprintf("%s not checked in time: %+d", f.Name, f.Worst()))
 		}
 	}
+	if s.Follows && s.Eligible {
+		s.Eligible, why = false, []string{NotLeader}
+	}
 	s.LastResort = s.LastResort && s.Eligible
 	switch {
 	case s.LastResort: // even for the address owner, because its peers could not take over from priority 255
@@ -189,7 +214,7 @@ func unserved(factors []Factor) string {
 	var down []string
 	everUp := false
 	for _, f := range factors {
-		if f.Server && f.Status == Down {
+		if f.Server && f.Status == Down && !f.Follows {
 			down, everUp = append(down, f.Name), everUp || !f.NeverUp
 		}
 	}

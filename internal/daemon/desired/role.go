@@ -24,6 +24,9 @@ const (
 	// mutedLinger replaces Linger and lingerBound if the MAC address moves with the role. This host stops sending from
 	// that address at the announcement, but its last packets may have misled the switches.
 	mutedLinger = 200 * time.Millisecond
+	// overtaking is how much earlier than its first advert the announcements of a new master may be handled. keepalived
+	// sends them all at once, directly after that advert.
+	overtaking = 50 * time.Millisecond
 	// shortFault is how long a link may fail before the other nodes notice the silence.
 	shortFault = 3 * time.Second
 	// electionMargin is added to the time that a backup waits for a silent master.
@@ -134,7 +137,7 @@ func (r Role) Next(v *config.VRRP, e RoleEvent, now time.Time) Role {
 		r.DecidedBy = r.ElectionEnd(v)
 	case r.AwaitsUnits() && (!e.Units || e.LinkUp):
 		r.Release.Ends = now
-	case r.State != vrrp.Leaving && !r.Release.Pending, e.Announced.Before(r.Release.Began):
+	case r.State != vrrp.Leaving && !r.Release.Pending, e.Announced.Before(r.Release.Began.Add(-overtaking)):
 	case r.Release.Announced.IsZero():
 		r.Release.Announced = now
 		r.Release.Ends = Earlier(r.Release.Ends, now.Add(r.linger(v)))

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -186,6 +187,18 @@ func TestLongFaultEndsAMastershipUnlessTheAddressesStay(t *testing.T) {
 		}
 		if role.Led != want {
 			t.Errorf("units that stop: %v: the mastership lasted %v, want %v", units, role.Led, want)
+		}
+	}
+}
+
+// keepalived announces the addresses only directly after its first advert, which may be handled later.
+func TestAnnouncementsMayOvertakeTheAdvert(t *testing.T) {
+	now, v := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC), &config.VRRP{Interval: time.Second}
+	for before, want := range map[time.Duration]time.Duration{5 * time.Millisecond: lingerBound, time.Second: ReleaseBound} {
+		lost := &vrrp.Transition{From: vrrp.Master, To: vrrp.Backup, Reason: vrrp.ReasonHigherPriority, At: now}
+		role := Role{State: vrrp.Master, Decided: true}.Next(v, RoleEvent{Transition: lost, Held: true, Announced: now.Add(-before)}, now)
+		if got := role.Due().Sub(now); got != want {
+			t.Errorf("announced %v earlier: the addresses stay for %v, want %v", before, got, want)
 		}
 	}
 }

@@ -66,6 +66,11 @@ func (r TrackerStates) Factor(c *config.Config, v config.VRRP, t config.Tracker)
 	f.Status, f.Number = r.status(c, t)
 	f.NeverUp = !r.Proven[t.ID()]
 	f.LastResort = f.NeverUp && t.OnlyFindsServer() || c.KeepsIfAllDown(v)
+	if t.Leader {
+		last := r.Health[t.Target()]
+		f.NeverUp, f.LastResort = false, false
+		f.Follows = f.Status == track.Down && (last.Reason == healthcheck.ReasonNotLeader || last.Rising > 0)
+	}
 	return f
 }
 
@@ -145,7 +150,7 @@ func (p *Probes) track(c *config.Config) {
 			p.Users[id], p.Tracked[id] = []string{v.Name}, true
 			p.Targets = append(p.Targets, healthcheck.Target{
 				ID: id, Type: t.Check.Type, Options: t.Check.Options, Address: netip.AddrPortFrom(address, cmp.Or(t.Check.Port, 1)),
-				Source: t.Check.Source, Reset: t.Check.Reset,
+				Source: t.Check.Source, Reset: t.Check.Reset, Leader: t.Leader,
 				Every: t.Check.Every, Timeout: t.Check.Timeout, Rise: t.Check.Rise, Fall: t.Check.Fall,
 			})
 		}
@@ -161,6 +166,8 @@ func Hindrance(c *config.Config, router string, roles map[string]Role, effective
 	switch {
 	case role.State.Holds(), role.Arriving:
 		return ""
+	case effective.Why == track.NotLeader && cannotAdvertise(role.Reason):
+		return string(role.Reason)
 	case (!effective.Eligible || effective.LastResort) && effective.Why != "":
 		return effective.Why
 	case role.State != vrrp.Init:

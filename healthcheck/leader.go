@@ -1,0 +1,70 @@
+package healthcheck
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"strings"
+	"time"
+)
+
+// denies reports whether a failure is an answer of the server, and not the lack of one.
+func (t Target) denies(r Result) bool {
+	switch r.Reason {
+	case ReasonRefused:
+		return t.Type == "tcp" && t.Options == "" // only the leader opens the port
+	case ReasonTimeout, ReasonUnreachable, ReasonProhibited, ReasonClosed, ReasonReset, ReasonMalformed, ReasonTooLong,
+		ReasonTLS, ReasonCertificate, ReasonExpires, ReasonLogin, ReasonError:
+		return false
+	}
+	return r.Outcome == Fail
+}
+
+// checkLeader makes a check of a target with Leader.
+func checkLeader(ctx context.Context, now time.Time, check Checker, t Target) Result {
+	r := check(ctx, now, t)
+	if r.Reason == ReasonRefused && t.Address.Addr() == netip.AddrFrom4([4]byte{127, 0, 0, 1}) && t.Source == "" {
+		for _, own := range ownAddresses() {
+			// With this source the check fails if the address has just moved to another host.
+			t.Address, t.Source = netip.AddrPortFrom(own, t.Address.Port()), own.String()
+			if there := check(ctx, now, t); there.Reason != ReasonRefused && there.Outcome != Inconclusive {
+				r = there
+				break
+			}
+		}
+	}
+	if t.denies(r) {
+		r.Reason, r.Detail, r.Decided = ReasonNotLeader, r.text(), true
+	}
+	return r
+}
+
+// text returns the reason and the detail of a result in one.
+func (r Result) text() string {
+	if r.Reason == ReasonStatus {
+		return r.Detail
+	}
+	return strings.TrimSuffix(string(r.Reason)+": "+r.Detail, ": ")
+}
+
+// ownAddresses returns the IPv4 addresses of this host, without those of the loopback network.
+func ownAddresses() (own []netip.Addr) {
+	all, _ := net.InterfaceAddrs() // without them, the refusal is the result
+	for _, a := range all {
+		if p, err := netip.ParsePrefix(a.String()); err == nil && p.Addr().Is4() && !p.Addr().IsLoopback() {
+			own = append(own, p.Addr())
+		}
+	}
+	return own
+}
+
+// excuse returns the result to record for a check. A server that has denied being the leader stays such a server until
+// it has not answered Fall times in a row.
+func (e *entry) excuse(r Result) Result {
+	if r.Outcome != Fail || r.Reason == ReasonNotLeader {
+		e.unanswered = 0
+	} else if e.unanswered++; e.verdict.Reason == ReasonNotLeader && e.unanswered < e.target.Fall {
+		r.Reason, r.Detail = ReasonNotLeader, "no answer to the last check: "+r.text()
+	}
+	return r
+}

@@ -1,0 +1,70 @@
+package healthcheck
+
+import (
+	"log/slog"
+	"net"
+	"net/http"
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+func TestOnlyAnAnswerDemotesALeaderAtOnce(t *testing.T) {
+	b := newTable(t, 10)
+	b.assign(target("a", func(t *Target) { t.Leader = true }))
+	slow, denied := Result{Outcome: Fail, Reason: ReasonTimeout}, Result{Outcome: Fail, Reason: ReasonNotLeader, Decided: true}
+	for i, step := range []struct {
+		result Result
+		status Status
+		reason Reason
+	}{
+		{pass, Up, ReasonConnected}, {slow, Up, ReasonTimeout}, {denied, Down, ReasonNotLeader},
+		{slow, Down, ReasonNotLeader}, {slow, Down, ReasonNotLeader}, {slow, Down, ReasonTimeout}, {denied, Down, ReasonNotLeader},
+	} {
+		b.check("a", step.result)
+		if v := b.entries["a"].verdict; v.Status != step.status || v.Reason != step.reason {
+			t.Errorf("step %d: %s (%s), want %s (%s)", i, v.Status, v.Reason, step.status, step.reason)
+		}
+	}
+}
+
+func TestLeaderIsAskedAtAnyAddressOfThisHost(t *testing.T) {
+	testenv.Root(t)
+	testenv.Must(t, testenv.SetUp("lo", "198.51.100.77/32"))
+	listener, err := net.Listen("tcp", "198.51.100.77:0")
+	testenv.Must(t, err)
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/yes" {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	})}
+	go func() { _ = server.Serve(listener) }()
+	defer server.Close()
+	port := uint16(listener.Addr().(*net.TCPAddr).Port)
+	for _, test := range []struct {
+		kind    string
+		options Options
+		port    uint16
+		leader  bool
+		want    Reason
+	}{
+		{"http", `{"path":"/yes"}`, port, true, ReasonAnswered},
+		{"http", `{"path":"/no"}`, port, true, ReasonNotLeader},
+		{"http", `{"path":"/yes"}`, port, false, ReasonRefused},
+		{"http", `{"path":"/yes"}`, 1, true, ReasonRefused},
+		{"tcp", "", port, true, ReasonConnected},
+		{"tcp", "", 1, true, ReasonNotLeader},
+	} {
+		asked := target("a", func(t *Target) {
+			t.Type, t.Options, t.Leader, t.Timeout = test.kind, test.options, test.leader, testenv.Patience
+			t.Address = netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), test.port)
+		})
+		testenv.Must(t, Once(t.Context(), []Target{asked}, slog.New(slog.DiscardHandler), func(_ Target, r Result, _ time.Duration) {
+			if r.Reason != test.want || r.Decided != (test.want == ReasonNotLeader) {
+				t.Errorf("%+v: %+v", test, r)
+			}
+		}))
+	}
+}
