@@ -3,6 +3,8 @@ package arp
 import (
 	"bytes"
 	"net"
+	"net/netip"
+	"slices"
 )
 
 // VirtualRouter returns the VRID of a virtual MAC address (RFC 9568, section 7.3). ok is false for any other MAC address.
@@ -24,6 +26,30 @@ func ownMACs() map[string]bool {
 		}
 	}
 	return own
+}
+
+// echoes recognises the answers of this host's virtual MAC addresses, on a switch that returns frames to their sender.
+// Such an answer equals that of a second master. But it follows a probe that has returned, and there is only one for
+// each such probe.
+type echoes struct {
+	sender   net.HardwareAddr   // of the probes
+	returned map[netip.Addr]int // the probes that have returned and had no such answer yet
+}
+
+// own reports whether a packet is a probe of this host, or its own answer to one.
+func (e *echoes) own(c Claim) bool {
+	if c.Asked.IsValid() && bytes.Equal(c.MAC, e.sender) {
+		e.returned[c.Asked]++
+		return true
+	}
+	if _, virtual := VirtualRouter(c.MAC); !virtual || e.returned[c.Address] == 0 {
+		return false
+	}
+	e.returned[c.Address]--
+	interfaces, _ := net.Interfaces() // after an error, no answer counts as our own
+	return slices.ContainsFunc(interfaces, func(ifi net.Interface) bool {
+		return ifi.Flags&net.FlagUp != 0 && bytes.Equal(ifi.HardwareAddr, c.MAC)
+	})
 }
 
 // own reports whether a packet from mac, received on ifname, was sent by this host. Several hosts can share a virtual

@@ -56,13 +56,22 @@ type Claim struct {
 // parseClaim reads the ARP packet at the start of data; padding may follow. It returns false if
 // the packet is malformed, not for Ethernet and IPv4, or claims no address.
 func parseClaim(data []byte) (Claim, bool) {
+	claim, ok := parsePacket(data)
+	if !ok || !claim.Address.IsValid() {
+		return Claim{}, false
+	}
+	return claim, true
+}
+
+// parsePacket is like parseClaim, but also reads a probe, which claims no address.
+func parsePacket(data []byte) (Claim, bool) {
 	const ethernet, ipv4 = 1, 0x0800
 	if len(data) < 8 || binary.BigEndian.Uint16(data) != ethernet || binary.BigEndian.Uint16(data[2:]) != ipv4 ||
 		data[4] != 6 || data[5] != 4 {
 		return Claim{}, false
 	}
 	var p arp.Packet
-	if p.UnmarshalBinary(data) != nil || p.SenderIP.IsUnspecified() {
+	if p.UnmarshalBinary(data) != nil {
 		return Claim{}, false
 	}
 	if p.Operation != arp.OperationRequest && p.Operation != arp.OperationReply {
@@ -71,6 +80,9 @@ func parseClaim(data []byte) (Claim, bool) {
 	claim := Claim{Address: p.SenderIP, MAC: slices.Clone(p.SenderHardwareAddr), Announced: p.TargetIP == p.SenderIP}
 	if p.Operation == arp.OperationRequest && !claim.Announced {
 		claim.Asked = p.TargetIP
+	}
+	if p.SenderIP.IsUnspecified() {
+		claim.Address = netip.Addr{}
 	}
 	return claim, true
 }

@@ -24,9 +24,9 @@ func query(ctx context.Context, q Question, addrs []netip.Addr, heard func(Claim
 	if err := q.validate(addrs); err != nil {
 		return err
 	}
-	etherType, filter, parse := etherTypeARP, anyARP(), parseARP
+	etherType, filter, parse := etherTypeARP, anyARP(), parser(func(data []byte, _ net.HardwareAddr) (Claim, bool) { return parsePacket(data) })
 	if addrs[0].Is6() {
-		etherType, filter, parse = etherTypeIPv6, fromType(typeAdvertisement), parseAdvertisement
+		etherType, filter, parse = etherTypeIPv6, fromType(typeSolicitation), parseDiscovery
 	}
 	conn, ifi, err := listen(q.Interface, etherType, filter)
 	if err != nil {
@@ -38,6 +38,7 @@ func query(ctx context.Context, q Question, addrs []netip.Addr, heard func(Claim
 		q.From = linkLocal(ifi)
 	}
 
+	returns := echoes{ifi.HardwareAddr, make(map[netip.Addr]int)}
 	start, count := time.Now(), cmp.Or(q.Count, probes)
 	for round := 1; round <= count && time.Since(start) < q.Wait; round++ {
 		err := sendProbes(conn, ifi.HardwareAddr, q.From, addrs)
@@ -45,7 +46,8 @@ func query(ctx context.Context, q Question, addrs []netip.Addr, heard func(Claim
 		for err == nil {
 			var claim Claim
 			claim, err = receive(conn, until, parse)
-			if err == nil && slices.Contains(addrs, claim.Address) && heard(claim, time.Since(start)) {
+			concerns := slices.Contains(addrs, claim.Address)
+			if err == nil && (concerns || slices.Contains(addrs, claim.Asked)) && !returns.own(claim) && concerns && heard(claim, time.Since(start)) {
 				return nil
 			}
 		}

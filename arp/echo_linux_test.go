@@ -1,0 +1,52 @@
+package arp
+
+import (
+	"bytes"
+	"net"
+	"net/netip"
+	"os"
+	"testing"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// A switch that returns frames to their sender makes a master answer its own probe from the virtual MAC address.
+func TestReflectedAnswerIsNoSecondMaster(t *testing.T) {
+	virtual := net.HardwareAddr{0, 0, 0x5e, 0, 1, 51}
+	for _, c := range [][2]string{{"192.0.2.9/24", "192.0.2.7/24"}, {"2001:db8::9/64", "2001:db8::7/64"}} {
+		t.Run(c[0], func(t *testing.T) {
+			l := newLAN(t)
+			master, other := l.add(t, "192.0.2.2/24"), l.add(t, c[1])
+			port, err := netlink.LinkByName("port1")
+			must(t, err)
+			must(t, netlink.LinkSetHairpin(port, true))
+			hold := func() {
+				eth0, err := netlink.LinkByName("eth0")
+				must(t, err)
+				must(t, os.WriteFile("/proc/sys/net/ipv4/conf/eth0/arp_ignore", []byte("1"), 0))
+				attributes := netlink.LinkAttrs{Name: "virtual", ParentIndex: eth0.Attrs().Index, HardwareAddr: virtual}
+				must(t, netlink.LinkAdd(&netlink.Macvlan{LinkAttrs: attributes, Mode: netlink.MACVLAN_MODE_PRIVATE}))
+				must(t, testenv.SetUp("virtual", c[0]))
+			}
+			master.ns.Do(t, hold)
+			vip, neighbour := netip.MustParsePrefix(c[0]).Addr(), netip.MustParsePrefix(c[1]).Addr()
+			var got map[netip.Addr]net.HardwareAddr
+			ask := func(what string, until netip.Addr) {
+				testenv.Await(t, what, func() bool {
+					master.ns.Do(t, func() { got, err = ReachAll(t.Context(), "eth0", []netip.Addr{vip, neighbour}, 300*ms) })
+					return err == nil && got[until] != nil
+				})
+			}
+			// The answer of the neighbour proves that there was enough time.
+			if ask("an answer of the neighbour", neighbour); got[vip] != nil {
+				t.Errorf("%v counts as another host", got[vip])
+			}
+			other.ns.Do(t, hold)
+			if ask("an answer of the second master", vip); !bytes.Equal(got[vip], virtual) {
+				t.Errorf("the second master is %v, want %v", got[vip], virtual)
+			}
+		})
+	}
+}
