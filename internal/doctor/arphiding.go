@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
@@ -107,9 +108,15 @@ func (p *examination) directorARP() {
 	}
 }
 
+// routedTypes are the types of interfaces that have no ARP by nature. Clients reach their addresses by routes.
+var routedTypes = []string{"dummy", "tuntap", "tun", "wireguard", "ipip", "sit", "gre", "ip6gre", "ip6tnl", "vti", "xfrm", "vrf"}
+
 func (p *examination) answersFor(vip netip.Prefix, ifname string) {
 	link, ok := p.Host.Link(ifname)
 	if !ok {
+		return
+	}
+	if link.NoARP && slices.Contains(routedTypes, link.Type) {
 		return
 	}
 	if link.NoARP {

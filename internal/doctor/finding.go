@@ -40,7 +40,7 @@ type Kind struct {
 
 // Kinds returns all kinds of findings, in the order of the examination.
 func Kinds() []Kind {
-	return slices.Concat(addressKinds, arpKinds, forwardingKinds, pathKinds, reachKinds, kernelKinds, firewallKinds, segmentKinds, machineKinds, tunnelKinds, markKinds, continuityKinds, peerKinds)
+	return slices.Concat(addressKinds, arpKinds, forwardingKinds, pathKinds, reachKinds, entranceKinds, kernelKinds, firewallKinds, segmentKinds, machineKinds, tunnelKinds, markKinds, continuityKinds, peerKinds)
 }
 
 // Examine checks for every kind of mistake. The worst findings come first.
@@ -62,6 +62,7 @@ func Examine(in Input) []Finding {
 	p.realServersInReach()
 	p.portsInTable()
 	p.listening()
+	p.trackedEntrances()
 	p.modules()
 	p.ipvsSysctls()
 	p.conntrack()

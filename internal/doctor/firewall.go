@@ -72,7 +72,7 @@ func (p *examination) firewall() {
 		case seen && t.mark != 0:
 			p.unmarked(t, way)
 			continue
-		case !seen, way.Arrived(), !dropped && t.packet.In != "" && t.packet.Out != "": // a host that does not forward
+		case t.id == "", !seen, way.Arrived(), !dropped && t.packet.In != "" && t.packet.Out != "": // a host that does not forward
 			continue
 		case !dropped:
 			d.id, d.title, d.evidence = "firewall-unclear", "the firewall may drop "+t.what, "a test packet disappeared, but no rule of nftables dropped it"

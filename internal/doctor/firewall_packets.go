@@ -18,7 +18,8 @@ var protocolNumbers = map[string]uint8{"tcp": rawip.TCP, "udp": rawip.UDP}
 
 // test is a test packet, with the real packets that it stands for.
 type test struct {
-	id, what string
+	id, what string  // the ID is empty for a tracked server, which trackedEntrances judges
+	request  request // zero unless the packet stands for the first packet of a client
 	packet   nftrace.Packet
 	// anySource is true if the real packets can have other sources.
 	anySource bool
@@ -40,6 +41,10 @@ const mostTests = 1000
 // tests returns the tests for this host. It does not depend on what was observed in the segment.
 func (p *examination) tests() []test {
 	f := &tester{examination: p}
+	if p.onlyEntrances {
+		f.entrances()
+		return slices.DeleteFunc(f.list, func(t test) bool { return t.instead || !t.request.to.IsValid() })
+	}
 	for _, s := range p.served {
 		if p.active() && s.FWMark != 0 {
 			f.marked(s)
@@ -55,14 +60,22 @@ func (p *examination) tests() []test {
 		}
 	}
 	f.connections()
-	for _, s := range p.served {
-		f.balanced(s)
-	}
+	f.entrances()
 	for _, d := range p.duties {
 		f.resolution(d.ifname, d.real.Address)
 		f.delivered(d)
 	}
 	return f.list
+}
+
+// entrances adds tests with the packets of services and of tracked servers on their director.
+func (f *tester) entrances() {
+	for _, s := range f.served {
+		f.balanced(s)
+	}
+	for _, v := range f.routers {
+		f.tracked(v)
+	}
 }
 
 // families returns the routers that this host is a director of, split by IP family.
@@ -203,7 +216,7 @@ func (f *tester) balanced(s config.Service) {
 		router, _ := f.directs(listen.Addr())
 		client, to := f.neighbour(router.Interface, listen.Addr()), listen
 		t := test{id: "firewall-service", what: "requests for " + listen.String() + " (service " + s.Name + ")", packet: received(router.Interface), anySource: true}
-		if len(f.Host.Has(listen.Addr())) == 0 {
+		if t.request = (request{s.Protocol, listen}); len(f.Host.Has(listen.Addr())) == 0 {
 			t.instead, to = true, netip.AddrPortFrom(f.own(router.Interface, listen.Addr()).Addr(), listen.Port())
 		}
 		f.add(t, protocol, client, to)

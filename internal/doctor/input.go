@@ -39,6 +39,9 @@ type examination struct {
 	// to the first service that needs it.
 	hidden map[netip.Addr]config.Service
 
+	// onlyEntrances limits the test packets to requests for the virtual addresses that this host has.
+	onlyEntrances bool
+
 	findings []Finding
 	seen     map[any]bool // used by the method first
 }

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
@@ -81,7 +82,7 @@ func (p *examination) replyPath() {
 			evidence := fmt.Sprintf("route for replies from %s: %s", from, join(used, " and ", hop))
 			switch {
 			case d.service.Forward == "nat" && !through:
-				p.found("nat-bypass", evidence, natRemedy(d, vips),
+				p.found("nat-bypass", evidence, p.natRemedy(d, vips),
 					"replies of NAT service %s bypass the director", d.service.Name)
 			case d.service.Forward != "nat" && through:
 				p.found("reply-by-director", evidence,
@@ -116,13 +117,17 @@ func familyFlag(four bool) string {
 	return " -6"
 }
 
-// natRemedy returns the command that makes replies pass the director. It lists all virtual
-// addresses of the family, one of which is in the real server's network.
-func natRemedy(d duty, vips []netip.Addr) string {
-	four := d.real.Address.Is4()
-	same := slicesx.Filter(vips, func(a netip.Addr) bool { return a.Is4() == four })
-	return fmt.Sprintf("ip%s route replace default via %s, the directors' address in this host's network, and the same in the system's network configuration",
-		familyFlag(four), anyOf(same))
+// natRemedy returns the command that makes replies pass the director. Its gateway is a virtual address in a network of
+// this host, preferably one on which no service listens.
+func (p *examination) natRemedy(d duty, vips []netip.Addr) string {
+	near := slicesx.Filter(vips, func(vip netip.Addr) bool {
+		return slices.ContainsFunc(p.Host.Has(d.real.Address), func(a facts.Address) bool { return a.Prefix.Contains(vip) })
+	})
+	if len(near) == 0 {
+		return "give the directors a virtual address in the network of " + d.real.Address.String() + ", and make it the default gateway of this host"
+	}
+	gateway, _ := slicesx.Find(near, func(vip netip.Addr) bool { return !slices.Contains(d.service.Addresses(), vip) })
+	return fmt.Sprintf("ip%s route replace default via %s # and the same in the system's network configuration", familyFlag(d.real.Address.Is4()), cmp.Or(gateway, near[0]))
 }
 
 func hop(r netif.Route) string { return cmp.Or(r.String(), "none") }

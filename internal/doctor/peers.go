@@ -47,7 +47,7 @@ func (p *examination) unheard(d api.DirectorStatus) {
 		}
 		for _, a := range r.Addresses {
 			link, ok := p.Host.Link(cmp.Or(a.Interface, r.Interface))
-			if !ok {
+			if !ok || !answers(link) {
 				continue
 			}
 			announced := p.Status.At.Sub(a.Announced)

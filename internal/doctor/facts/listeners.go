@@ -1,6 +1,7 @@
 package facts
 
 import (
+	"bufio"
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
@@ -18,9 +19,9 @@ import (
 var waitingState = map[string]string{"tcp": "0A", "udp": "07"}
 
 // readListeners lists the sockets that wait for connections or datagrams.
-func (h *Host) readListeners() error {
+func (h *Host) readListeners(protocols ...string) error {
 	h.Listeners = []Listener{}
-	for _, protocol := range []string{"tcp", "udp"} {
+	for _, protocol := range protocols {
 		sockets, err := waitingSockets(protocol)
 		if err != nil {
 			return err
@@ -37,11 +38,11 @@ func (h *Host) readListeners() error {
 func waitingSockets(protocol string) ([]socket, error) {
 	var all []socket
 	for _, family := range []string{"", "6"} {
-		data, err := os.ReadFile("/proc/thread-self/net/" + protocol + family)
+		data, err := readWaiting("/proc/thread-self/net/"+protocol+family, protocol)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // a kernel without IPv6 lacks the file
 			return nil, err
 		}
-		found, err := parseSockets(protocol, string(data))
+		found, err := parseSockets(protocol, data)
 		if err != nil {
 			return nil, fmt.Errorf("/proc/net/%s%s: %w", protocol, family, err)
 		}
@@ -49,6 +50,26 @@ func waitingSockets(protocol string) ([]socket, error) {
 	}
 	slices.SortFunc(all, func(a, b socket) int { return a.at.Compare(b.at) })
 	return all, nil
+}
+
+// readWaiting reads a table of sockets. The kernel lists the listening TCP sockets first, so it omits the connections
+// that follow, of which a proxy may have millions.
+func readWaiting(path, protocol string) (string, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = file.Close() }()
+	var table strings.Builder
+	lines := bufio.NewScanner(file)
+	lines.Scan() // the headings
+	for lines.Scan() {
+		if fields := strings.Fields(lines.Text()); protocol == "tcp" && len(fields) > 3 && fields[3] != waitingState[protocol] {
+			break
+		}
+		table.WriteString(lines.Text() + "\n")
+	}
+	return table.String(), lines.Err()
 }
 
 // socket is a waiting socket. Its inode is empty if the table does not show it.

@@ -32,13 +32,26 @@ func Read(ctx context.Context, want Wants) *Host {
 	h.try("the routes of replies", func() error { return h.readReplies(ctx) })
 	h.try("the neighbour table", func() error { return h.readNeighbours(ctx) })
 	h.try("kernel parameters", h.readSysctls)
-	h.try("listening sockets", h.readListeners)
+	h.try("listening sockets", func() error { return h.readListeners("tcp", "udp") })
 	h.try("the IPVS table", func() error { return h.readTable(ctx) })
 	h.try("the kernel's release", func() (err error) { h.Kernel, err = netif.ReadSysctl("kernel/osrelease"); return err })
 	h.try("the firewall", func() (err error) { h.Firewall, err = firewall.ReadTables(); return err })
 	h.try("the running programs", func() (err error) { h.Rivals, err = readRivals(); return err })
 	h.try("the limits of TCP segments", func() (err error) { h.Clamps, err = new(netif.RealServer).ReadClamps(ctx); return err })
 	h.try("the programs that manage the network", func() (err error) { h.Managers, err = readManagers(files, h.Links); return err })
+	return h
+}
+
+// ReadEntrances reads only what decides whether clients get through to this host: the sockets of some protocols, the
+// tables of the firewall, and if there are any of these, the interfaces and addresses.
+func ReadEntrances(ctx context.Context, protocols []string) *Host {
+	h := &Host{}
+	h.try("the firewall", func() (err error) { h.Firewall, err = firewall.ReadTables(); return err })
+	if len(protocols)+len(h.Firewall.NFT) > 0 {
+		h.try("interfaces", func() (err error) { h.Links, err = netif.Links(ctx); return err })
+		h.try("addresses", func() (err error) { h.Addresses, err = netif.NewAddresses().Read(ctx); return err })
+		h.try("listening sockets", func() error { return h.readListeners(protocols...) })
+	}
 	return h
 }
 

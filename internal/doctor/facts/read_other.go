@@ -13,6 +13,9 @@ func Read(context.Context, Wants) *Host {
 	return &Host{Unknown: []Unknown{{"everything", "this system is not Linux"}}}
 }
 
+// ReadEntrances supports only Linux.
+func ReadEntrances(ctx context.Context, _ []string) *Host { return Read(ctx, Wants{}) }
+
 // ReadModules supports only Linux.
 func (h *Host) ReadModules(...string) {}
 

@@ -83,6 +83,8 @@ type Hop struct {
 	Source      netip.AddrPort `json:"source"`
 	Destination netip.AddrPort `json:"destination"`
 	Note        string         `json:"note,omitempty"`
+	// Assumed is true if the hop depends on the real server, whose state this host cannot read.
+	Assumed bool `json:"assumed,omitempty"`
 }
 
 // Outer is the header that a tunnel puts around a packet.

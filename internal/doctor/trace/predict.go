@@ -223,7 +223,7 @@ func tunnelNeeds(d ipvsctl.Dest, vip netip.Addr) []string {
 // direct adds the hops for direct routing and tunnels: the real server replies directly to the client.
 func (r *route) direct(server string, hop Hop, needs []string) {
 	arrival := r.journey.Hops[0]
-	answer := Hop{From: server, To: arrival.From, SourceMAC: hop.DestinationMAC, DestinationMAC: arrival.SourceMAC, Source: r.Target, Destination: r.Client}
+	answer := Hop{From: server, To: arrival.From, SourceMAC: hop.DestinationMAC, DestinationMAC: arrival.SourceMAC, Source: r.Target, Destination: r.Client, Assumed: true}
 	if hop.Outer != nil {
 		answer.SourceMAC, answer.DestinationMAC = "", ""
 		answer.To = "its own next hop to the client"
@@ -239,8 +239,8 @@ func (r *route) direct(server string, hop Hop, needs []string) {
 func (r *route) translated(server string, real netip.AddrPort, hop Hop) {
 	arrival := r.journey.Hops[0]
 	r.journey.Hops = append(r.journey.Hops, hop,
-		Hop{From: server, To: hop.From, SourceMAC: hop.DestinationMAC, DestinationMAC: hop.SourceMAC, Source: real, Destination: r.Client},
-		Hop{From: hop.From, To: arrival.From, SourceMAC: arrival.DestinationMAC, DestinationMAC: arrival.SourceMAC, Source: r.Target, Destination: r.Client})
+		Hop{From: server, To: hop.From, SourceMAC: hop.DestinationMAC, DestinationMAC: hop.SourceMAC, Source: real, Destination: r.Client, Assumed: true},
+		Hop{From: hop.From, To: arrival.From, SourceMAC: arrival.DestinationMAC, DestinationMAC: arrival.SourceMAC, Source: r.Target, Destination: r.Client, Assumed: true})
 	r.journey.Needs = []string{
 		fmt.Sprintf("a server that listens on %s", real),
 		"a default route to the director's address in its network, or the reply bypasses the director",

@@ -90,19 +90,19 @@ func TestHops(t *testing.T) {
 		{"dr", ipvsctl.DR, 80, []Hop{
 			arrival,
 			{From: "director this host", To: "real server 192.0.2.11", SourceMAC: directorMAC, DestinationMAC: realMAC, Source: at(client), Destination: at(vip)},
-			{From: "real server 192.0.2.11", To: "its own router", SourceMAC: realMAC, Source: at(vip), Destination: at(client)},
+			{From: "real server 192.0.2.11", To: "its own router", SourceMAC: realMAC, Source: at(vip), Destination: at(client), Assumed: true},
 		}, "directly from the real server to the client, with 192.0.2.100:80 as its source, bypassing the director", "192.0.2.100/32 on lo, or its kernel drops the packet"},
 		{"tun", ipvsctl.TUN, 80, []Hop{
 			arrival,
 			{From: "director this host", To: "real server 192.0.2.11", SourceMAC: directorMAC, DestinationMAC: realMAC, Source: at(client), Destination: at(vip),
 				Outer: &Outer{"ipip", addr("192.0.2.2"), addr("192.0.2.11")}},
-			{From: "real server 192.0.2.11", To: "its own next hop to the client", Source: at(vip), Destination: at(client)},
+			{From: "real server 192.0.2.11", To: "its own next hop to the client", Source: at(vip), Destination: at(client), Assumed: true},
 		}, "directly from the real server to the client, with 192.0.2.100:80 as its source, bypassing the director", "tunl0 up, with 192.0.2.100/32 on it, to decapsulate the packet"},
 		{"nat", ipvsctl.NAT, 8080, []Hop{
 			arrival,
 			{From: "director this host", To: "real server 192.0.2.11", SourceMAC: directorMAC, DestinationMAC: realMAC, Source: at(client), Destination: at(inside)},
-			{From: "real server 192.0.2.11", To: "director this host", SourceMAC: realMAC, DestinationMAC: directorMAC, Source: at(inside), Destination: at(client)},
-			{From: "director this host", To: "router 192.0.2.1", SourceMAC: directorMAC, DestinationMAC: routerMAC, Source: at(vip), Destination: at(client)},
+			{From: "real server 192.0.2.11", To: "director this host", SourceMAC: realMAC, DestinationMAC: directorMAC, Source: at(inside), Destination: at(client), Assumed: true},
+			{From: "director this host", To: "router 192.0.2.1", SourceMAC: directorMAC, DestinationMAC: routerMAC, Source: at(vip), Destination: at(client), Assumed: true},
 		}, "through the director, which changes its source to 192.0.2.100:80", "a server that listens on 192.0.2.11:8080"},
 	}
 	for _, tt := range tests {

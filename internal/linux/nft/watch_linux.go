@@ -37,6 +37,9 @@ func Watch(ctx context.Context, changed func()) error {
 	}
 }
 
+// Generation returns a number that changes whenever any program commits a change to the rules.
+func Generation() (uint32, error) { return generation() }
+
 // transactionsOnly returns a filter that accepts only the message at the end of each transaction.
 // Loading a large file causes thousands of messages about single rules.
 func transactionsOnly() []bpf.RawInstruction {

@@ -30,10 +30,18 @@ type Session struct {
 // ends.
 const lockName = "@haldir-doctor"
 
+// lockPatience is how long a session waits for another one. A session of the daemon is much shorter.
+const lockPatience = 2 * time.Second
+
 // exclude prevents a second session, which would replace the rules of the first one.
 func (s *Session) exclude() (err error) {
-	if s.lock, err = unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0); err == nil {
-		err = unix.Bind(s.lock, &unix.SockaddrUnix{Name: lockName})
+	if s.lock, err = unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0); err != nil {
+		return err
+	}
+	for end := time.Now().Add(lockPatience); ; time.Sleep(lockPatience / 100) {
+		if err = unix.Bind(s.lock, &unix.SockaddrUnix{Name: lockName}); !errors.Is(err, unix.EADDRINUSE) || time.Now().After(end) {
+			break
+		}
 	}
 	if errors.Is(err, unix.EADDRINUSE) {
 		return errors.New("another haldir doctor is testing this firewall (remedy: wait until it ends)")

@@ -86,7 +86,9 @@ func judge(a replies, err error, virtual, real netip.Addr) healthcheck.Result {
 		return healthcheck.Result{Outcome: healthcheck.Inconclusive, Reason: healthcheck.ReasonCannot, Detail: err.Error()}
 	case err != nil || a.own == noReply:
 		return healthcheck.Result{Outcome: healthcheck.Moot}
-	case a.virtual == accepted, a.virtual == refused && a.own == refused:
+	case a.virtual == accepted:
+		return healthcheck.Result{Outcome: healthcheck.Pass, Reason: healthcheck.ReasonConnected}
+	case a.virtual == refused && a.own == refused: // the server has the address, and its port is not one of TCP
 		return healthcheck.Result{Outcome: healthcheck.Pass, Reason: healthcheck.ReasonAnswered}
 	case a.virtual == refused:
 		return healthcheck.Result{Outcome: healthcheck.Fail, Reason: healthcheck.ReasonVIP, Detail: fmt.Sprintf(

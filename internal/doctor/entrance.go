@@ -1,0 +1,259 @@
+package doctor
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"sync"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/linux/firewall"
+	"github.com/haldir-lb/haldir/internal/linux/nftrace"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// entranceKinds concern a server on a director that a tracker checks.
+var entranceKinds = []Kind{
+	{"not-listening", Fault, "the tracker passes, but the kernel refuses clients"},
+	{"not-listening-yet", Warning, "unless the server binds new addresses by itself, the kernel refuses clients when this host is master"},
+	{"tracked-port-closed", Note, "none if clients use another port; otherwise they get no answer although the tracker passes"},
+}
+
+// EntranceState is whether clients get through to a server or a service on a director.
+type EntranceState uint8
+
+// The states of an entrance.
+const (
+	Doubtful EntranceState = iota
+	Open
+	Closed
+)
+
+// Entrance is what clients find at a virtual address of this host.
+type Entrance struct {
+	Router string // the name of the [[vrrp]] block
+	// Service and Listen are empty for a tracked server.
+	Service string
+	Listen  netip.AddrPort
+	State   EntranceState
+	// What describes the state. If that is Doubtful, it begins with "whether".
+	What   string
+	Remedy string
+}
+
+// EntranceProtocols returns the protocols whose sockets Entrances has to know. The result needed is false if there is no entrance.
+func EntranceProtocols(c *config.Config) (protocols []string, needed bool) {
+	for _, v := range c.VRRP {
+		for _, s := range trackedServers(c, v) {
+			protocols = slicesx.Include(protocols, s.protocol)
+		}
+	}
+	return protocols, len(protocols)+len(c.Services) > 0
+}
+
+// entranceExamination returns an examination for the daemon, which tests only the requests for the addresses that the
+// host has.
+func entranceExamination(in Input) *examination {
+	in.Status = &api.Status{} // the daemon runs
+	p := newExamination(in)
+	p.onlyEntrances = true
+	return p
+}
+
+// EntrancePackets returns the test packets whose passages Entrances needs.
+func EntrancePackets(in Input) []nftrace.Packet {
+	if in.Host == nil || len(in.Host.Firewall.NFT) == 0 || len(in.Host.Firewall.Legacy) > 0 {
+		return nil
+	}
+	return packets(entranceExamination(in).tests())
+}
+
+// Entrances returns an entry for each tracked server, and for each listener whose requests the firewall drops.
+func Entrances(in Input) (all []Entrance) {
+	p := entranceExamination(in)
+	refusals := p.refusals()
+	for _, s := range p.served {
+		for _, listen := range s.Endpoints() {
+			if r, refused := refusals[request{s.Protocol, listen}]; refused {
+				all = append(all, Entrance{s.VRRP, s.Name, listen, Closed, "the firewall drops " + r.what, r.remedy})
+			}
+		}
+	}
+	for _, v := range p.routers {
+		for _, s := range trackedServers(p.Config, v) {
+			e := p.entrance(v, s, refusals).Entrance
+			if e.State == Doubtful {
+				e.What = "whether clients reach " + s.name + ": " + e.What
+			}
+			all = append(all, e)
+		}
+	}
+	return all
+}
+
+// trackedServer is a server on this host that a tracker checks at a loopback address.
+type trackedServer struct {
+	name, protocol string
+	at             netip.AddrPort
+}
+
+// trackedServers returns the tracked servers of a block. A block with services has none, because its clients are
+// meant to reach the real servers.
+func trackedServers(c *config.Config, v config.VRRP) (all []trackedServer) {
+	for _, t := range c.Trackers(v) {
+		if v.Priority == 0 || t.Kind != config.TrackCheck || !t.OfServer() || t.Check.Port == 0 {
+			continue
+		}
+		s := trackedServer{t.Name(), "tcp", netip.AddrPortFrom(t.Address, t.Check.Port)}
+		if t.Check.Type == "udp" || t.Check.Type == "dns" {
+			s.protocol = "udp"
+		}
+		all = append(all, s)
+	}
+	together := []string{v.Name}
+	if group := c.GroupOf(v.Name); len(all) > 0 && group != nil {
+		together = group.Members
+	}
+	if len(all) > 0 && slices.ContainsFunc(c.Services, func(s config.Service) bool { return slices.Contains(together, s.VRRP) }) {
+		return nil
+	}
+	return all
+}
+
+// request is the protocol and the destination of a client's first packet.
+type request struct {
+	protocol string
+	to       netip.AddrPort
+}
+
+// refusal describes requests that the firewall drops.
+type refusal struct{ what, evidence, remedy string }
+
+// refusals returns the requests that the firewall drops, whoever sends them.
+func (p *examination) refusals() map[request]refusal {
+	all := make(map[request]refusal)
+	if p.Segment == nil {
+		return all
+	}
+	for number, t := range p.tests() {
+		if !t.request.to.IsValid() {
+			continue
+		}
+		way, seen := p.passage(t, 2*number)
+		if by, dropped := way.Dropped(); seen && dropped && !way.BySource && !(t.instead && way.ByDestination) {
+			all[t.request] = refusal{t.what, by.String(), way.Blocker.Command(firewall.Path{Interface: t.packet.In}, matchOf(t.packet))}
+		}
+	}
+	return all
+}
+
+// mostPorts limits the test packets for one tracked server.
+const mostPorts = 32
+
+// sshPort is open on most hosts, whatever they serve.
+const sshPort = 22
+
+// clientAddresses returns the addresses at which clients may look for the tracked servers of a block. The members of a
+// sync group share their trackers.
+func (p *examination) clientAddresses(v config.VRRP) (all []netip.Addr) {
+	group := p.Config.GroupOf(v.Name)
+	for _, other := range p.routers {
+		if other.Name == v.Name || group != nil && slices.Contains(group.Members, other.Name) {
+			all = append(all, other.VIPs()...)
+		}
+	}
+	return slices.DeleteFunc(all, netip.Addr.IsLinkLocalUnicast)
+}
+
+// offered returns the requests for virtual addresses that find a socket: those for the tracked port, and those for other
+// ports. A TCP tracker may check a port for monitoring, while clients use another one.
+func (p *examination) offered(v config.VRRP, s trackedServer) (tracked, others []request) {
+	ports := []uint16{s.at.Port()}
+	for _, l := range p.Host.Listeners {
+		if port := l.At.Port(); s.protocol == "tcp" && l.Protocol == "tcp" && port != sshPort && port != p.Config.API.Listen.Port() {
+			ports = slicesx.Include(ports, port)
+		}
+	}
+	for _, port := range ports {
+		for _, vip := range p.clientAddresses(v) {
+			switch r := (request{s.protocol, netip.AddrPortFrom(vip, port)}); {
+			case len(tracked)+len(others) == mostPorts || !p.listens(r.protocol, r.to):
+			case port == s.at.Port():
+				tracked = append(tracked, r)
+			default:
+				others = append(others, r)
+			}
+		}
+	}
+	return tracked, others
+}
+
+// tracked adds tests with the requests for the tracked servers of a block.
+func (f *tester) tracked(v config.VRRP) {
+	for _, s := range trackedServers(f.Config, v) {
+		tracked, others := f.offered(v, s)
+		for _, r := range slices.Concat(tracked, others) {
+			holder, _ := slicesx.Find(f.routers, func(v config.VRRP) bool { return slices.Contains(v.VIPs(), r.to.Addr()) })
+			ifname, to := holder.InterfaceOf(r.to.Addr()), r.to
+			t := test{what: "requests for " + r.to.String(), packet: received(ifname), anySource: true, request: r}
+			if len(f.Host.Has(to.Addr())) == 0 {
+				t.instead, to = true, netip.AddrPortFrom(f.own(ifname, to.Addr()).Addr(), to.Port())
+			}
+			f.add(t, protocolNumbers[r.protocol], f.neighbour(ifname, r.to.Addr()), to)
+		}
+	}
+}
+
+// examined is an entrance with the ID and the evidence of a finding. The ID is empty if there is no finding.
+type examined struct {
+	Entrance
+	id, evidence string
+}
+
+// entrance judges a tracked server.
+func (p *examination) entrance(v config.VRRP, s trackedServer, refusals map[request]refusal) examined {
+	e, vips := examined{Entrance: Entrance{Router: v.Name}}, p.clientAddresses(v)
+	tracked, others := p.offered(v, s)
+	passes := func(r request) bool { return refusals[r] == refusal{} }
+	switch open := slices.IndexFunc(tracked, passes); {
+	case open >= 0:
+		e.State, e.What = Open, fmt.Sprintf("a server listened on %s", tracked[open].to)
+		return e
+	case len(tracked) > 0:
+		r := refusals[tracked[0]]
+		e.id, e.evidence, e.What, e.Remedy = "firewall-service", r.evidence, "the firewall drops "+r.what, r.remedy
+	case len(vips) == 0 || !p.listens(s.protocol, s.at): // the tracker fails, or a rule redirects the port
+		e.What = "haldir finds no socket of it"
+		return e
+	default:
+		at := netip.AddrPortFrom(vips[0], s.at.Port())
+		e.id, e.evidence, e.What = "not-listening", p.listenersAt(s.protocol, at.Port()), fmt.Sprintf("nothing listens on %s %s", s.protocol, at)
+		e.Remedy = fmt.Sprintf("let the server that %s checks listen on all addresses", s.name)
+	}
+	public := func(l facts.Listener) bool { // a port for monitoring is seldom bound to single addresses in the network
+		return l.Protocol == s.protocol && l.At.Port() == s.at.Port() && !l.At.Addr().IsLoopback() && !l.At.Addr().IsUnspecified()
+	}
+	switch {
+	case slices.ContainsFunc(others, passes) && (len(tracked) > 0 || !slices.ContainsFunc(p.Host.Listeners, public)):
+		e.id = "tracked-port-closed"
+	case len(tracked) == 0 && !slices.ContainsFunc(vips, func(a netip.Addr) bool { return len(p.Host.Has(a)) > 0 }):
+		e.id = "not-listening-yet"
+	default:
+		e.State = Closed
+	}
+	return e
+}
+
+// trackedEntrances reports the tracked servers that clients do not reach.
+func (p *examination) trackedEntrances() {
+	refusals := sync.OnceValue(p.refusals)
+	for _, v := range p.routers {
+		for _, s := range trackedServers(p.Config, v) {
+			if e := p.entrance(v, s, refusals()); e.id != "" && p.first(e.id, e.What) {
+				p.found(e.id, e.evidence, e.Remedy, "%s, but tracker %s checks that port", e.What, s.name)
+			}
+		}
+	}
+}

@@ -1,0 +1,86 @@
+package doctor
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+)
+
+// trackerText is a pair without services, whose tracker checks port 80.
+const trackerText = `
+[[vrrp]]
+name      = "edge"
+interface = "eth0"
+router_id = 51
+priority  = { d1 = 150, d2 = 100 }
+addresses = ["192.0.2.100/24", "2001:db8::100/64"]
+track     = [{ check = { port = 80 } }]
+`
+
+// proxy returns a director of trackerText, with sockets at some addresses and with a firewall, unless that is empty.
+func proxy(firewall string, sockets ...string) func(*ward) {
+	return func(w *ward) {
+		w.cfg = load(w.t, "d1", trackerText)
+		for _, at := range sockets {
+			w.listen(at)
+		}
+		if firewall != "" {
+			w.nft(closed(letVRRP + letPeers + letND + firewall))
+		}
+	}
+}
+
+const (
+	notListening = "nothing listens on tcp 192.0.2.100:80, but tracker tcp 127.0.0.1:80 checks that port"
+	notAccepted  = "the firewall drops requests for 192.0.2.100:80, but tracker tcp 127.0.0.1:80 checks that port"
+)
+
+var entranceFaults = []fault{
+	{"a server on all addresses", master, "dr", proxy(letWeb, "0.0.0.0:80"), nil, "", ""},
+	{"a server on loopback", master, "dr", proxy("", "127.0.0.1:80", "0.0.0.0:22"), []string{"not-listening"}, notListening, "127.0.0.1"},
+	{"a server on single addresses", master, "dr", proxy("", "127.0.0.1:80", "192.0.2.2:80", "0.0.0.0:9100"), []string{"not-listening"}, notListening, "192.0.2.2"},
+	{"a server on loopback of a backup", director, "dr", proxy("", "127.0.0.1:80"), []string{"not-listening-yet"}, notListening, ""},
+	{"a port for monitoring on loopback", master, "dr", proxy("", "127.0.0.1:80", "0.0.0.0:443"), []string{"tracked-port-closed"}, notListening, ""},
+	{"a server behind a firewall", master, "dr", proxy("tcp dport 22 accept\n", "0.0.0.0:80", "0.0.0.0:22", "0.0.0.0:9100"), []string{"firewall-service"}, notAccepted, "policy of chain c"},
+	{"a port for monitoring behind a firewall", master, "dr", proxy("tcp dport 443 accept\n", "0.0.0.0:80", "0.0.0.0:443"), []string{"tracked-port-closed"}, notAccepted, ""},
+	{"a server for some clients", master, "dr", proxy("ip saddr 198.51.100.0/24 accept\n", "0.0.0.0:80"), nil, "", ""},
+}
+
+func TestTrackedServerThatClientsDoNotReach(t *testing.T) {
+	native(t)
+	playAll(t, entranceFaults)
+}
+
+// The daemon finds what the doctor finds, from fewer facts.
+func TestEntrancesForTheDaemon(t *testing.T) {
+	native(t)
+	for name, c := range map[string]struct {
+		make func(*ward)
+		want EntranceState
+		what string
+	}{
+		"open":                    {proxy(letWeb, "0.0.0.0:80"), Open, "a server listened on 192.0.2.100:80"},
+		"on loopback":             {proxy("", "127.0.0.1:80"), Closed, "nothing listens on tcp 192.0.2.100:80"},
+		"another port is open":    {proxy("", "127.0.0.1:80", "0.0.0.0:443"), Doubtful, "whether clients reach tcp 127.0.0.1:80: nothing listens"},
+		"server behind firewall":  {proxy("\n", "0.0.0.0:80"), Closed, "the firewall drops requests for 192.0.2.100:80"},
+		"service behind firewall": {rules(closed("ip6 daddr 2001:db8::100 accept\n")), Closed, "the firewall drops requests for 192.0.2.100:80 (service web)"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := master(t, "dr")
+			c.make(w)
+			var got []Entrance
+			w.do(func() error {
+				protocols, _ := EntranceProtocols(w.cfg)
+				in := Input{Config: w.cfg, Host: facts.ReadEntrances(t.Context(), protocols)}
+				in.Segment = facts.LookAtFirewall(t.Context(), EntrancePackets(in))
+				got = Entrances(in)
+				return nil
+			})
+			if len(got) != 1 || got[0].State != c.want || !strings.HasPrefix(got[0].What, c.what) || got[0].Router != "edge" {
+				t.Errorf("got %+v, want state %d and %q", got, c.want, c.what)
+			}
+		})
+	}
+}
