@@ -110,7 +110,7 @@ const role = (state, ms, word = state) => [mark(roles[state] ?? "warn", word), m
 function trackers(router) {
   const kinds = { up: "good", down: "bad" };
   return (router.trackers ?? []).map((t) =>
-    make("p.tracker", mark(kinds[t.state] ?? "unknown", t.state), ` ${t.name}`, (t.state !== "up" || t.warning) && note(t.reason, t.detail, t.effect)));
+    make("p.tracker", mark(t.follows ? kinds.up : kinds[t.state] ?? "unknown", t.state), ` ${t.name}`, (t.state !== "up" || t.warning) && note(t.reason, t.detail, t.effect)));
 }
 
 // here is the state of a virtual router on this node.

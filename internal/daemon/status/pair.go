@@ -170,6 +170,10 @@ func (v *Pair) routerFacts(block config.VRRP) verdict.Router {
 		out.On = append(out.On, verdict.On{Node: master, Master: true}) // not a configured director
 	}
 	v.compareAddresses(block, out.On)
+	leader := slices.ContainsFunc(v.Config.Trackers(block), func(t config.Tracker) bool { return t.Leader })
+	for i := range out.On {
+		out.On[i].Leader = leader
+	}
 	return out
 }
 

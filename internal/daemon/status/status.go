@@ -158,6 +158,9 @@ func (v *View) router(r config.VRRP) api.RouterStatus {
 		out.Transitions = live.Entered
 		second := v.OtherMasters[r.Name]
 		out.SplitBrain, out.SplitBrains = second.status(v.Now), second.Episodes
+		if out.SplitBrain != nil {
+			out.Problem = cmp.Or(out.Problem, live.Rejected)
+		}
 		out.Ineligible, out.Ceded = string(live.Ineligible), live.Ceded
 		if h := live.Heard; h != nil {
 			out.Peer = &api.PeerStatus{

@@ -30,7 +30,7 @@ const (
 func (v *View) tracker(t config.Tracker, r config.VRRP) api.TrackerStatus {
 	f := v.Tracking.Readings.Factor(v.Config, r, t)
 	out := api.TrackerStatus{Name: t.Name(), State: f.Status.String(), Target: t.Target(), Weight: t.Weight}
-	out.NeverUp = f.Status == track.Down && f.NeverUp
+	out.NeverUp, out.Follows = f.Status == track.Down && f.NeverUp, f.Follows
 	switch change := f.Change(); {
 	case f.Fails():
 		out.Effect = effectOut
@@ -74,13 +74,14 @@ func (v *View) trackingProblems(addf func(string, ...any), s *api.Status) {
 		for _, t := range r.Trackers {
 			what := fmt.Sprintf("virtual router %q: %s", r.Name, t.Name)
 			switch {
-			case t.Effect == effectOut:
+			case t.Follows && !t.Stale:
+			case t.Effect == effectOut && !t.Follows:
 				addf("%s is %s: not eligible", what, trackerState(t))
 			case t.Effect == effectLast && t.NeverUp:
 				addf("%s was never up here (%s): is it configured correctly? This node serves only if no better one can", what, result(t))
 			case t.Effect == effectLast:
 				addf("%s is down: this node serves only if no better one can", what)
-			case t.State == track.Down.String():
+			case t.State == track.Down.String() && !t.Follows:
 				addf("%s is down (priority %d instead of %d)", what, r.Priority, r.BasePriority)
 			case t.State == track.Unknown.String() && t.Reason != "":
 				addf("%s: state unknown: %s, %s", what, t.Reason, t.Detail)

@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
 )
 
 // remedy returns the first step towards a better state of a virtual router. It is empty if none is known.
@@ -42,7 +44,7 @@ func (f Facts) remedy(state State, r Router) string {
 	}
 	// Prefer the fastest step. A node that already holds the addresses only needs its server started. Next comes ending
 	// a maintenance, then starting a node. A repair takes longest.
-	var serve, ready, start, repair []string
+	var serve, ready, start, repair, elect []string
 	for _, on := range r.On {
 		complete := on.Missing == "" && on.Lacks == ""
 		switch n, known := f.node(on.Node); {
@@ -57,6 +59,10 @@ func (f Facts) remedy(state State, r Router) string {
 			}
 		case n.Maintenance:
 			ready = append(ready, fmt.Sprintf("run haldir maintenance off on %s when the work is done", n.Name))
+		case complete && on.follows():
+			if state == NotServed {
+				elect = []string{"find out why the cluster has no leader; if it has one, correct the tracker"}
+			}
 		case complete && (on.Can && on.Why == "" || on.Passing != ""): // it is about to take over
 		default:
 			step, server := on.repair(n.Here)
@@ -67,7 +73,7 @@ func (f Facts) remedy(state State, r Router) string {
 			}
 		}
 	}
-	if all := slices.Concat(serve, ready, start, repair); state != OK && len(all) > 0 {
+	if all := slices.Concat(serve, ready, start, repair, elect); state != OK && len(all) > 0 {
 		return all[0]
 	}
 	return ""
@@ -95,6 +101,9 @@ func (on On) repair(here bool) (step string, server bool) {
 			on.Node, list(on.Interfaces), strings.TrimSuffix(on.Why, " does not exist")), false
 	}
 	names, never, down := downServers(on.Missing)
+	if on.Missing == "" && drain().MatchString(on.Why) {
+		return fmt.Sprintf("if %s is not kept out on purpose, correct this there: %s%s", on.Node, on.Why, details), false
+	}
 	if on.Lacks != "" || !down {
 		what := cmp.Or(on.Missing, strings.TrimSpace(on.Lacks+" "+on.Why), "it takes no part in the election")
 		return fmt.Sprintf("repair %s: %s%s", on.Node, what, details), false
@@ -117,11 +126,21 @@ func (on On) repair(here bool) (step string, server bool) {
 		}
 	}
 	step = verb + join(names) + " on " + on.Node
+	if !on.Master && !on.Leader && leaderPath().MatchString(on.Missing) {
+		return "if " + on.Node + " is a replica, add leader = true to the tracker; otherwise " + step, true
+	}
 	if never {
 		step += ", or correct the tracker"
 	}
 	return step, true
 }
+
+var (
+	// drain matches the trackers with which operators keep a node out of the election.
+	drain = lazyregexp.New(`^(file|number in|script) `)
+	// leaderPath matches the checks that a healthy replica fails.
+	leaderPath = lazyregexp.New(`/(primary|leader|master|read-write) `)
+)
 
 // downServers returns the names of the trackers in a text such as "tcp 127.0.0.1:80 and process haproxy are down". The
 // result never is true if none of the trackers was ever up. The result down is false if the text is about something

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/track"
 )
 
 func TestRemedyIsTheFastestStep(t *testing.T) {
@@ -26,6 +28,11 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 			f.Nodes[1].Stopped = true
 		}, "start haldir on lvs2"},
 		"standby with a tracker":  {func(f *Facts) { f.Routers[0].On[1].Why = "tracker uplink is down" }, "repair lvs2: tracker uplink is down;"},
+		"drained standby":         {func(f *Facts) { f.Routers[0].On[1].Why = "file /etc/haldir/drain down" }, "if lvs2 is not kept out on purpose"},
+		"replica without the key": {func(f *Facts) { f.Routers[0].On[1].Missing = "http 127.0.0.1:8008/primary is down" }, "if lvs2 is a replica, add leader = true"},
+		"no leader": {func(f *Facts) {
+			f.Routers[0].On = []On{{Node: "lvs1", Why: track.NotLeader}, {Node: "lvs2", Why: track.NotLeader}}
+		}, "find out why the cluster has no leader"},
 		"standby just started":    {func(f *Facts) { f.Routers[0].On[1].Passing = "is still starting" }, ""},
 		"other configuration":     {func(f *Facts) { f.Nodes[1].OtherConfig = true }, "install the same file"},
 		"firewall of the standby": {func(f *Facts) { f.Nodes[1].DropsReceived = true }, "accept VRRP"},

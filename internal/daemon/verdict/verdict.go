@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -114,9 +115,14 @@ type On struct {
 	Deaf bool
 	// Interfaces lists the node's interfaces. It is set only if the node lacks this router's interface.
 	Interfaces []string
+	// Leader is set if a tracker of the router has leader = true.
+	Leader bool
 	// Quiet is set if a second master sends no adverts: its host only answers requests for the addresses.
 	Quiet bool
 }
+
+// follows reports whether the node is a healthy replica, which takes over when it becomes the leader.
+func (on On) follows() bool { return on.Why == track.NotLeader }
 
 // Verdict is the state of the pair.
 type Verdict struct {
@@ -263,9 +269,12 @@ func (f Facts) compare(r Router, masters []On) (State, string) {
 		}
 		why = append(why, reason)
 	}
+	follows := slices.ContainsFunc(r.On, func(on On) bool { return on.Node == ready && on.follows() })
 	switch n, _ := f.node(master.Node); {
 	case best == OK && n.OtherConfig:
 		return Differs, fmt.Sprintf("%s, %s can take over, but %s has a different configuration", serving, ready, master.Node)
+	case best == OK && follows:
+		return OK, fmt.Sprintf("%s is the leader and %s; %s follows if it becomes the leader", master.Node, serves, ready)
 	case best == OK:
 		return OK, fmt.Sprintf("%s, %s can take over", serving, ready)
 	case best == Differs:
@@ -318,16 +327,18 @@ func (f Facts) standby(on On, unserved []string) (State, string) {
 		return NotRedundant, fmt.Sprintf("%s %s on %s", on.Lacks, on.Why, n.Name)
 	case on.Passing != "":
 		return NotRedundant, n.Name + " " + on.Passing
-	case on.Why != "":
+	case on.Why != "" && !on.follows():
 		return NotRedundant, fmt.Sprintf("%s on %s", on.Why, n.Name)
 	case on.Untold:
 		return Unknown, n.Name + " has too many virtual routers to report them all"
-	case !on.Can:
+	case !on.Can && !on.follows():
 		return NotRedundant, n.Name + " does not take part in the election"
 	case len(fewer) > 0:
 		return NotRedundant, fmt.Sprintf("%s reaches too few real servers of %s", n.Name, list(fewer))
 	case n.OtherConfig:
 		return Differs, fmt.Sprintf("%s can take over, but has a different configuration", n.Name)
+	case on.follows():
+		return OK, n.Name + " is not the leader"
 	}
 	return OK, n.Name + " waits to take over"
 }

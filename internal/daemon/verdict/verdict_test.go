@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/track"
 )
 
 var now = time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
@@ -28,6 +30,11 @@ func TestVerdict(t *testing.T) {
 		lines  []string
 	}{
 		{"all is well", func(*Facts) {}, OK, []string{"OK: lvs1 serves, lvs2 can take over."}},
+		{"a replica", func(f *Facts) { f.Routers = f.Routers[:1]; f.Routers[0].On[1] = On{Node: "lvs2", Why: track.NotLeader} }, OK,
+			[]string{"OK: lvs1 is the leader and serves; lvs2 follows if it becomes the leader."}},
+		{"no leader", func(f *Facts) {
+			f.Routers = []Router{{Address: "192.0.2.100", On: []On{{Node: "lvs1", Why: track.NotLeader}, {Node: "lvs2", Why: track.NotLeader}}}}
+		}, NotServed, []string{"Nobody has 192.0.2.100: lvs1 is not the leader, lvs2 is not the leader."}},
 		{"the standby is dead", func(f *Facts) { f.Nodes[1].Heard = now.Add(-40 * time.Second) }, NotRedundant,
 			[]string{"Not redundant: lvs1 serves, but lvs2 has been silent for 40 s."}},
 		{"the standby was never heard", func(f *Facts) { f.Nodes[1].Heard = time.Time{} }, Unknown,

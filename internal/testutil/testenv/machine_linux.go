@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// Machine is a network namespace with its own processes and mounts. Programs of the system can run there with their usual
+// Machine is a network namespace with its own processes, mounts and host name. Programs of the system can run there with their usual
 // paths. They all end with the test.
 type Machine struct {
 	*Netns
@@ -24,7 +24,7 @@ func NewMachine(tb testing.TB, n *Netns, folders ...string) *Machine {
 		for folder; do copy=$(mktemp -d -p /run); cp -a "$folder/." "$copy"; mount --bind "$copy" "$folder"; done
 		echo ready; read -r _`
 	m := &Machine{Netns: n, init: exec.Command("bash", append([]string{"-ec", script, "init"}, folders...)...)}
-	m.init.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWPID}
+	m.init.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWPID | syscall.CLONE_NEWUTS}
 	in, err := m.init.StdinPipe() // it also closes if the test is killed
 	Must(tb, err)
 	out, err := m.init.StdoutPipe()
@@ -45,12 +45,12 @@ func (m *Machine) Crash() { m.off() }
 
 // Enter returns the command that runs its further arguments on the machine.
 func (m *Machine) Enter() []string {
-	return []string{"nsenter", "--target", strconv.Itoa(m.init.Process.Pid), "--mount", "--net", "--pid"}
+	return []string{"nsenter", "--target", strconv.Itoa(m.init.Process.Pid), "--mount", "--net", "--pid", "--uts"}
 }
 
 // Try runs a script on the machine, and returns its output. The script ends at the first error.
 func (m *Machine) Try(script string) (string, error) {
-	args := append(m.Enter(), "bash", "-ec", "PATH=$PATH:/usr/sbin:/sbin\n"+script)
+	args := append(m.Enter(), "bash", "-ec", "PATH=/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin\n"+script)
 	out, err := exec.Command(args[0], args[1:]...).CombinedOutput()
 	return strings.TrimSpace(string(out)), err
 }

@@ -1,0 +1,98 @@
+package examples
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// rules translate the LAN to the virtual address, and forward only connections whose beginning they know.
+const rules = `nft -f - <<END
+table ip firewall {
+	chain input { type filter hook input priority 0; policy drop; iifname { lo, eth2 } accept; ip protocol 112 accept; udp dport 9513 accept; }
+	chain forward { type filter hook forward priority 0; policy drop; ct state established accept; iifname eth1 tcp flags & (syn|ack) == syn accept; }
+	chain out { type nat hook postrouting priority 100; ip saddr 10.0.0.0/24 oifname eth0 snat to 192.0.2.100; }
+}
+END
+sysctl -w net.ipv4.ip_forward=1`
+
+const conntrackd = `cp /usr/share/doc/conntrackd/examples/sync/primary-backup.sh /etc/conntrackd/; chmod 755 /etc/conntrackd/primary-backup.sh
+cat >/etc/conntrackd/conntrackd.conf <<END
+Sync {
+	Mode FTFW {
+	}
+	UDP {
+		IPv4_address 198.51.100.%d
+		IPv4_Destination_Address 198.51.100.%d
+		Port 3780
+		Interface eth2
+	}
+}
+General {
+	Systemd off
+	LockFile /run/conntrackd.lock
+	UNIX {
+		Path /run/conntrackd.ctl
+	}
+}
+END`
+
+// TestFirewallExampleKeepsConnections hands a connection through NAT over and back, with conntrackd and its script.
+func TestFirewallExampleKeepsConnections(t *testing.T) {
+	t.Parallel()
+	testenv.Long(t)
+	testenv.Program(t, "conntrackd", "conntrackd")
+	s := newSite(t)
+	client, server := s.host("client").plug("eth0", "inside", "10.0.0.9/24"), s.host("server").plug("eth0", "outside", "192.0.2.9/24")
+	client.run("ip route add default via 10.0.0.1")
+	var firewalls []host
+	for i := 2; i <= 3; i++ {
+		h := s.host(fmt.Sprint("fw", i-1)).plug("eth0", "outside", fmt.Sprintf("192.0.2.%d/24", i)).
+			plug("eth1", "inside", fmt.Sprintf("10.0.0.%d/24", i)).plug("eth2", "cable", fmt.Sprintf("198.51.100.%d/24", i))
+		h.run(rules + "\n" + fmt.Sprintf(conntrackd, i, 5-i))
+		h.Start(t, "conntrackd", "conntrackd")
+		h.await("conntrackd -s", "")
+		h.direct("firewall-pair.toml")
+		firewalls = append(firewalls, h)
+	}
+	firewalls[0].await("haldir status --check", "OK: fw1")
+
+	var listener net.Listener
+	var near net.Conn
+	var err error
+	server.Do(t, func() { listener, err = net.Listen("tcp", ":7000") })
+	testenv.Must(t, err)
+	defer listener.Close()
+	client.Do(t, func() { near, err = net.DialTimeout("tcp", "192.0.2.9:7000", testenv.Patience) })
+	testenv.Must(t, err)
+	defer near.Close()
+	far, err := listener.Accept()
+	testenv.Must(t, err)
+	defer far.Close()
+	go func() {
+		ticker := time.NewTicker(2 * time.Millisecond)
+		defer ticker.Stop()
+		for err := error(nil); err == nil; <-ticker.C {
+			_, err = far.Write([]byte{0})
+		}
+	}()
+	for i, command := range []string{"haldir failover", "haldir failback"} {
+		master, backup := firewalls[i], firewalls[1-i]
+		backup.await("conntrackd -e | grep -o 'ESTABLISHED.*dport=7000'", "ESTABLISHED")
+		master.run(command)
+		backup.await("haldir status --check", "OK: "+backup.name)
+		// The server has sent all the time, so a firewall that did not know the connection has reset it by now.
+		testenv.Must(t, far.SetReadDeadline(time.Now().Add(testenv.Patience)))
+		_, err := near.Write([]byte{1})
+		if err == nil {
+			_, err = io.ReadFull(far, make([]byte, 1))
+		}
+		if err != nil {
+			t.Fatalf("after %s: %v", command, err)
+		}
+	}
+}
