@@ -1,17 +1,31 @@
-package load
+package config_test
 
 import (
+	"net"
 	"net/netip"
 	"slices"
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 )
+
+func dualStack(t *testing.T) *config.Config {
+	t.Helper()
+	addresses := func() ([]load.HostAddress, error) {
+		return []load.HostAddress{{Interface: net.Interface{Name: "eth0", Flags: net.FlagUp}, Prefix: netip.MustParsePrefix("2001:db8::1/64")}}, nil
+	}
+	c, err := load.Files("load/testdata/good/dual.toml", load.Options{Node: "lvs1", Addresses: addresses})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
 
 // A [[vrrp]] block with IPv4 and IPv6 addresses becomes two virtual routers in one group. Routers leaves its own
 // result unchanged.
 func TestRoutersOfEachFamily(t *testing.T) {
-	c := load(t, "testdata/good/dual.toml", testHost())
+	c := dualStack(t)
 	check := func(routers []config.VRRP) {
 		t.Helper()
 		type router struct {
@@ -34,7 +48,7 @@ func TestRoutersOfEachFamily(t *testing.T) {
 
 // A listener uses the real servers of its own IP family, or those of the other family through a tunnel.
 func TestServiceAtAListener(t *testing.T) {
-	c := load(t, "testdata/good/dual.toml", testHost())
+	c := dualStack(t)
 	web, dns, old := c.Services[0], c.Services[1], c.Services[2]
 	for _, test := range []struct {
 		service config.Service
@@ -72,7 +86,11 @@ rules = ["from 2001:db8::100 lookup 100 priority 1000"]
 	const service = "\n[[service]]\nname = \"web\"\nlisten = [\"192.0.2.200:80\", \"[2001:db8::f]:80\"]\nforward = \"tun\"\nreal = [{ address = \"192.0.2.11\" }]\n"
 	block := func(addresses string) *config.Config {
 		text := "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\naddresses = [" + addresses + "]\n" + also + service
-		return load(t, write(t, "a.toml", text), testHost())
+		c, err := load.Texts([]config.Text{{Name: "a.toml", Text: text}}, load.Options{Node: "lvs1"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return c
 	}
 	counts := func(v config.VRRP) [3]int { return [3]int{len(v.Also), len(v.Routes), len(v.Rules)} }
 	listen6 := netip.MustParseAddrPort("[2001:db8::f]:80")

@@ -1,4 +1,4 @@
-package load
+package config_test
 
 import (
 	"fmt"
@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -28,7 +29,7 @@ listen = ["192.0.2.150:%d"]
 `, i, 8000+i, 10+i, weight)
 	}
 	read := func(text string) *config.Config {
-		c, err := Texts([]config.Text{{Name: "haldir.toml", Text: head + text}}, testHost())
+		c, err := load.Texts([]config.Text{{Name: "haldir.toml", Text: head + text}}, load.Options{Node: "lvs1"})
 		if err != nil {
 			t.Fatal(err)
 		}
