@@ -2,6 +2,7 @@ package load
 
 import (
 	"encoding/hex"
+	"math"
 	"slices"
 	"strings"
 
@@ -74,7 +75,11 @@ func readJSONFields(t *table, method string) map[string]any {
 		case syntax.Bool:
 			fields[path] = v.node.Text == "true"
 		case syntax.Integer, syntax.Float:
-			fields[path] = v.node.Float()
+			if number := v.node.Float(); math.IsNaN(number) || math.IsInf(number, 0) {
+				t.found.add(v.place, problem{message: "JSON has no such number", legal: "a finite number"})
+			} else {
+				fields[path] = number
+			}
 		default:
 			v.mismatch("the value of a field", legal, "")
 		}

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -125,7 +126,10 @@ func (n *Node) Float() float64 {
 	if i, ok := n.Integer(); ok {
 		return float64(i)
 	}
-	f, _ := strconv.ParseFloat(strings.ReplaceAll(n.Text, "_", ""), 64) // the parser has checked it
+	f, err := strconv.ParseFloat(strings.ReplaceAll(n.Text, "_", ""), 64)
+	if errors.Is(err, strconv.ErrSyntax) { // nan with a sign, or an integer with a radix that does not fit 64 bits
+		return math.NaN()
+	}
 	return f
 }
 

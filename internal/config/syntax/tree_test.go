@@ -2,15 +2,9 @@ package syntax
 
 import (
 	"fmt"
-	"math"
-	"os"
-	"path/filepath"
-	"reflect"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/BurntSushi/toml"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -113,91 +107,6 @@ func TestTreeDepth(t *testing.T) {
 	}
 }
 
-// checkTree compares a tree with the data that another library decoded. Keys and number of elements must be equal, and
-// each position must have the text of the value.
-func checkTree(t *testing.T, src *Source, path string, n *Node, data any) {
-	t.Helper()
-	if list, ok := data.([]map[string]any); ok {
-		elements := make([]any, len(list))
-		for i := range list {
-			elements[i] = list[i]
-		}
-		data = elements
-	}
-	switch data := data.(type) {
-	case map[string]any:
-		for key, value := range data {
-			if c := n.Child(key); c != nil {
-				checkTree(t, src, path+"."+key, c, value)
-			} else {
-				t.Errorf("%s: the tree has no key %q", path, key)
-			}
-		}
-		if n.Kind != Table || len(n.Children) != len(data) {
-			t.Errorf("%s: the tree has %d keys, the document %d", path, len(n.Children), len(data))
-		}
-	case []any:
-		if n.Kind != Array || len(n.Children) != len(data) {
-			t.Errorf("%s: the tree has %d elements, the document %d", path, len(n.Children), len(data))
-			return
-		}
-		for _, c := range n.Children {
-			checkTree(t, src, fmt.Sprintf("%s[%d]", path, c.index), c, data[c.index])
-		}
-	default:
-		if text, ok := data.(string); ok && (n.Kind != String || n.Text != text) {
-			t.Errorf("%s: the text is %q, want %q", path, n.Text, text)
-		}
-		var again struct {
-			V any `toml:"v"`
-		}
-		if _, err := toml.Decode("v = "+src.Text[n.Start:n.End], &again); err != nil {
-			t.Errorf("%s: the text %q of the value: %v", path, src.Text[n.Start:n.End], err)
-		} else if !sameScalar(again.V, data) {
-			t.Errorf("%s: the text %q is %v, the value %v", path, src.Text[n.Start:n.End], again.V, data)
-		}
-	}
-}
-
-func sameScalar(a, b any) bool {
-	if x, ok := a.(float64); ok && math.IsNaN(x) {
-		y, ok := b.(float64)
-		return ok && math.IsNaN(y)
-	}
-	if x, ok := a.(time.Time); ok {
-		y, ok := b.(time.Time)
-		return ok && x.Equal(y)
-	}
-	return reflect.DeepEqual(a, b)
-}
-
-// FuzzTree checks that no text causes a panic, and that the tree agrees with another library if that accepts the text.
-func FuzzTree(f *testing.F) {
-	addCorpus(f)
-	for _, text := range []string{
-		"a.b.c = 1\na.b.d = [[], [{x=1}]]\n[e.f]\n", "x = '''a''b'''''\ny=\"\"\"\\\"\"\"\"\n", "d = 1979-05-27 07:32:00 # c",
-		"[[a]]\n[[a.b]]\n[a.b.c]\nx=1\n[[a.b]]\n", "\"\" = 1\r\n'q.q'.z = -inf\n", "x = [1,\n#c\n2,]", "i = {a.b=1, a.c=2,}",
-		"[a.b]\n[a]\nb.c = 1", "a = [{b = {c = 1}}, {b = {c = 2}}]",
-	} {
-		f.Add(text)
-	}
-	f.Fuzz(func(t *testing.T, text string) {
-		if strings.HasPrefix(text, "\ufeff") {
-			return // the loader removes a byte order mark first
-		}
-		root, slip := Parse(text, anyKeys{})
-		values := map[string]any{}
-		if _, err := toml.Decode(text, &values); err != nil {
-			return
-		}
-		if slip == nil {
-			checkTree(t, &Source{Text: text}, "", root, values)
-		} else if !strings.Contains(slip.Message, "already") && !strings.Contains(slip.Message, "nested") && !strings.Contains(slip.Message, "UTF-8") {
-			t.Fatalf("the other library accepts %q: %v", text, slip)
-		}
-	})
-}
-
 func TestTableWithManyKeysFindsEach(t *testing.T) {
 	var text strings.Builder
 	for i := range 2 * fewKeys {
@@ -210,23 +119,6 @@ func TestTableWithManyKeysFindsEach(t *testing.T) {
 	for i := range 2 * fewKeys {
 		if c := root.Child(fmt.Sprint("k", i)); c == nil || c.Text != fmt.Sprint(i) {
 			t.Errorf("k%d is %+v", i, c)
-		}
-	}
-}
-
-// addCorpus seeds a fuzz target with the files of testdata and the reference.
-func addCorpus(f *testing.F) {
-	for _, pattern := range []string{"../load/testdata/*/*.toml", "../../../etc/*.toml", "../../../etc/examples/*.toml"} {
-		files, err := filepath.Glob(pattern)
-		if err != nil {
-			f.Fatal(err)
-		}
-		for _, file := range files {
-			text, err := os.ReadFile(file)
-			if err != nil {
-				f.Fatal(err)
-			}
-			f.Add(string(text))
 		}
 	}
 }

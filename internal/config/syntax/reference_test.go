@@ -1,0 +1,259 @@
+package syntax
+
+import (
+	"cmp"
+	"fmt"
+	"io/fs"
+	"math"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/BurntSushi/toml"
+	gotoml "github.com/pelletier/go-toml/v2"
+	"github.com/pelletier/go-toml/v2/unstable"
+)
+
+// outcome is how Parse and the reference, BurntSushi/toml, agree about a text, or the known way in which they differ.
+// docs/decisions/toml-parser.md lists the differences.
+type outcome string
+
+const (
+	accepted outcome = "both accept it, with the same values"
+	refused  outcome = "both refuse it"
+
+	uncheckedValue outcome = "only Parse accepts an invalid date or time, or a number that does not fit 64 bits"
+	lateHeader     outcome = "the reference refuses a header for a table that a dotted key has created, or loses its values"
+	tooDeep        outcome = "only the reference accepts deep nesting"
+	byteOrderMark  outcome = "only the reference accepts a byte order mark"
+	redefinition   outcome = "only the reference accepts a key or table that is defined twice"
+)
+
+// compare holds Parse against the reference. It returns an error for any difference that is not known.
+func compare(text string) (outcome, error) {
+	root, slip := Parse(text, anyKeys{})
+	var values map[string]any
+	_, err := toml.Decode(text, &values)
+	switch {
+	case slip == nil && err == nil:
+		if err = sameValue(text, root, values); err != nil && hasLateHeader(text, root) {
+			return lateHeader, nil
+		}
+		return accepted, err
+	case slip != nil && err != nil:
+		return refused, nil
+	case slip == nil:
+		if mended := withoutUnchecked(text, root); mended != text {
+			if rest, err := compare(mended); err != nil || rest == refused {
+				return rest, cmp.Or(err, fmt.Errorf("refused as %q", mended))
+			}
+			return uncheckedValue, nil
+		}
+		if strings.Contains(err.Error(), "has already been defined") && hasLateHeader(text, root) {
+			return lateHeader, nil
+		}
+		return "", fmt.Errorf("only the reference refuses it: %w", err)
+	case strings.HasPrefix(text, "\ufeff"), strings.HasPrefix(text, "\xff\xfe"), strings.HasPrefix(text, "\xfe\xff"):
+		return byteOrderMark, nil
+	case strings.HasPrefix(slip.Message, "nested more than"):
+		return tooDeep, nil
+	case isGrammatical(text) && gotoml.Unmarshal([]byte(text), new(map[string]any)) != nil:
+		return redefinition, nil // the decoder of go-toml, which Parse does not use, confirms it
+	}
+	return "", fmt.Errorf("only Parse refuses it: %s", slip.Message)
+}
+
+// isGrammatical reports whether each line of a text is valid on its own.
+func isGrammatical(text string) bool {
+	var p unstable.Parser
+	for p.Reset([]byte(text)); p.NextExpression(); {
+	}
+	return p.Error() == nil
+}
+
+// hasLateHeader reports whether a table below n got a value from a dotted key above its header.
+func hasLateHeader(text string, n *Node) bool {
+	return slices.ContainsFunc(n.Children, func(c *Node) bool {
+		return n.Origin == Explicit && c.KeyAt < n.KeyAt && text[c.KeyAt] != '[' || hasLateHeader(text, c)
+	})
+}
+
+// withoutUnchecked replaces each date or number below n that the reference refuses by a string of the same length.
+func withoutUnchecked(text string, n *Node) string {
+	if n.Kind == DateTime || n.Kind == Integer || n.Kind == Float {
+		if _, err := decodeValue(n.Text); err != nil && (n.Kind == DateTime || strings.Contains(err.Error(), "out of range")) {
+			return text[:n.Start] + "'" + strings.Repeat("x", len(n.Text)-2) + "'" + text[n.End:]
+		}
+	}
+	for _, c := range n.Children {
+		text = withoutUnchecked(text, c)
+	}
+	return text
+}
+
+func decodeValue(text string) (any, error) {
+	var values map[string]any
+	_, err := toml.Decode("v = "+text, &values)
+	return values["v"], err
+}
+
+// sameValue compares a tree with the data that the reference decoded. The position of each single value must also have
+// the text of that value.
+func sameValue(text string, n *Node, data any) error {
+	switch data := data.(type) {
+	case map[string]any:
+		if n.Kind != Table || len(n.Children) != len(data) {
+			break
+		}
+		for _, c := range n.Children {
+			if err := sameValue(text, n.Child(c.Key), data[c.Key]); err != nil {
+				return err
+			}
+		}
+		return nil
+	case []map[string]any:
+		return sameElements(text, n, data)
+	case []any:
+		return sameElements(text, n, data)
+	default:
+		if written, err := decodeValue(text[n.Start:n.End]); err != nil || fmt.Sprintf("%T %[1]v", written) != fmt.Sprintf("%T %[1]v", data) {
+			return fmt.Errorf("%s: its position has %q, want %v", n.Path(), text[n.Start:n.End], data)
+		}
+		if sameScalar(n, data) {
+			return nil
+		}
+	}
+	return fmt.Errorf("%s is %v with the text %q and %d children, want %#v", n.Path(), n.Kind, n.Text, len(n.Children), data)
+}
+
+func sameElements[T any](text string, n *Node, data []T) error {
+	if n.Kind != Array || len(n.Children) != len(data) {
+		return fmt.Errorf("%s is %v with %d children, want %#v", n.Path(), n.Kind, len(n.Children), data)
+	}
+	for i, c := range n.Children {
+		if err := sameValue(text, c, data[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func sameScalar(n *Node, data any) bool {
+	switch data := data.(type) {
+	case string:
+		return n.Kind == String && n.Text == data
+	case bool:
+		return n.Kind == Bool && n.Text == fmt.Sprint(data)
+	case int64:
+		i, ok := n.Integer()
+		return ok && i == data
+	case float64:
+		return n.Kind == Float && (n.Float() == data || math.IsNaN(n.Float()) && math.IsNaN(data))
+	case time.Time:
+		return n.Kind == DateTime
+	}
+	return false
+}
+
+// repositoryFiles returns all TOML files of the repository.
+func repositoryFiles(tb testing.TB) (paths, texts []string) {
+	const root = "../../.."
+	err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+		case entry.IsDir() && path != root && strings.HasPrefix(entry.Name(), "."):
+			return fs.SkipDir
+		case !entry.IsDir() && filepath.Ext(path) == ".toml":
+			var text []byte
+			text, err = os.ReadFile(path)
+			paths, texts = append(paths, path), append(texts, string(text))
+		}
+		return err
+	})
+	if err != nil || len(paths) < 500 {
+		tb.Fatalf("found %d files, error %v", len(paths), err)
+	}
+	return paths, texts
+}
+
+func TestReferenceAgreesOnFilesOfRepository(t *testing.T) {
+	paths, texts := repositoryFiles(t)
+	for i, text := range texts {
+		if got, err := compare(text); err != nil {
+			t.Errorf("%s: %v", paths[i], err)
+		} else if got != accepted && got != refused && filepath.Base(filepath.Dir(paths[i])) != "bad" {
+			t.Errorf("%s: %s", paths[i], got)
+		}
+	}
+}
+
+func TestReferenceAgreesOnGeneratedTexts(t *testing.T) {
+	const rounds = 3000
+	_, files := repositoryFiles(t)
+	for name, generate := range map[string]func(*generator) string{
+		"valid":         (*generator).document,
+		"mutated":       func(g *generator) string { return g.mutate(g.document()) },
+		"mutated files": func(g *generator) string { return g.mutate(g.pick(files...)) },
+		"repeated keys": func(g *generator) string { g.collide = true; return g.document() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			counts := map[outcome]int{}
+			for seed := range uint64(rounds) {
+				text := generate(&generator{Rand: rand.New(rand.NewPCG(seed, 0))})
+				got, err := compare(text)
+				if err != nil || name == "valid" && got != accepted {
+					t.Fatalf("seed %d: %q: %s: %v", seed, text, got, err)
+				}
+				counts[got]++
+			}
+			if name != "valid" && min(counts[accepted], counts[refused]) < rounds/10 {
+				t.Errorf("too few texts of one kind: %v", counts)
+			}
+		})
+	}
+}
+
+// If one of these fails after an update of a library, update docs/decisions/toml-parser.md too.
+func TestKnownDifferencesFromReference(t *testing.T) {
+	for text, want := range map[string]outcome{
+		"a = 2023-02-30":          uncheckedValue,
+		"a = 9223372036854775808": uncheckedValue,
+		"a = 1e999":               uncheckedValue,
+		"[[a]]\nb = [1]\n[[a]]\nb.c.d = 1\n[a.b]": lateHeader,
+		"[a]\nb.c = 1\nb.d.e = 1\n[a.b]":          lateHeader,
+		"a.b = 1\na = 2":                          redefinition,
+		"a = {}\na.b = 1":                         redefinition,
+		"\ufeffa = 1":                             byteOrderMark,
+		strings.Repeat("a.", 33) + "a=1":          tooDeep,
+		// Both read TOML 1.1.
+		"a = {\n b = \"\\e\\x41\", # c\n d = 07:32,\n}": accepted,
+		// TOML forbids these, but their meaning is clear.
+		"[a.b.c]\n[a]\nb.c.d = 1": accepted,
+		"[[a.b]]\n[a]\nb.c = 1":   accepted,
+	} {
+		if got, err := compare(text); got != want || err != nil {
+			t.Errorf("%q: %s (error %v), want: %s", text, got, err, want)
+		}
+	}
+}
+
+// FuzzTree checks that no text causes a panic, or an unknown difference from the reference.
+func FuzzTree(f *testing.F) {
+	_, files := repositoryFiles(f)
+	for _, text := range append(files,
+		"a.b.c = 1\na.b.d = [[], [{x=1}]]\n[e.f]\n", "x = '''a''b'''''\ny=\"\"\"\\\"\"\"\"\n", "d = 1979-05-27 07:32:00 # c",
+		"[[a]]\n[[a.b]]\n[a.b.c]\nx=1\n[[a.b]]\n", "\"\" = 1\r\n'q.q'.z = -inf\n", "x = [1,\n#c\n2,]", "i = {a.b=1, a.c=2,}",
+		"[a.b]\n[a]\nb.c = 1", "a = [{b = {c = 1}}, {b = {c = 2}}]",
+	) {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		if _, err := compare(text); err != nil {
+			t.Errorf("%q: %v", text, err)
+		}
+	})
+}
