@@ -439,3 +439,25 @@ func TestEscapesInQuotes(t *testing.T) {
 		}
 	}
 }
+
+func TestNestingIsLimited(t *testing.T) {
+	nested := func(depth int) error {
+		text := instance + strings.Repeat("vrrp_script a {\n", depth) + strings.Repeat("}\n", depth) + "include /missing/*.conf\n"
+		_, err := Import(fstest.MapFS{"a": {Data: []byte(text)}}, []Source{{Path: "/a", Name: "a"}})
+		return err
+	}
+	if err := nested(32); err == nil || !strings.Contains(err.Error(), "the included files are missing") {
+		t.Errorf("32 levels were not read to the end: %v", err)
+	}
+	if err := nested(33); err == nil || !strings.Contains(err.Error(), "a:40: blocks are nested more than 32 levels deep") {
+		t.Errorf("33 levels: %v", err)
+	}
+
+	chain := map[string]string{}
+	for i := range 40 {
+		chain[fmt.Sprint("/etc/keepalived/", i)] = fmt.Sprint("include ", i+1)
+	}
+	if _, report := imported(t, instance+"include 0\n", chain); !strings.Contains(report, "includes are nested more than 32 levels deep: 31 was not read") {
+		t.Errorf("a chain of includes:\n%s", report)
+	}
+}

@@ -25,7 +25,7 @@ var maxBytes = 32 << 20
 
 const (
 	maxLine  = 1 << 16
-	maxDepth = 32
+	maxDepth = 32 // of blocks, of includes, and of variables
 )
 
 // reader reads the files of one node.
@@ -39,6 +39,7 @@ type reader struct {
 	open      []string        // the files that are being read, the outermost first
 	names     map[string]bool // all names after @
 	bytes     int
+	braces    int  // how many are open
 	full      bool // a limit was exceeded
 }
 
@@ -148,6 +149,22 @@ func (r *reader) line(at Place, text string, depth int) error {
 		return nil
 	}
 	r.lines = append(r.lines, line{at, text})
+	return r.countBraces(at, text)
+}
+
+// countBraces returns an error if a line opens more than maxDepth blocks. No keyword of keepalived is nested that deep.
+func (r *reader) countBraces(at Place, text string) error {
+	for _, t := range split(text) {
+		switch {
+		case !t.brace:
+		case t.text == "}":
+			r.braces = max(r.braces-1, 0)
+		case r.braces == maxDepth:
+			return fmt.Errorf("%v: blocks are nested more than %d levels deep: close each { with a }", at, maxDepth)
+		default:
+			r.braces++
+		}
+	}
 	return nil
 }
 
@@ -214,7 +231,11 @@ func (r *reader) include(at Place, pattern string) error {
 		if rest, ok := strings.CutPrefix(name, path.Dir("/"+inside(from))+"/"); ok && !path.IsAbs(at.File) {
 			shown = path.Join(path.Dir(at.File), rest)
 		}
-		if len(r.open) >= maxDepth || slices.ContainsFunc(r.open, func(o string) bool { return inside(o) == inside(name) }) {
+		if len(r.open) >= maxDepth {
+			r.notes.do(at, pattern, "includes are nested more than %d levels deep: %s was not read", maxDepth, shown)
+			continue
+		}
+		if slices.ContainsFunc(r.open, func(o string) bool { return inside(o) == inside(name) }) {
 			r.notes.do(at, pattern, "%s includes itself: it was read once", shown)
 			continue
 		}

@@ -248,17 +248,21 @@ func trackers(blocks []trackBlock) []config.Tracker {
 
 // checkTracks checks the trackers of each virtual router and each group.
 func (doc *document) checkTracks() {
+	services := make(map[string]bool, len(doc.services))
+	for _, s := range doc.services {
+		services[s.Service.Name] = true
+	}
 	for _, b := range doc.vrrp {
-		doc.checkTrack(b.track, b.VRRP.Interface)
+		doc.checkTrack(b.track, b.VRRP.Interface, services)
 	}
 	for _, g := range doc.groups {
-		doc.checkTrack(g.track, "")
+		doc.checkTrack(g.track, "", services)
 	}
 }
 
 // checkTrack checks trackers against one another, the services and this host. primary is the
 // interface of the virtual router.
-func (doc *document) checkTrack(blocks []trackBlock, primary string) {
+func (doc *document) checkTrack(blocks []trackBlock, primary string, services map[string]bool) {
 	seen := firsts[string]{}
 	for _, b := range blocks {
 		again := problem{message: "tracked already"}
@@ -275,20 +279,19 @@ func (doc *document) checkTrack(blocks []trackBlock, primary string) {
 			doc.report.warn(b.subject, what)
 		case b.Kind == config.TrackInterface:
 			doc.warnLacking(b.subject, b.Subject, "the tracker is down")
-		case b.Kind == config.TrackService:
-			doc.checkTrackedService(b)
+		case b.Kind == config.TrackService && !services[b.Subject]:
+			doc.reportUnknownService(b)
 		case b.Kind == config.TrackScript:
 			doc.checkProgram(b.subject, b.command, b.user, isError)
 		}
 	}
 }
 
-func (doc *document) checkTrackedService(b trackBlock) {
+func (doc *document) reportUnknownService(b trackBlock) {
 	names := slicesx.Map(doc.services, func(s *serviceBlock) string { return s.Service.Name })
-	switch {
-	case len(names) == 0:
+	if len(names) == 0 {
 		doc.report.add(b.subject, problem{message: "there is no [[service]]", legal: `process = "haproxy" for a program on this host`})
-	case !slices.Contains(names, b.Subject):
+	} else {
 		doc.report.add(b.subject, problem{message: "there is no [[service]] with this name", legal: syntax.Shorten(list(names)), suggestion: nearestQuoted(b.Subject, names)})
 	}
 }

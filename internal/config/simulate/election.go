@@ -318,16 +318,16 @@ func (p *plan) equals(v config.VRRP, but, taker int) bool {
 // node takes over.
 func (p *plan) trackers() []Problem {
 	v := p.blocks[0]
-	for _, t := range p.cfg.Trackers(v) {
+	for _, tracker := range p.distinctTrackers() {
 		s := p.build()
 		p.elect(s, s.nodes...)
 		masters := s.masters(v.Name)
 		if len(s.nodes) < 2 || len(masters) != 1 {
 			break
 		}
-		p.fail(s, s.nodes[masters[0]], t.Name())
+		p.fail(s, s.nodes[masters[0]], tracker)
 		if len(s.masters(v.Name)) != 1 {
-			return []Problem{{VRRP: v.Name, Message: fmt.Sprintf("if %s is down only on the master, no node takes over", t.Name())}}
+			return []Problem{{VRRP: v.Name, Message: fmt.Sprintf("if %s is down only on the master, no node takes over", tracker)}}
 		}
 	}
 	return nil

@@ -193,3 +193,19 @@ func BenchmarkElections(b *testing.B) {
 		}
 	}
 }
+
+// BenchmarkTrackers shows that the time grows linearly with the trackers of one virtual router.
+func BenchmarkTrackers(b *testing.B) {
+	for _, n := range []int{1000, 4000, 16000} {
+		var trackers []string
+		for i := range n {
+			trackers = append(trackers, fmt.Sprintf(`{ file = "/run/%d", weight = %d }`, i, -1-i%254))
+		}
+		text := block("edge", 1, `priority = { lvs1 = 150, lvs2 = 100 }`, "track = ["+strings.Join(trackers, ",\n")+"]")
+		b.Run(fmt.Sprint(n), func(b *testing.B) {
+			for b.Loop() {
+				play(b, text)
+			}
+		})
+	}
+}

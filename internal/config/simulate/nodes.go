@@ -19,6 +19,10 @@ type plan struct {
 	// single is true if each node seems to have a file of its own, which lists only the other nodes as peers.
 	single  bool
 	routers func(*config.Config) []vrrp.RouterConfig
+	// factors are the trackers, all of which are up. The members of a group have the same trackers.
+	factors []track.Factor
+	// configs holds the result of routersOf for each node.
+	configs [][]vrrp.RouterConfig
 }
 
 // plans splits a configuration into independent parts: single routers and sync groups.
@@ -34,7 +38,15 @@ func plans(cfg *config.Config, own []netip.Addr, routers func(*config.Config) []
 		groups[group].blocks = append(groups[group].blocks, v)
 	}
 	for _, p := range all {
+		for _, t := range cfg.Trackers(p.blocks[0]) {
+			f := t.Factor()
+			f.Status = track.Up
+			p.factors = append(p.factors, f)
+		}
 		p.findNodes(own)
+		for i := range p.names {
+			p.configs = append(p.configs, p.routersOf(i))
+		}
 	}
 	return all
 }
@@ -114,16 +126,35 @@ func (p *plan) routersOf(i int) []vrrp.RouterConfig {
 // effective returns a node's effective priority while one tracker is down and all others are up. The argument down
 // names that tracker.
 func (p *plan) effective(v config.VRRP, node, down string) track.EffectivePriority {
-	var factors []track.Factor
-	for _, t := range p.cfg.Trackers(v) {
-		f := t.Factor()
-		f.Status = track.Up
-		if f.Name == down {
-			f.Status = track.Down
+	factors := slices.Clone(p.factors)
+	for i := range factors {
+		if factors[i].Name == down {
+			factors[i].Status = track.Down
 		}
-		factors = append(factors, f)
 	}
 	return track.Judge(v.Priorities.For(node), factors, track.EffectivePriority{}, true)
+}
+
+// distinctTrackers returns the name of the first tracker for each effect that a failure can have. There are only a few
+// hundred effects, however many trackers there are. Trackers with the same name fail together.
+func (p *plan) distinctTrackers() (names []string) {
+	type effect struct {
+		change     int
+		ineligible bool
+	}
+	effects := map[string]effect{}
+	for _, up := range p.factors {
+		down, e := up, effects[up.Name]
+		down.Status = track.Down
+		effects[up.Name] = effect{e.change + down.Change() - up.Change(), e.ineligible || down.Fails()}
+	}
+	seen := map[effect]bool{}
+	for _, f := range p.factors {
+		if e := effects[f.Name]; !seen[e] {
+			seen[e], names = true, append(names, f.Name)
+		}
+	}
+	return names
 }
 
 // build returns a segment with all nodes, none of which is running.
@@ -131,7 +162,7 @@ func (p *plan) build() *segment {
 	nodes := make([]*node, len(p.names))
 	for i, name := range p.names {
 		nodes[i] = &node{name: name}
-		for _, cfg := range p.routersOf(i) {
+		for _, cfg := range p.configs[i] {
 			nodes[i].routers = append(nodes[i].routers, &router{cfg: cfg, source: p.sources[cfg.Name][i]})
 		}
 	}
