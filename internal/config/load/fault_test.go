@@ -46,9 +46,12 @@ func TestStarts(t *testing.T) {
 	for _, file := range files {
 		opt := testHost()
 		opt.Begins = true
-		if _, err := %s(file, opt); err == nil {
-			os.Stdout.WriteString("starts with " + file + "\n")
-		}
+		func() {
+			defer func() { recover() }() // a panic is no start
+			if _, err := %s(file, opt); err == nil {
+				os.Stdout.WriteString("starts with " + file + "\n")
+			}
+		}()
 	}
 }
 `
