@@ -25,6 +25,9 @@ export XDG_RUNTIME_DIR=/run/user/0 XDG_CONFIG_HOME=/run/config
 printf '[Service]\nExecStart=/bin/sleep 1000\n' >/run/config/systemd/user/good.service
 printf '[Service]\nExecStart=/bin/sleep 1000\n[Install]\nWantedBy=default.target\n' >/run/config/systemd/user/boot.service
 printf '[Service]\nType=oneshot\nExecStart=/bin/false\n' >/run/config/systemd/user/bad.service
+printf '[Unit]\nWants=good.service part.service\n' >/run/config/systemd/user/all.target
+printf '[Unit]\nPartOf=all.target\n[Service]\nExecStart=/bin/sleep 1000\n' >/run/config/systemd/user/part.service
+printf '[Timer]\nOnActiveSec=1h\n' >/run/config/systemd/user/good.timer
 /lib/systemd/systemd --user >/run/systemd.log 2>&1 & systemd=$!
 until [ -S /run/user/0/systemd/private ]; do kill -0 $systemd; done
 systemctl --user enable boot.service 2>/dev/null
@@ -79,6 +82,14 @@ func TestSystemd(t *testing.T) {
 	for unit, want := range map[string]string{"good.service": "", "none.service": "does not have this unit", "boot.service": "at boot"} {
 		if got := s.Problem(ctx, unit); !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("problem of %s: %q, want %q", unit, got, want)
+		}
+	}
+	for _, unit := range []string{"all.target", "good.timer"} {
+		if got := s.Survivors(ctx, unit, nil); !strings.Contains(got, "does not stop good.service, which") {
+			t.Errorf("survivors of %s: %q", unit, got)
+		}
+		if got := s.Survivors(ctx, unit, []string{"good.service"}); got != "" {
+			t.Errorf("survivors of %s with its service: %q", unit, got)
 		}
 	}
 	s.env = []string{"XDG_RUNTIME_DIR=/run/none"}
