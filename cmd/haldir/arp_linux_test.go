@@ -12,6 +12,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"github.com/haldir-lb/haldir/internal/cli/render"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
@@ -124,7 +125,7 @@ func TestTwoOwnersAreAProblem(t *testing.T) {
 	status, output, names := 0, "", map[string]string{}
 	testenv.Await(t, "both answers", func() bool {
 		status, output = s.arp("192.0.2.100", "--json")
-		var found owners
+		var found render.Ownership
 		err := json.Unmarshal([]byte(output), &found)
 		clear(names)
 		for _, a := range found.Answers {

@@ -12,15 +12,13 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
-	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/cli/render"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
@@ -68,7 +66,7 @@ address = "127.0.0.2" # where no server listens
 		t.Errorf("status %d, output:\n%s%s", status, stdout, stderr)
 	}
 	status, stdout, _ = haldir("check", "--probe", "-c", bad, "--node", "lvs1", "--json")
-	var report checkReport
+	var report render.CheckReport
 	if err := json.Unmarshal([]byte(stdout), &report); err != nil || status != exitProblem || len(report.Pools) != 2 {
 		t.Fatalf("status %d, %v, output:\n%s", status, err, stdout)
 	}
@@ -107,45 +105,6 @@ via = "vip"
 	status, stdout, _ := haldir("check", "--probe", "-c", path, "--node", "lvs1")
 	if status != exitProblem || !strings.Contains(stdout, "unknown  weight 1  check cannot be made, this check needs the IPVS of a running director") {
 		t.Errorf("status %d, output:\n%s", status, stdout)
-	}
-}
-
-func TestPrintPools(t *testing.T) {
-	at := netip.MustParseAddrPort
-	candidates := []desired.Candidate{
-		{Service: "web", Listen: at("192.0.2.100:80"), Real: at("192.0.2.11:80"), Health: healthcheck.Up, Weight: 2, Checks: []desired.CandidateCheck{
-			{Target: "a", Health: healthcheck.Up, Reason: "answered as expected", Detail: "50%", Duration: 1230 * time.Microsecond},
-			{Target: "b", Health: healthcheck.Up, Reason: "certificate expires soon", Detail: "in 3h", Warning: true},
-		}},
-		{Service: "web", Listen: at("192.0.2.100:80"), Real: at("192.0.2.12:80"), Health: healthcheck.Unknown, Weight: 1, Checks: []desired.CandidateCheck{
-			{Target: "c", Health: healthcheck.Unknown, Reason: "out of resources"},
-		}},
-		{Service: "dns", Listen: at("192.0.2.100:53"), Real: at("192.0.2.13:53"), Weight: 1},
-	}
-	want := `
-service "web" at 192.0.2.100:80
-  192.0.2.11:80  in       weight 2  a: answered as expected, 50% in 1.23ms; warning: b: certificate expires soon, in 3h
-  192.0.2.12:80  unknown  weight 1  out of resources
-
-service "dns" at 192.0.2.100:53
-  192.0.2.13:53  in  weight 1  not checked
-`
-	var got strings.Builder
-	printPools(&got, candidates, paint(false))
-	if got.String() != want {
-		t.Errorf("got:\n%s\nwant:\n%s", got.String(), want)
-	}
-}
-
-func TestCheckProbePrintsProgressWithoutATerminal(t *testing.T) {
-	var out strings.Builder
-	began := time.Now()
-	progress := tally{to: &out, all: 3, printed: began}
-	progress.add(false, began)
-	progress.add(true, began.Add(progressEvery))
-	progress.add(false, began.Add(progressEvery+time.Millisecond))
-	if got, want := out.String(), "2 of 3 checks done, 1 failed\n"; got != want {
-		t.Errorf("printed %q, want %q", got, want)
 	}
 }
 

@@ -6,31 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/config/simulate"
 )
-
-func TestPriorityRangesArePrinted(t *testing.T) {
-	var out strings.Builder
-	printPriorityRanges(&out, simulate.Outcome{Nodes: []simulate.Node{
-		{Node: "lvs1", Priority: 150, PriorityRange: config.PriorityRange{Low: 90, High: 150, Out: true, Worst: []config.TrackerEffect{
-			{Tracker: "interface eth1", Effect: "out"}, {Tracker: "process named", Effect: "-60"},
-		}}},
-		{Priority: 255, PriorityRange: config.PriorityRange{Low: 255, High: 255, Worst: []config.TrackerEffect{{Tracker: "process named", Effect: "nothing"}}}},
-	}})
-	want := `  node          base  with trackers    if down
-  lvs1          150   90..150, or out  interface eth1: out; process named: -60
-  (every node)  255   255              process named: nothing
-`
-	if out.String() != want {
-		t.Errorf("printed:\n%swant:\n%s", out.String(), want)
-	}
-	out.Reset()
-	if printPriorityRanges(&out, simulate.Outcome{Nodes: []simulate.Node{{Node: "lvs1"}}}); out.String() != "" {
-		t.Errorf("without trackers:\n%s", out.String())
-	}
-}
 
 // A typo in an interface name does not prevent a start, so haldir check has to find it.
 func TestCheckWarnsOfMissingInterface(t *testing.T) {

@@ -4,104 +4,14 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"net/netip"
 	"regexp"
 	"strings"
 	"testing"
 
-	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
-	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/load"
-	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
-	"github.com/haldir-lb/haldir/internal/track"
 )
-
-func servers(all ...string) (out []facts.Server) {
-	for _, s := range all {
-		program, at, _ := strings.Cut(s, " ")
-		out = append(out, facts.Server{Program: program, At: netip.MustParseAddrPort(at)})
-	}
-	return out
-}
-
-// The advice names what this host really runs.
-func TestFailedTrackersAreExplained(t *testing.T) {
-	check := func(kind string, port uint16) config.Tracker {
-		return config.Tracker{Kind: config.TrackCheck, Subject: kind, Address: loopback, Check: &config.Check{Type: kind, Port: port}}
-	}
-	refused := healthcheck.Result{Reason: healthcheck.ReasonRefused, Detail: "from 127.0.0.1"}
-	status := func(text string) healthcheck.Result {
-		return healthcheck.Result{Reason: healthcheck.ReasonStatus, Detail: text}
-	}
-	host := servers("haproxy 192.0.2.100:80", "nginx 0.0.0.0:8080", "nginx [::]:8080", "sshd 0.0.0.0:22")
-	for _, test := range []struct {
-		name    string
-		tracker config.Tracker
-		result  healthcheck.Result
-		want    string
-	}{
-		{"the virtual address", check("tcp", 80), refused, "tracker tcp fails here now: connection refused; haproxy listens only on 192.0.2.100:80: use bind *:80"},
-		{"another port", check("tcp", 81), refused, "tracker tcp fails here now: connection refused; nothing listens on port 81, but nginx on port 8080"},
-		{"a redirect", check("http", 80), status("status 302 to https://x/"), `tracker http fails here now: unexpected status, status 302 to https://x/: expect = { status = ["200-399"] }, or type = "tcp"`},
-		{"TLS", check("http", 6443), status("status 400"), `tracker http fails here now: unexpected status, status 400: type = "https" if this server expects TLS`},
-		{"a certificate", check("https", 6443), healthcheck.Result{Reason: healthcheck.ReasonCertificate, Detail: "for other names"},
-			"tracker https fails here now: certificate refused, for other names: sni with a name in the certificate, ca with the file of its issuer, or skip_verify = true"},
-		{"a misspelt process", config.Tracker{Kind: config.TrackProcess, Subject: "haprox"}, healthcheck.Result{Reason: "process not running", Detail: "0 of 1"},
-			`no process "haprox" runs here: did you mean "haproxy"?`},
-		{"a process outside the container", config.Tracker{Kind: config.TrackProcess, Subject: "haproxy"}, healthcheck.Result{Reason: "process not running", Detail: "0 of 1; " + track.OnlyContainer},
-			`no process "haproxy" runs here: ` + track.OnlyContainer},
-		{"too few processes", config.Tracker{Kind: config.TrackProcess, Subject: "named"}, healthcheck.Result{Reason: "process not running", Detail: "1 of 2"},
-			"tracker process named fails here now: process not running, 1 of 2"},
-		{"a process with arguments", config.Tracker{Kind: config.TrackProcess, Subject: "named -u bind"}, healthcheck.Result{Reason: "process not running", Detail: "0 of 1"},
-			"tracker process named -u bind fails here now: process not running, 0 of 1"},
-	} {
-		t.Run(test.name, func(t *testing.T) {
-			if got := describeFailure(test.tracker, test.result, host); got != test.want {
-				t.Errorf("%s\nwant %s", got, test.want)
-			}
-		})
-	}
-}
-
-func TestTrackersAreProposedForUsualServers(t *testing.T) {
-	v := config.VRRP{Name: "edge", Priority: 100, Addresses: []netip.Prefix{netip.MustParsePrefix("192.0.2.100/24")}}
-	process := func(name string) func(*config.Config) {
-		return func(c *config.Config) { c.VRRP[0].Track = []config.Tracker{{Kind: config.TrackProcess, Subject: name}} }
-	}
-	for _, test := range []struct {
-		name    string
-		change  func(*config.Config)
-		servers []facts.Server
-		want    string
-	}{
-		{"on all addresses", nil, servers("sshd 0.0.0.0:22", "nginx 0.0.0.0:80"),
-			`nginx listens on port 80 here, but nothing tells haldir whether it answers: add track = [{ check = { port = 80 }, every = "300ms" }]`},
-		{"on the virtual address", nil, servers("haproxy 192.0.2.100:80"),
-			`haproxy listens only on 192.0.2.100:80, so it cannot start on a node without that address: use bind *:80, and add track = [{ check = { port = 80 }`},
-		{"elsewhere", nil, servers("haproxy 127.0.0.1:80", "sshd 0.0.0.0:22"), ""},
-		{"checked", func(c *config.Config) {
-			c.VRRP[0].Track = []config.Tracker{{Kind: config.TrackCheck, Subject: "tcp", Address: loopback}}
-		}, servers("nginx 0.0.0.0:80"), ""},
-		{"only its process", process("nginx"), servers("nginx 0.0.0.0:80"), "nothing tells haldir whether it answers: add track"},
-		{"a process on its own address", process("haproxy"), servers("haproxy 127.0.0.1:8404", "haproxy 192.0.2.1:80"),
-			"haproxy listens only on 192.0.2.1:80: use bind *:80, and add track = [{ check = { port = 80 }"},
-		{"a process on the virtual address", process("haproxy"), servers("haproxy 192.0.2.100:80"), ""},
-		{"with a service", func(c *config.Config) { c.Services = []config.Service{{Name: "web", VRRP: "edge"}} }, servers("nginx 0.0.0.0:80"), ""},
-	} {
-		t.Run(test.name, func(t *testing.T) {
-			c := &config.Config{VRRP: []config.VRRP{v}}
-			if test.change != nil {
-				test.change(c)
-			}
-			found := proposeTrackers(c, test.servers)
-			if test.want == "" && len(found) > 0 || !strings.Contains(found.Error(), test.want) {
-				t.Errorf("%v, want %q", found, test.want)
-			}
-		})
-	}
-}
 
 // haldir check tries the trackers of a director on this host.
 func TestCheckTriesTrackers(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/haldir-lb/haldir/internal/cli/render"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -22,7 +23,7 @@ import (
 func (s *segment) examined(args ...string) (int, []string) {
 	s.t.Helper()
 	status, output := s.run(nil, append([]string{"doctor", "-c", s.config, "--run-dir", s.runDir, "--json"}, args...)...)
-	var e examination
+	var e render.Examination
 	if err := json.Unmarshal([]byte(output), &e); err != nil {
 		s.t.Fatalf("%v: %s", err, output)
 	}

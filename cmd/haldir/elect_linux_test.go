@@ -48,33 +48,3 @@ func TestAReloadRefusesTwoMastersAsCheckDoes(t *testing.T) {
 		t.Errorf("with another file: exit status %d, %s", status, said)
 	}
 }
-
-func TestReloadAllowsExistingElectionFault(t *testing.T) {
-	fault := "peers = [\"198.51.100.1\"]\n"
-	other := strings.NewReplacer("edge", "inside", "51", "52", ".100/", ".101/").Replace(router)
-	for _, test := range []struct {
-		name         string
-		before, next string
-		refused      bool
-	}{
-		{"a new fault", router, router + fault, true},
-		{"the same fault", router + fault, router + fault + "preempt = false\n", false},
-		{"a second fault", router + fault, router + fault + other + fault, true},
-		{"a node in another case", router, router + strings.Replace(other, "lvs2", "LVS2", 1), true},
-		{"a fault less", router + fault, router, false},
-	} {
-		s := settings{config: write(t, test.before), node: "lvs1"}
-		before, err := s.load()
-		if err != nil {
-			t.Fatal(err)
-		}
-		s.config = write(t, test.next)
-		next, err := s.load()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if wrong := worsened(before, next); len(wrong) > 0 != test.refused {
-			t.Errorf("%s: %v", test.name, wrong)
-		}
-	}
-}

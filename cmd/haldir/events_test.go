@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -12,6 +14,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/cli"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
@@ -106,14 +109,16 @@ func TestFollowRequestsNewerEvents(t *testing.T) {
 	at := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 	dir := serveBackend(t, journalled{asked: &asked, events: []journal.Event{{ID: 7, At: at, Kind: journal.KindStart}, {ID: 8, At: at, Kind: journal.KindStop}}})
 	ctx, stop := context.WithCancel(t.Context())
-	s := &settings{runDir: dir, stdout: &twoWrites{}}
-	ended := make(chan error, 1)
-	go func() { ended <- s.follow(ctx, api.EventsRequest{}) }()
+	stdout, client := &twoWrites{}, api.NewClientIn(dir, filepath.Join(dir, api.SocketName))
+	ended := make(chan int, 1)
+	go func() {
+		ended <- cli.Run(ctx, release(), []string{"events", "--follow", "--run-dir", dir}, stdout, io.Discard)
+	}()
 	ticker := time.NewTicker(5 * time.Millisecond)
 	defer ticker.Stop()
 	for deadline := time.Now().Add(20 * time.Second); ; <-ticker.C {
-		result, err := s.client().Events(t.Context(), api.EventsRequest{})
-		if err == nil && len(result.Events) == 2 && s.stdout.(*twoWrites).lines() == 2 {
+		result, err := client.Events(t.Context(), api.EventsRequest{})
+		if err == nil && len(result.Events) == 2 && stdout.lines() == 2 {
 			break
 		}
 		if time.Now().After(deadline) {
@@ -121,7 +126,7 @@ func TestFollowRequestsNewerEvents(t *testing.T) {
 		}
 	}
 	stop()
-	if err := <-ended; err != nil {
-		t.Errorf("follow = %v, want it to end quietly", err)
+	if status := <-ended; status != exitDone {
+		t.Errorf("exit status %d, want it to end quietly", status)
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"github.com/haldir-lb/haldir/internal/cli/render"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
@@ -171,10 +172,10 @@ func (s *server) end() {
 	}
 }
 
-func (s *server) status() serverStatus {
+func (s *server) status() render.ServerStatus {
 	s.t.Helper()
 	_, output := s.realserver("status", "--json")
-	var status serverStatus
+	var status render.ServerStatus
 	if err := json.Unmarshal([]byte(output), &status); err != nil {
 		s.t.Fatalf("%v: %s", err, output)
 	}

@@ -8,6 +8,15 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/haldir-lb/haldir/internal/cli"
+)
+
+// The exit statuses that the documentation promises.
+const (
+	exitDone    = 0
+	exitProblem = 1
+	exitUsage   = 2
 )
 
 // actVariable makes the test binary act as haldir itself.
@@ -126,7 +135,7 @@ func walk(cmd *cobra.Command, f func(*cobra.Command)) {
 
 func TestEveryCommandHasHelpWithAnExample(t *testing.T) {
 	seen := 0
-	walk(newRoot(&bytes.Buffer{}, &bytes.Buffer{}), func(cmd *cobra.Command) {
+	walk(cli.New(release(), &bytes.Buffer{}, &bytes.Buffer{}), func(cmd *cobra.Command) {
 		if cmd.Hidden && !cmd.Runnable() {
 			return
 		}

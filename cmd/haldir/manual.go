@@ -16,6 +16,8 @@ import (
 	"github.com/cpuguy83/go-md2man/v2/md2man"
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
+
+	"github.com/haldir-lb/haldir/internal/cli"
 )
 
 // With the build tag manual this program writes the pages of its own manual, and shell
@@ -23,13 +25,13 @@ import (
 func init() {
 	if err := writeManual(os.Args[1], os.Args[2], os.Args[3]); err != nil {
 		fmt.Fprintln(os.Stderr, err)
-		os.Exit(exitProblem)
+		os.Exit(1)
 	}
-	os.Exit(exitDone)
+	os.Exit(0)
 }
 
 func writeManual(folder, reference, readme string) error {
-	root := newRoot(io.Discard, io.Discard)
+	root := cli.New(release(), io.Discard, io.Discard)
 	root.DisableAutoGenTag = true
 	epoch, _ := strconv.ParseInt(os.Getenv("SOURCE_DATE_EPOCH"), 10, 64)
 	date := time.Unix(epoch, 0).UTC()

@@ -130,19 +130,3 @@ func TestDrainCommandWaits(t *testing.T) {
 		}
 	}
 }
-
-func TestDescribeDrain(t *testing.T) {
-	d := api.Override{What: "drain", Until: time.Date(2030, 1, 2, 12, 2, 10, 0, time.UTC)}
-	for want, test := range map[string]struct {
-		server api.Server
-		most   uint32
-	}{
-		"draining web 192.0.2.11 [                    ] 8 active, 0 inactive, 2m10s left": {realServer(0, 8, d), 8},
-		"draining web 192.0.2.11 [===============     ] 2 active, 0 inactive, 2m10s left": {realServer(0, 2, d), 8},
-		"draining web 192.0.2.11 [====================] 0 active, 0 inactive, 2m10s left": {realServer(0, 0, d), 0},
-	} {
-		if got := describeDrain(test.server, d, test.most); got != want {
-			t.Errorf("%q, want %q", got, want)
-		}
-	}
-}

@@ -16,6 +16,7 @@ import (
 	"github.com/mdlayher/packet"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -157,7 +158,7 @@ func TestUpgradeKeepsTheRoleAndABadOneChangesNothing(t *testing.T) {
 	install(t, program)
 	before := pids(m.master(whatever))
 	status, text := upgrade("--json")
-	var report upgradeReport
+	var report daemon.UpgradeReport
 	if err := json.Unmarshal([]byte(text), &report); err != nil || status != exitDone || len(report.Changed) > 0 || report.Silent <= 0 {
 		t.Errorf("exit status %d, %v, %q, want a report without changes", status, err, text)
 	}

@@ -2,90 +2,13 @@ package main
 
 import (
 	"context"
-	"errors"
-	"io"
 	"net/http"
-	"net/netip"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
-
 	"github.com/haldir-lb/haldir/internal/api"
 )
-
-func TestUpgradeIsJudgedByRolesAndCounters(t *testing.T) {
-	since := time.Unix(1000, 0)
-	status := func(release string, since time.Time, connections ...uint64) api.Status {
-		s := api.Status{
-			Release:   release,
-			Processes: []api.ProcessStatus{{Role: "speaker", Down: 4}},
-			Routers:   []api.RouterStatus{{Name: "edge", State: "master", Since: since, Reason: "no master heard"}},
-		}
-		for i, n := range connections {
-			stats := &api.Stats{Connections: n}
-			if i == 0 {
-				s.Services = append(s.Services, api.ServiceStatus{Name: "web", Listen: "vip", Stats: stats})
-				continue
-			}
-			s.Services[0].Real = append(s.Services[0].Real, api.RealStatus{Address: netip.MustParseAddrPort("192.0.2.11:80"), Stats: stats})
-		}
-		return s
-	}
-	maintained := func(release string, since time.Time) api.Status {
-		s := status(release, since)
-		s.Routers[0].State, s.Routers[0].Reason = "init", "maintenance"
-		return s
-	}
-	if r := compare(maintained("1", since), maintained("2", since.Add(1))); len(r.Changed) > 0 {
-		t.Errorf("in maintenance, changed: %q", r.Changed)
-	}
-	starting := status("1", since)
-	starting.Routers[0].State = "unknown"
-	if r := compare(starting, status("2", since)); len(r.Changed) > 0 {
-		t.Errorf("from a speaker that had just started, changed: %q", r.Changed)
-	}
-	before := status("1", since, 7, 7)
-	before.Services = append(before.Services, api.ServiceStatus{Name: "not loaded"})
-	for _, test := range []struct {
-		name  string
-		after api.Status
-		want  upgradeReport
-	}{
-		{"all goes on", status("2", since, 7, 8), upgradeReport{From: "1", To: "2", Silent: 4, Adopted: 2, Changed: []string{}}},
-		{"a server is loaded anew", status("2", since, 7, 0), upgradeReport{From: "1", To: "2", Silent: 4, Adopted: 1, Changed: []string{"192.0.2.11:80 of web at vip is gone, or was deleted and added again"}}},
-		{"a server is gone", status("2", since, 7), upgradeReport{From: "1", To: "2", Silent: 4, Adopted: 1, Changed: []string{"192.0.2.11:80 of web at vip is gone, or was deleted and added again"}}},
-		{"the role was lost meanwhile", status("2", since.Add(1), 7, 7), upgradeReport{From: "1", To: "2", Silent: 4, Adopted: 2, Changed: []string{"edge was master and is master (no master heard)"}}},
-	} {
-		if diff := cmp.Diff(test.want, compare(before, test.after)); diff != "" {
-			t.Errorf("%s (-want +got):\n%s", test.name, diff)
-		}
-	}
-}
-
-func TestNextProgramThatLeavesAProcessBehindIsNotWaitedFor(t *testing.T) {
-	program := filepath.Join(t.TempDir(), "haldir")
-	if err := os.WriteFile(program, []byte("#!/bin/sh\nsleep 2 &\n"), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := new(settings).examineNext(t.Context(), program); !errors.Is(err, exec.ErrWaitDelay) || !strings.Contains(err.Error(), program) {
-		t.Errorf("examining it = %v, want %v", err, exec.ErrWaitDelay)
-	}
-}
-
-func TestStatusReportsNewlyInstalledVersion(t *testing.T) {
-	if got := outdated(release()); got != "" {
-		t.Errorf("hint for the same version: %q, want none", got)
-	}
-	if got := outdated("0.9"); !strings.Contains(got, release()) || !strings.Contains(got, "haldir upgrade") {
-		t.Errorf("hint for a different version: %q, want the installed version and the command", got)
-	}
-}
 
 // dying is a daemon whose director dies at the first request for an upgrade.
 type dying struct {
@@ -113,8 +36,7 @@ func (d *dying) Status(context.Context) (api.Status, error) {
 
 func TestUpgradeIsAskedForAgainIfTheDirectorDies(t *testing.T) {
 	daemon := &dying{}
-	s := settings{runDir: serveBackend(t, daemon), stdout: io.Discard}
-	if err := s.upgrade(t.Context()); err != nil || daemon.asked != 2 {
-		t.Errorf("asked %d times: %v, want a second request, which succeeds", daemon.asked, err)
+	if status, _, stderr := haldir("upgrade", "--run-dir", serveBackend(t, daemon)); status != exitDone || daemon.asked != 2 {
+		t.Errorf("asked %d times: exit status %d, %q; want a second request, which succeeds", daemon.asked, status, stderr)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
@@ -68,7 +69,7 @@ func TestMissingInterfaceBlocksOnlyItsRouter(t *testing.T) {
 	if status, text := reload(); status != exitDone || !strings.Contains(text, "third") {
 		t.Errorf("reload: exit status %d, %q", status, text)
 	}
-	if status, text := m.run(nil, successorCommand, strconv.Itoa(supervisor.Protocol), "-c", m.config, "--node", "lvs1", "--run-dir", m.runDir); status != exitDone {
+	if status, text := m.run(nil, daemon.SuccessorCommand, strconv.Itoa(supervisor.Protocol), "-c", m.config, "--node", "lvs1", "--run-dir", m.runDir); status != exitDone {
 		t.Errorf("the new program: exit status %d, %q", status, text)
 	}
 	right, err := os.ReadFile(m.config)

@@ -62,9 +62,10 @@ func TestClockIsReadInLoopsOnly(t *testing.T) {
 		"arp/announcer.go":      true,
 		"healthcheck/runner.go": true, "healthcheck/once.go": true,
 		"internal/drill/run.go": true, "internal/drill/guard.go": true, "internal/drill/death.go": true, "internal/drill/measure.go": true,
+		"internal/daemon/cleanup.go": true,
 	}
 	shells := []string{
-		"cmd", "lab", "internal/supervisor", "internal/daemon/director", "internal/daemon/apply", "internal/daemon/speaker", "internal/api", "internal/daemon/notify",
+		"lab", "internal/supervisor", "internal/daemon/director", "internal/daemon/apply", "internal/daemon/speaker", "internal/api", "internal/daemon/notify",
 		"internal/linux/netif", "internal/api/journal", "internal/util/statefile", "ipvsctl/ipvsnl", "vrrp/vrrpsock", "vrrp/vrrptest", "realserver",
 		"internal/drill/probe", "internal/util/syncx", "internal/testutil/testenv",
 	}
@@ -76,7 +77,7 @@ func TestClockIsReadInLoopsOnly(t *testing.T) {
 	}
 	clock := []string{"Now", "Since", "Until", "After", "AfterFunc", "NewTimer", "NewTicker", "Sleep", "Tick"}
 	for _, f := range tree(t) {
-		allowed := f.test || loops[f.name] || under(f.dir, shells...) && !pure[f.name] || strings.HasSuffix(f.name, "_linux.go")
+		allowed := f.test || loops[f.name] || f.dir == "internal/cli" || under(f.dir, shells...) && !pure[f.name] || strings.HasSuffix(f.name, "_linux.go")
 		if where, reads := f.calls("time", clock...); reads && !allowed {
 			t.Errorf("%s: the clock is read outside a loop; take the time as an argument", where)
 		}
@@ -85,7 +86,7 @@ func TestClockIsReadInLoopsOnly(t *testing.T) {
 
 func TestProgramsAreRunByNamedPackagesOnly(t *testing.T) {
 	for _, f := range tree(t) {
-		if f.test || under(f.dir, "internal/supervisor", "internal/util/script", "internal/testutil/testenv", "lab") || f.name == "cmd/haldir/run.go" || f.name == "cmd/haldir/successor.go" {
+		if f.test || under(f.dir, "internal/supervisor", "internal/util/script", "internal/testutil/testenv", "lab") || f.name == "internal/daemon/run.go" || f.name == "internal/daemon/successor.go" {
 			continue
 		}
 		if slices.Contains(f.imports(), "os/exec") {
@@ -101,7 +102,7 @@ func TestSystemCallsAreMadeByNamedPackagesOnly(t *testing.T) {
 	}
 	allowed := []string{
 		"vrrp/vrrpsock", "arp", "ipvsctl/ipvsnl", "internal/linux/netif", "internal/supervisor", "internal/testutil/testenv",
-		"internal/util/script", "internal/peer", "internal/doctor/facts", "internal/linux/firewall", "internal/linux/nftrace", "internal/linux/fwmark", "internal/linux/snat", "internal/util/nldump", "internal/linux/nft", "internal/util/rawip", "internal/doctor/trace", "internal/linux/vipprobe", "healthcheck", "internal/api", "internal/drill/probe", "internal/drill/wire", "lab", "cmd",
+		"internal/util/script", "internal/peer", "internal/doctor/facts", "internal/linux/firewall", "internal/linux/nftrace", "internal/linux/fwmark", "internal/linux/snat", "internal/util/nldump", "internal/linux/nft", "internal/util/rawip", "internal/doctor/trace", "internal/linux/vipprobe", "healthcheck", "internal/api", "internal/drill/probe", "internal/drill/wire", "internal/linux/privilege", "lab",
 	}
 	for _, f := range tree(t) {
 		if f.test || under(f.dir, allowed...) {

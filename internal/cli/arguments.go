@@ -1,0 +1,86 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// explain makes a command and its subcommands accept the arguments in their usage lines, and no others. Arguments in
+// brackets are optional. A command that only has subcommands prints its help. An error that has no exit status gets one
+// from the function problem.
+func explain(cmd *cobra.Command) {
+	words := strings.Fields(cmd.Use)[1:]
+	if cmd.RunE == nil {
+		words, cmd.RunE = nil, func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
+	}
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error { return problem(run(cmd, args)) }
+	optional := slices.IndexFunc(words, func(word string) bool { return strings.HasPrefix(word, "[") })
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		switch {
+		case len(args) < len(words) && (optional < 0 || len(args) < optional):
+			return fmt.Errorf("missing argument %s (usage: %s)", words[len(args)], usageOf(cmd))
+		case len(args) <= len(words) || strings.Contains(cmd.Use, "..."):
+			return nil
+		case cmd.HasAvailableSubCommands():
+			return unknownCommand(cmd, args[0])
+		}
+		return fmt.Errorf("unexpected argument %q (usage: %s)", args[len(words)], usageOf(cmd))
+	}
+	for _, below := range cmd.Commands() {
+		explain(below)
+	}
+}
+
+// withFlags adds flags that several commands share, and returns the command.
+func withFlags(cmd *cobra.Command, add ...func(*cobra.Command)) *cobra.Command {
+	for _, flags := range add {
+		flags(cmd)
+	}
+	return cmd
+}
+
+func usageOf(cmd *cobra.Command) string {
+	if !cmd.HasParent() {
+		return cmd.Use
+	}
+	return cmd.Parent().CommandPath() + " " + cmd.Use
+}
+
+func unknownCommand(cmd *cobra.Command, name string) error {
+	text := fmt.Sprintf("unknown command %q for %q", name, cmd.CommandPath())
+	cmd.SuggestionsMinimumDistance = 2
+	switch near := cmd.SuggestionsFor(name); {
+	case !cmd.HasParent() && (name == "start" || name == "stop" || name == "restart"):
+		text += fmt.Sprintf(": use systemctl %s haldir", name)
+	case len(near) > 0:
+		text += fmt.Sprintf(": did you mean %s?", near[0])
+	}
+	return errors.New(text)
+}
+
+// explainFlag replaces the error about an unknown flag that is really a negative number.
+func explainFlag(_ *cobra.Command, err error) error {
+	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok && strings.Trim(unknown.GetSpecifiedShortnames(), "0123456789") == "" && unknown.GetSpecifiedShortnames() != "" {
+		return fmt.Errorf("-%s: negative numbers are not allowed", unknown.GetSpecifiedShortnames())
+	}
+	return err
+}
+
+// parseEndpoint parses an address with an optional port. Without one, the port is 0.
+func parseEndpoint(text string) (netip.AddrPort, error) {
+	if addr, err := netip.ParseAddr(text); err == nil {
+		return netip.AddrPortFrom(addr, 0), nil
+	}
+	at, err := netip.ParseAddrPort(text)
+	if err != nil {
+		return at, fmt.Errorf("%q: expected an address with or without port", text)
+	}
+	return at, nil
+}

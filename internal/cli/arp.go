@@ -1,0 +1,179 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/haldir-lb/haldir/arp"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/cli/render"
+	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+)
+
+// arpCommand is haldir arp.
+type arpCommand struct {
+	output
+	hostFlags
+	ifname string
+	watch  bool
+	own    bool
+	count  int
+	wait   time.Duration
+}
+
+func newARP(out output) *cobra.Command {
+	c := &arpCommand{output: out}
+	cmd := &cobra.Command{
+		Use:   "arp ADDRESS",
+		Short: "Find the stations on this network that have the given address",
+		Long: `Send ARP probes for an address, or neighbour solicitations for IPv6, and print every
+station that answers. Machines in the configuration are shown with their names. The
+probes do not change the MAC address that other machines use for this address. With
+--own-address, the probes come from an address of this host, and the stations that
+receive them learn the MAC address of this host.
+
+Exit status 0: one station has the address. 1: none has it, or more than one.`,
+		Example: "  haldir arp 192.0.2.100\n  haldir arp 2001:db8::100 -i eth0\n  haldir arp 192.0.2.100 --watch",
+		RunE:    func(cmd *cobra.Command, args []string) error { return c.run(cmd, args[0]) },
+	}
+	cmd.Flags().StringVarP(&c.ifname, "interface", "i", "", "interface to probe (default: the one with the route to the address)")
+	cmd.Flags().BoolVarP(&c.watch, "watch", "w", false, "keep probing and print changes until interrupted")
+	cmd.Flags().BoolVar(&c.own, "own-address", false, "use an address of this host as source, for stations that ignore probes without one")
+	cmd.Flags().IntVar(&c.count, "count", 3, "number of probes, spread over the timeout: 1 to 100")
+	cmd.Flags().DurationVar(&c.wait, "timeout", time.Second, "how long to wait for answers: 10ms to 1m")
+	return withFlags(cmd, c.addConfig, c.addSocket, c.addJSON)
+}
+
+func (c *arpCommand) run(cmd *cobra.Command, text string) error {
+	addr, err := netip.ParseAddr(text)
+	if prefix, wrong := netip.ParsePrefix(text); wrong == nil {
+		addr, err = prefix.Addr(), nil // as written in the configuration
+	}
+	switch {
+	case err != nil:
+		return usagef("%q is not an IP address", text)
+	case c.count < 1 || c.count > 100:
+		return usagef("--count %d: must be between 1 and 100", c.count)
+	case c.wait < 10*time.Millisecond || c.wait > time.Minute:
+		return usagef("--timeout %s: must be between 10ms and 1m", c.wait)
+	}
+	ifname := cmp.Or(c.ifname, addr.Zone())
+	addr = addr.WithZone("").Unmap()
+	ctx, stop := interruptible(cmd.Context())
+	defer stop()
+	in, _, err := c.readHost(ctx, cmd.Flags().Changed("config"), addr)
+	if err != nil {
+		return usage(err)
+	}
+	a := ownerQuery{directory: doctor.NewDirectory(in), question: arp.Question{Address: addr, Wait: c.wait, Count: c.count}}
+	if a.question.Interface, err = segmentOf(in.Host, addr, ifname); err != nil {
+		return usage(err)
+	}
+	if c.own {
+		if a.question.From = ownAddress(in.Host, a.question.Interface, addr); !a.question.From.IsValid() {
+			return usagef("%s has no address to use as source for %s", a.question.Interface, addr)
+		}
+	}
+	if c.watch {
+		return c.watchOwners(ctx, &a)
+	}
+	found, err := a.probe(ctx)
+	if err != nil {
+		return err
+	}
+	return c.print(found, render.Owners(found, c.paint()), found.Count() == 1)
+}
+
+// ownAddress returns an address of the interface to use as source. It never returns the address that is being probed.
+func ownAddress(h *facts.Host, ifname string, wanted netip.Addr) netip.Addr {
+	for _, a := range h.Addresses {
+		own := a.Prefix.Addr()
+		if a.Interface == ifname && own != wanted && own.Is4() == wanted.Is4() && own.IsLinkLocalUnicast() == wanted.IsLinkLocalUnicast() {
+			return own
+		}
+	}
+	return netip.Addr{}
+}
+
+// ownerQuery finds the stations that have the given address, and their names.
+type ownerQuery struct {
+	question  arp.Question
+	directory *doctor.Directory
+	named     sync.Once // runs findMachines
+}
+
+func (a *ownerQuery) probe(ctx context.Context) (render.Ownership, error) {
+	var wait sync.WaitGroup
+	wait.Go(func() { a.named.Do(func() { a.findMachines(ctx) }) })
+	found := render.Ownership{At: time.Now(), Address: a.question.Address, Interface: a.question.Interface, Answers: []render.Station{}}
+	answers, err := arp.Ask(ctx, a.question)
+	wait.Wait()
+	found.Here = slices.ContainsFunc(addressesOf(found.Interface), func(p netip.Prefix) bool { return p.Addr().Unmap() == found.Address })
+	for _, answer := range answers {
+		found.Answers = append(found.Answers, render.Station{
+			MAC: answer.MAC.String(), Name: a.directory.Name(answer.MAC), Own: answer.Own, After: api.Of(answer.After),
+		})
+	}
+	return found, err
+}
+
+// mostMachines limits how many machines findMachines looks for.
+const mostMachines = 32
+
+// findMachines looks up the MAC addresses of the machines in the configuration, so that answers can be
+// shown with names.
+func (a *ownerQuery) findMachines(ctx context.Context) {
+	var wait sync.WaitGroup
+	var mu sync.Mutex
+	asked := 0
+	for addr, name := range a.directory.Ask() {
+		if addr == a.question.Address || asked == mostMachines {
+			continue
+		}
+		asked++
+		wait.Go(func() {
+			answers, err := arp.Probe(ctx, a.question.Interface, addr, a.question.Wait)
+			if err != nil || len(answers) != 1 {
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			a.directory.Learn(answers[0].MAC, name)
+		})
+	}
+	wait.Wait()
+}
+
+// watchOwners keeps probing and prints changes until it is interrupted.
+func (c *arpCommand) watchOwners(ctx context.Context, a *ownerQuery) error {
+	last, conflict := "", false
+	for ctx.Err() == nil {
+		found, err := a.probe(ctx)
+		if ctx.Err() != nil {
+			break
+		}
+		if err != nil {
+			return err
+		}
+		conflict = conflict || found.Count() > 1
+		if found.Names() == last {
+			continue
+		}
+		if err := c.printItem(found, render.OwnerChange(found, last, c.paint())); err != nil {
+			return err
+		}
+		last = found.Names()
+	}
+	if conflict {
+		return errors.New("more than one station had the address at the same time")
+	}
+	return nil
+}

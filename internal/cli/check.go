@@ -1,0 +1,203 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/cli/render"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
+	"github.com/haldir-lb/haldir/internal/config/simulate"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/preflight"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+)
+
+// checkCommand is haldir check.
+type checkCommand struct {
+	output
+	configFlags
+	daemonFlags
+	probe     bool
+	director  bool   // check the configuration as a director would
+	as        string // with --as: the part of the configuration that the candidate file will become, else empty
+	candidate string
+}
+
+func newCheck(out output) *cobra.Command {
+	c := &checkCommand{output: out}
+	cmd := &cobra.Command{
+		Use:   "check",
+		Short: "Validate the configuration and show its effect",
+		Long: `Validate the configuration. All errors are listed in one run, with file, line and
+column. The elections of all nodes are simulated: starts, the failure and return of
+each node, handovers and failing trackers. If they end with two masters or none, that
+is an error. Otherwise the output shows which node is master, and how long each
+failover takes.
+
+On a director, a missing interface is a warning, because haldir run waits for it. With
+--director it is an error, as is everything else that keeps this host from being a
+director. Addresses are also compared with the networks of this host. There are
+warnings about virtual addresses and peers outside these networks, about real servers
+that DR cannot reach, and about those whose replies would bypass NAT. With --director
+the command also listens for three seconds. It proposes a free router_id if an unrelated
+virtual router uses the configured one, and names the command that opens the firewall if
+test packets show that it drops adverts or messages of the other directors.
+
+On a director, each tracker of a process or a server is tried once, and there is a
+warning if it fails. If a usual server listens there, but no tracker checks it, a
+tracker is proposed.
+
+With --probe every health check runs once, from this host. The output shows which real
+servers would be in the pools now, and why others would not. Trackers that run a program
+are tried as well. A tracker that fails is only a warning.
+
+If haldir is running with this configuration, the command also asks it whether a reload
+would accept the files now.
+
+--as conf.d/web.toml checks FILE before it is installed, as if it had replaced that part of
+the configuration. For Ansible, write validate: haldir check --as conf.d/web.toml %s
+
+Exit status 0: the configuration is valid. 1: with --probe, a real server would not be
+in its pool; or the running haldir would refuse the file. 2: the configuration is
+invalid.`,
+		Example: "  haldir check\n  haldir check ./haldir.toml --json\n  haldir check --probe\n  haldir check --as conf.d/web.toml ./web.toml",
+		RunE:    func(cmd *cobra.Command, _ []string) error { return c.run(cmd.Context()) },
+	}
+	cmd.Flags().BoolVar(&c.director, "director", false, "require that this host can be a director now: its interfaces exist and its name is listed")
+	cmd.Flags().StringVar(&c.as, "as", "", "check FILE as this part of the configuration: haldir.toml or conf.d/NAME.toml")
+	withFlags(cmd, c.addConfig, c.addRunDir, c.addJSON)
+	takeFile := cmd.PreRunE
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {
+		if c.as == "" {
+			return takeFile(cmd, args)
+		}
+		if len(args) == 0 {
+			return fmt.Errorf("--as %s needs the file to check (usage: %s)", c.as, usageOf(cmd))
+		}
+		c.candidate = args[0]
+		c.as, err = load.CandidatePath(c.config.Path, c.as)
+		return err
+	}
+	cmd.Flags().BoolVar(&c.probe, "probe", false, "run every health check once and show which real servers would be in the pools")
+	return cmd
+}
+
+func (c *checkCommand) run(ctx context.Context) error {
+	options := c.config.Options(c.director)
+	options.Interfaces = load.HostInterfaces
+	options.Candidate, options.As, options.Ahead = c.candidate, c.as, true
+	cfg, err := load.Files(c.config.Path, options)
+	if wrong, ok := errors.AsType[config.Diagnostics](err); ok {
+		return c.invalidConfig(wrong)
+	}
+	if err != nil {
+		return usage(err)
+	}
+	elections, wrong, doubts := simulate.Check(cfg, desired.Routers)
+	if len(wrong) > 0 {
+		return c.invalidConfig(wrong)
+	}
+	cfg.Warnings = append(cfg.Warnings, doubts...)
+	if c.director {
+		lacks, warnings := preflight.Director(ctx, cfg)
+		if len(lacks) > 0 {
+			return c.invalidConfig(lacks)
+		}
+		cfg.Warnings = append(cfg.Warnings, warnings...)
+	}
+	var pools []desired.Candidate
+	if c.probe {
+		if pools, err = c.probePools(ctx, cfg); err != nil {
+			return fmt.Errorf("running the health checks: %w", err)
+		}
+	}
+	trackers, err := preflight.Trackers(ctx, cfg, c.probe)
+	if err != nil {
+		c.say("haldir: %v", err)
+	}
+	cfg.Warnings = append(cfg.Warnings, trackers...)
+	running := c.dryRunReload(ctx, cfg)
+	refused := running != nil && !running.Accepts
+	well := !refused && !slices.ContainsFunc(pools, func(real desired.Candidate) bool { return !real.In() })
+	if c.json {
+		return c.print(render.CheckReport{
+			Right: true, Errors: config.Diagnostics{}, Warnings: append(config.Diagnostics{}, cfg.Warnings...), Digest: cfg.Digest(),
+			Timers: elections, Pools: pools, Running: running,
+		}, "", well)
+	}
+	render.PrintCheck(c.stdout, cfg, elections)
+	render.PrintPools(c.stdout, pools, c.paint())
+	if refused {
+		fmt.Fprintf(c.stderr, "The running haldir would refuse it:\n%s\n", strings.Join(running.Errors, "\n"))
+	}
+	return outcome(well)
+}
+
+// invalidConfig prints the errors of a configuration and ends the command with status 2.
+func (c *checkCommand) invalidConfig(list config.Diagnostics) error {
+	if !c.json {
+		fmt.Fprintf(c.stderr, "%v\n%s\n", list, phrase.Count(len(list), "error"))
+	} else if err := render.PrintJSON(c.stdout, render.CheckReport{Errors: list, Warnings: config.Diagnostics{}}); err != nil {
+		return err
+	}
+	return &statusError{code: exitUsage}
+}
+
+// dryRunReload asks the running director for a dry run, because only it knows what a reload would have to
+// keep. The result is nil if no director runs with the checked configuration, or if the director does not answer.
+func (c *checkCommand) dryRunReload(ctx context.Context, cfg *config.Config) *render.ReloadVerdict {
+	bounded, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	status, err := c.client().Status(bounded)
+	if err != nil || !sameFile(status.Config.Path, c.config.Path) {
+		return nil
+	}
+	request := api.ReconfigureRequest{DryRun: true}
+	if c.as != "" {
+		request.Change = &api.Change{From: status.Node, Files: cfg.Texts}
+	}
+	result, err := c.client().Reconfigure(ctx, request)
+	if err != nil {
+		fmt.Fprintf(c.stderr, "haldir: unknown whether the running haldir would accept this: %v\n", err)
+		return nil
+	}
+	return &render.ReloadVerdict{Accepts: len(result.Errors) == 0, Errors: result.Errors}
+}
+
+// probePools runs every health check once, and shows the progress.
+func (c *checkCommand) probePools(ctx context.Context, cfg *config.Config) ([]desired.Candidate, error) {
+	ctx, stop := interruptible(ctx)
+	defer stop()
+	progress := &tally{to: c.stderr, printed: time.Now()}
+	defer showProgress(c.stderr, "")
+	log := slog.New(slog.NewTextHandler(c.stderr, &slog.HandlerOptions{Level: slog.LevelError}))
+	return preflight.Pools(ctx, cfg, log, func(p preflight.Progress) { progress.show(p, time.Now()) })
+}
+
+// progressInterval is the time between two progress lines if the output is not a terminal.
+const progressInterval = 2 * time.Second
+
+// tally shows how many checks are done.
+type tally struct {
+	to      io.Writer
+	printed time.Time // when the last line was printed
+}
+
+func (t *tally) show(p preflight.Progress, now time.Time) {
+	text := fmt.Sprintf("%d of %s done, %d failed", p.Done, phrase.Count(p.All, "check"), p.Failed)
+	showProgress(t.to, text)
+	if !terminal(t.to) && now.Sub(t.printed) >= progressInterval {
+		t.printed = now
+		fmt.Fprintln(t.to, text)
+	}
+}

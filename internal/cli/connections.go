@@ -1,0 +1,137 @@
+package cli
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/netip"
+
+	"github.com/spf13/cobra"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/cli/render"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/ipvsctl"
+	"github.com/haldir-lb/haldir/ipvsctl/ipvsnl"
+)
+
+// connectionsCommand is haldir connections.
+type connectionsCommand struct {
+	output
+	daemonFlags
+	service, real, source string // the flags --service, --real and --client
+}
+
+func newConnections(out output) *cobra.Command {
+	c := &connectionsCommand{output: out}
+	cmd := &cobra.Command{
+		Use:   "connections",
+		Short: "List the kernel's IPVS connections",
+		Long: `List the kernel's IPVS connection table in this network namespace: connections, and
+the templates by which persistence keeps clients on a server. The table changes
+while the kernel lists it, so an entry may be missing or appear twice. Only --service
+with a name needs the running daemon.`,
+		Example: "  haldir connections --service web\n  haldir connections --real 192.0.2.11 --client 198.51.100.0/24 --json",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var f connectionFilter
+			if err := f.parse(c.real, c.source); err != nil {
+				return usage(err)
+			}
+			if err := c.resolveService(cmd.Context(), c.service, &f); err != nil {
+				return err
+			}
+			return printConnections(cmd.Context(), c.stdout, ipvsnl.Connections, f, c.json)
+		},
+	}
+	cmd.Flags().StringVar(&c.service, "service", "", "show only this service: its name, or an address and port such as 192.0.2.100:80")
+	cmd.Flags().StringVar(&c.real, "real", "", "show only this real server: an address with or without port")
+	cmd.Flags().StringVar(&c.source, "client", "", "show only this client: an address, or a network such as 198.51.100.0/24")
+	return withFlags(cmd, c.addSocket, c.addJSON)
+}
+
+// connectionFilter selects connections. The zero value selects all.
+type connectionFilter struct {
+	virtual map[netip.AddrPort]bool // nil matches any
+	real    netip.AddrPort          // port 0 matches any port; the zero value matches any server
+	client  netip.Prefix            // the zero value matches any
+}
+
+func (f *connectionFilter) parse(real, client string) (err error) {
+	if f.real, err = parseEndpoint(real); err != nil && real != "" {
+		return fmt.Errorf("--real %w", err)
+	}
+	if addr, err := netip.ParseAddr(client); err == nil {
+		f.client = netip.PrefixFrom(addr, addr.BitLen())
+	} else if f.client, err = netip.ParsePrefix(client); err != nil && client != "" {
+		return fmt.Errorf("--client %q is neither an address nor a network", client)
+	}
+	return nil
+}
+
+// resolveService sets the listeners to select. If the service is given by name, it asks the daemon for the listeners.
+func (c *connectionsCommand) resolveService(ctx context.Context, service string, f *connectionFilter) error {
+	if service == "" {
+		return nil
+	}
+	if at, err := netip.ParseAddrPort(service); err == nil {
+		f.virtual = map[netip.AddrPort]bool{at: true}
+		return nil
+	}
+	status, err := c.client().Status(ctx)
+	if err != nil {
+		return fmt.Errorf("looking up service %q: %w", service, err)
+	}
+	if f.virtual = listeners(status, service); len(f.virtual) == 0 {
+		return usagef("no service is called %q", service)
+	}
+	return nil
+}
+
+func listeners(status api.Status, service string) map[netip.AddrPort]bool {
+	found := make(map[netip.AddrPort]bool)
+	for _, s := range status.Services {
+		if at, err := netip.ParseAddrPort(s.Listen); err == nil && s.Name == service {
+			found[at] = true
+		}
+	}
+	return found
+}
+
+func (f connectionFilter) matches(c ipvsctl.Connection) bool {
+	return (f.virtual == nil || f.virtual[c.Virtual]) &&
+		(!f.real.IsValid() || f.real == c.Dest || f.real.Port() == 0 && f.real.Addr() == c.Dest.Addr()) &&
+		(!f.client.IsValid() || f.client.Contains(c.Client.Addr()))
+}
+
+// connectionReader calls a function for each connection until the function returns false.
+type connectionReader func(context.Context, func(ipvsctl.Connection) bool) error
+
+// printConnections prints the selected connections as a table, or as JSON with one entry per line. It
+// prints each one as it is read, because the table may be large.
+func printConnections(ctx context.Context, w io.Writer, read connectionReader, f connectionFilter, asJSON bool) error {
+	out := bufio.NewWriter(w)
+	encoder := json.NewEncoder(out)
+	n, templates := 0, 0
+	var writing error
+	err := read(ctx, func(c ipvsctl.Connection) bool {
+		if !f.matches(c) {
+			return true
+		}
+		if n++; c.Template() {
+			templates++
+		}
+		if line := render.ConnectionOf(c); asJSON {
+			writing = encoder.Encode(line)
+		} else {
+			_, writing = fmt.Fprintln(out, line)
+		}
+		return writing == nil
+	})
+	if err = errors.Join(err, writing); err == nil && !asJSON {
+		_, err = fmt.Fprintf(out, "%s, %s\n", phrase.Count(n-templates, "connection"), phrase.Count(templates, "template"))
+	}
+	return errors.Join(err, out.Flush())
+}

@@ -1,0 +1,141 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/haldir-lb/haldir/internal/daemon"
+	"github.com/haldir-lb/haldir/internal/linux/privilege"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+)
+
+// daemonCommand is a command that runs a process of the daemon, or cleans up after it.
+type daemonCommand struct {
+	output
+	configFlags
+	daemonFlags
+	release string // only the director reports it
+}
+
+func (c *daemonCommand) daemon() daemon.Daemon {
+	return daemon.Daemon{Config: c.config, RunDir: c.runDir, StateDir: c.stateDir, Release: c.release, Stdout: c.stdout, Stderr: c.stderr}
+}
+
+func newRun(out output) *cobra.Command {
+	c := &daemonCommand{output: out}
+	var uptime time.Duration
+	cmd := &cobra.Command{
+		Use:   "run",
+		Short: "Run the daemon: VRRP, addresses, IPVS, health checks, API",
+		Long: `Run the daemon in the foreground: VRRP, addresses, IPVS, health checks, API.
+
+On SIGTERM it hands over first, then undoes its changes to the host and ends.
+On SIGHUP it reads the configuration again. If the configuration is invalid, or
+the host lacks something that it needs, the command ends with status 2 and
+changes nothing.`,
+		Example: "  haldir run\n  haldir run -c /etc/haldir/haldir.toml --node lvs2",
+		RunE:    func(cmd *cobra.Command, _ []string) error { return c.run(cmd.Context(), uptime) },
+	}
+	cmd.Flags().DurationVar(&uptime, "uptime", supervisor.Uptime(), "time since this host booted")
+	_ = cmd.Flags().MarkHidden("uptime") // the flag exists
+	return withFlags(cmd, c.addConfig, c.addRunDir, c.addStateDir)
+}
+
+func (c *daemonCommand) run(ctx context.Context, uptime time.Duration) error {
+	err := c.daemon().Supervise(ctx, uptime)
+	if refused, ok := errors.AsType[daemon.RefusedError](err); ok {
+		return usage(refused.Err)
+	}
+	if errors.Is(err, supervisor.ErrRefused) {
+		return &statusError{code: exitUsage} // the director has printed the reason
+	}
+	return err
+}
+
+func newCleanup(out output) *cobra.Command {
+	c := &daemonCommand{output: out}
+	return withFlags(&cobra.Command{
+		Use:   "cleanup",
+		Short: "Resign and remove the addresses after a crash",
+		Long: `Clean up after all processes of this node have died. The virtual routers resign, and
+units that run only on the master are stopped. Once the successor is heard, the virtual
+addresses are removed and the kernel parameters restored. IPVS entries stay, and the
+next start adopts them. The systemd unit runs this command. It does nothing while haldir
+runs. If only the supervisor has died, the command waits until the other processes have
+handed over.`,
+		Example: "  haldir cleanup",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := privilege.Check(); err != nil {
+				return usage(err)
+			}
+			return c.daemon().Cleanup(cmd.Context(), c.socketPath())
+		},
+	}, c.addSocket)
+}
+
+// newRole returns the hidden command that runs a process of the daemon.
+func (c *daemonCommand) newRole(role supervisor.Role, run func(context.Context, *supervisor.Inherited) error) *cobra.Command {
+	return &cobra.Command{
+		Use:    daemon.RoleCommand(role),
+		Short:  "The " + string(role) + " process, started by haldir run",
+		Hidden: true,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM)
+			defer stop()
+			inherited, err := supervisor.Inherit(role, daemon.NewLogger(c.stderr, string(role)))
+			if err != nil {
+				return err
+			}
+			defer inherited.Close()
+			return run(ctx, inherited)
+		},
+	}
+}
+
+func newSpeaker(out output) *cobra.Command {
+	c := &daemonCommand{output: out}
+	var booted bool
+	cmd := c.newRole(supervisor.Speaker, func(ctx context.Context, in *supervisor.Inherited) error {
+		return c.daemon().RunSpeaker(ctx, in, booted)
+	})
+	cmd.Flags().BoolVar(&booted, "booted", false, "the host has just booted")
+	return cmd
+}
+
+func newChecker(out output) *cobra.Command {
+	c := &daemonCommand{output: out}
+	return c.newRole(supervisor.Checker, func(ctx context.Context, in *supervisor.Inherited) error {
+		return c.daemon().RunChecker(ctx, in)
+	})
+}
+
+func newDirector(out output, release string) *cobra.Command {
+	c := &daemonCommand{output: out, release: release}
+	var next string
+	cmd := c.newRole(supervisor.Director, func(ctx context.Context, in *supervisor.Inherited) error {
+		err := c.daemon().RunDirector(ctx, in, next)
+		if refused, ok := errors.AsType[daemon.RefusedError](err); ok {
+			return &statusError{supervisor.Refused, prefixed(refused.Err)}
+		}
+		return err
+	})
+	cmd.Flags().StringVar(&next, "next-program", "", "program to run after an upgrade")
+	return withFlags(cmd, c.addConfig, c.addRunDir, c.addStateDir)
+}
+
+func newSuccessor(out output) *cobra.Command {
+	c := &daemonCommand{output: out}
+	return withFlags(&cobra.Command{
+		Use:    daemon.SuccessorCommand + " PROTOCOL",
+		Short:  "Check whether this program can take over from the running one",
+		Hidden: true,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return usage(c.daemon().CanTakeOver(cmd.Context(), args[0]))
+		},
+	}, c.addConfig, c.addRunDir)
+}

@@ -1,0 +1,68 @@
+package cli
+
+import (
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/haldir-lb/haldir/internal/cli/render"
+	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+)
+
+// doctorCommand is haldir doctor.
+type doctorCommand struct {
+	output
+	hostFlags
+	noProbe bool
+}
+
+func newDoctor(out output) *cobra.Command {
+	c := &doctorCommand{output: out}
+	cmd := &cobra.Command{
+		Use:   "doctor",
+		Short: "Find the classic LVS mistakes on this host, with remedies",
+		Long: `Find the classic mistakes on LVS hosts: directors, real servers, or both. The command
+reads the kernel, the configuration and the status of the daemon, if it runs. It tests
+the firewall with packets that do not leave this host. It changes no settings, and
+lists what it could not read.
+
+For a second, or two of the longest advertisement intervals, it also looks for other
+stations with the virtual addresses, listens for VRRP adverts, and measures how punctual
+this machine is. Its probes do not change the MAC address that other machines use for
+an address. Use --no-probe to skip these observations.
+
+Exit status 0: no faults. 1: at least one. 2: wrong usage or configuration.`,
+		Example: "  haldir doctor\n  haldir doctor --json",
+		RunE:    func(cmd *cobra.Command, _ []string) error { return c.run(cmd) },
+	}
+	cmd.Flags().BoolVar(&c.noProbe, "no-probe", false, "do not probe other stations or measure anything")
+	return withFlags(cmd, c.addConfig, c.addSocket, c.addJSON)
+}
+
+func (c *doctorCommand) run(cmd *cobra.Command) error {
+	ctx, stop := interruptible(cmd.Context()) // to remove the rules and interfaces for test packets
+	defer stop()
+	in, unknown, err := c.readHost(ctx, cmd.Flags().Changed("config"))
+	if err != nil {
+		return usage(err)
+	}
+	unknown = append(unknown, in.Host.Unknown...)
+	if look := doctor.Look(in); !c.noProbe {
+		in.Segment = facts.LookAround(ctx, look)
+	} else {
+		in.Segment = facts.LookAtFirewall(ctx, look.Packets)
+	}
+	unknown = append(unknown, in.Segment.Unknown...)
+	if ctx.Err() != nil {
+		return &statusError{code: exitProblem}
+	}
+	e := render.Examination{
+		Roles: append([]string{}, doctor.Roles(in)...), Findings: append([]doctor.Finding{}, doctor.Examine(in)...), Unknown: unknown,
+	}
+	if in.Config != nil {
+		e.Node = in.Config.Node
+	}
+	faulty := slices.ContainsFunc(e.Findings, func(f doctor.Finding) bool { return f.Severity == doctor.Fault })
+	return c.print(e, render.Doctor(e, c.paint()), !faulty)
+}

@@ -1,0 +1,261 @@
+package cli
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/signal"
+	"os/user"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/cli/render"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/drill"
+	"github.com/haldir-lb/haldir/internal/drill/history"
+	"github.com/haldir-lb/haldir/internal/drill/probe"
+	"github.com/haldir-lb/haldir/internal/drill/report"
+	"github.com/haldir-lb/haldir/internal/linux/privilege"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
+)
+
+// drillCommand is haldir drill with one fault.
+type drillCommand struct {
+	output
+	daemonFlags
+	// request gets the flags that need no conversion.
+	request   drill.Request
+	yes       bool
+	dryRun    bool
+	maxOutage time.Duration
+	maxLost   uint64
+	between   string
+	notOn     []string
+}
+
+func newDrill(out output, release string) *cobra.Command {
+	cmd := newFault(out, release, drill.Faults[0])
+	cmd.Use = "drill"
+	cmd.Short = "Rehearse a failure on this pair, and measure what clients notice"
+	cmd.Long = `Cause a failure on a pair in service, and measure what clients notice. If you do not name
+a fault, this node hands over and then takes its virtual routers back.
+
+` + aboutDrills
+	cmd.Example = "  haldir drill --dry-run\n  haldir drill\n  haldir drill node --max-outage 400ms"
+	for _, f := range drill.Faults {
+		cmd.AddCommand(newFault(out, release, f))
+	}
+	cmd.AddCommand(newDrillProbe(out), newDrillReport(out), newDrillAccept(out), newDrillRestore(out), newDrillGuard(out))
+	return cmd
+}
+
+const aboutDrills = `A drill starts only if the pair is healthy, a probe measures from the side of the clients,
+and you confirm. First it shows what clients may notice. A separate process ends the fault
+when its time is over, even if this command dies or the terminal closes.
+
+Exit status 0: passed. 1: failed. 2: refused, nothing was done. 3: not measured.`
+
+func newFault(out output, release string, f drill.Fault) *cobra.Command {
+	c := &drillCommand{output: out, request: drill.Request{Fault: f, Release: release, Routers: desired.Routers}}
+	cmd := &cobra.Command{
+		Use: strings.TrimSpace(f.Name + " " + f.Aim), Short: f.Short,
+		Long:    f.What + "\n\n" + aboutDrills,
+		Example: "  haldir drill " + f.Name + " --dry-run\n  haldir drill " + f.Name,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c.request.Target, c.request.By = args, operator()
+			if cmd.Flags().Changed("max-outage") {
+				c.request.MaxOutage = &c.maxOutage
+			}
+			if cmd.Flags().Changed("max-lost") {
+				c.request.MaxLost = &c.maxLost
+			}
+			return c.run(cmd.Context(), cmd.Flags().Changed("for"))
+		},
+	}
+	set := cmd.Flags()
+	set.DurationVar(&c.request.Lasts, "for", 0, "end the fault after this time (default: some seconds, depending on the timers)")
+	set.StringVar(&c.request.Reason, "reason", "", "reason to show in the report")
+	set.BoolVarP(&c.yes, "yes", "y", false, "start without asking for confirmation")
+	set.BoolVar(&c.dryRun, "dry-run", false, "show the plan without doing anything")
+	set.BoolVar(&c.request.NoProbe, "no-probe", false, "do not measure; such a drill cannot pass")
+	set.StringArrayVar(&c.request.Ask, "ask", nil, "send requests to this URL, such as http://192.0.2.100/up (default: to each service, like its health checks)")
+	set.IntVar(&c.request.Rate, "rate", 200, fmt.Sprintf("requests per second to all services together, 1 to %d", probe.MaxRate))
+	set.IntVar(&c.request.Lasting, "lasting", 5, "connections to keep open to each TCP service")
+	set.DurationVar(&c.maxOutage, "max-outage", 0, "fail if clients get no answer for longer than this (default: depends on the timers)")
+	set.Uint64Var(&c.maxLost, "max-lost", 0, "fail if more requests than this get no good answer (default: as many as are sent during the longest allowed outage)")
+	set.StringVar(&c.between, "between", "", "run only at this time of day, such as 10:00-16:00")
+	set.StringSliceVar(&c.notOn, "not-on", nil, "do not run on these days, such as 2030-12-24 or 2030-12-20..2031-01-06")
+	return withFlags(cmd, c.addSocket, c.addStateDir, c.addJSON)
+}
+
+// run plans the drill, and runs it after the confirmation. The parameter timed is set if --for was given.
+func (c *drillCommand) run(ctx context.Context, timed bool) error {
+	window, err := drill.ParseWindow(c.between, c.notOn)
+	switch {
+	case err != nil:
+		return usage(err)
+	case timed && (c.request.Lasts < time.Second || c.request.Lasts > drill.LongestFault):
+		return usagef("--for %v: must be between 1s and %v", c.request.Lasts, drill.LongestFault)
+	case c.request.Rate < 1 || c.request.Rate > probe.MaxRate:
+		return usagef("--rate %d: must be between 1 and %d", c.request.Rate, probe.MaxRate)
+	case c.maxOutage < 0:
+		return usagef("--max-outage %v: must not be negative", c.maxOutage)
+	}
+	if err := privilege.Check(); err != nil {
+		return usage(err)
+	}
+	if why := window.Closed(time.Now()); why != "" {
+		fmt.Fprintf(c.stderr, "haldir: no drill: %s\n", why)
+		return nil
+	}
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	defer stop()
+	d, err := c.drillNode().Prepare(ctx, c.request)
+	if err != nil {
+		return refusedDrill(err)
+	}
+	if c.dryRun && c.json {
+		return render.PrintJSON(c.stdout, d.Plan)
+	}
+	fmt.Fprint(c.stderr, render.DrillPlan(d.Plan, d.Budget, !c.request.NoProbe))
+	if c.dryRun {
+		return nil
+	}
+	if !c.yes && !term.IsTerminal(int(os.Stdin.Fd())) {
+		return refusedDrill(errors.New("no terminal to ask for confirmation: use --yes, or --dry-run to see only the plan"))
+	}
+	if !c.request.NoProbe {
+		door, err := c.awaitProbe(ctx, d.Status, c.yes)
+		if err != nil {
+			return refusedDrill(err)
+		}
+		defer func() { _ = door.Close() }()
+		d.Probe = door
+	}
+	if !c.yes {
+		if err := c.confirm(ctx, "Start?"); err != nil {
+			return refusedDrill(err)
+		}
+	}
+	// The pair may have changed in the meantime.
+	now, err := c.drillNode().Prepare(ctx, c.request)
+	if err != nil {
+		return refusedDrill(err)
+	}
+	now.Probe = d.Probe
+	return c.runDrill(ctx, now.Drill)
+}
+
+func refusedDrill(err error) error { return usagef("no drill: %w", err) }
+
+// runDrill runs a drill, then saves and prints its report.
+func (c *drillCommand) runDrill(ctx context.Context, d drill.Drill) error {
+	d.Keep = func(r report.Report) error { return history.Keep(c.stateDir, r) }
+	d.Say, d.Guard = c.say, c.startGuard
+	before, err := history.Load(c.stateDir)
+	if err != nil {
+		return refusedDrill(err)
+	}
+	d.Earlier = before.Earlier(d.Fault.Name, 5)
+	r, err := d.Run(ctx)
+	if err != nil {
+		return refusedDrill(err)
+	}
+	err = c.print(r, r.Summary()+"\nFor the timeline and the measurements, run haldir drill report.\n", r.Result != report.Failed)
+	if err == nil && r.Result != report.Passed {
+		return &statusError{code: exitUnmeasured}
+	}
+	return err
+}
+
+// confirm asks a question on the terminal. It returns an error unless the answer is yes.
+func (c *drillCommand) confirm(ctx context.Context, question string) error {
+	fmt.Fprintf(c.stderr, "%s [y/N] ", question)
+	answer := make(chan string, 1)
+	go func() {
+		line, _ := bufio.NewReader(os.Stdin).ReadString('\n')
+		answer <- strings.ToLower(strings.TrimSpace(line))
+	}()
+	select {
+	case reply := <-answer:
+		if reply == "y" || reply == "yes" {
+			return nil
+		}
+	case <-ctx.Done():
+		fmt.Fprintln(c.stderr)
+	}
+	return errors.New("not confirmed")
+}
+
+// operator returns the user who runs this command.
+func operator() string {
+	c := api.Caller{User: "root", Login: os.Getenv("SUDO_USER")}
+	if u, err := user.Current(); err == nil {
+		c.User = u.Username
+	}
+	return c.String()
+}
+
+// arrivalTimeout is how long an unattended drill waits for its probe.
+const arrivalTimeout = time.Minute
+
+// awaitProbe waits until a probe on another machine connects.
+func (c *drillCommand) awaitProbe(ctx context.Context, status api.Status, bounded bool) (*probe.Door, error) {
+	key, err := c.drillKey()
+	if err != nil {
+		return nil, err
+	}
+	listener, err := net.Listen("tcp", ":"+strconv.Itoa(probe.Port))
+	if errors.Is(err, syscall.EADDRINUSE) {
+		return nil, fmt.Errorf("another drill is running on this node: wait until it ends (TCP port %d is in use)", probe.Port)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("waiting for a probe: %w", err)
+	}
+	door, err := probe.Open(listener, key)
+	if err != nil {
+		return nil, errors.Join(err, listener.Close())
+	}
+	sending, _ := slicesx.Find(status.Routers, func(r api.RouterStatus) bool { return r.Source != "" })
+	runDir := "" // a probe on the other director needs this to ask its daemon which addresses that node might take over
+	if c.runDir != defaultRunDir {
+		runDir = " --run-dir " + c.runDir
+	}
+	fmt.Fprintf(c.stderr, "\nStart the probe on a client machine, or on the other director if you have none:\n\n    haldir drill probe %s --key %s%s\n\n", cmp.Or(sending.Source, "ADDRESS"), key, runDir)
+	if bounded {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, arrivalTimeout, fmt.Errorf("no probe connected within %v", arrivalTimeout))
+		defer cancel()
+	}
+	node, err := door.Arrived(ctx)
+	if err != nil {
+		return nil, errors.Join(err, door.Close())
+	}
+	fmt.Fprintf(c.stderr, "The probe on %s has connected.\n", node)
+	return door, nil
+}
+
+// drillKey returns the key of this node's drills. The first drill creates the key. It never changes, so
+// that a probe can wait for unattended drills.
+func (c *drillCommand) drillKey() (probe.Key, error) {
+	path := filepath.Join(c.stateDir, "drill.key")
+	text, err := statefile.Read(path, statefile.ReadBound)
+	if err == nil {
+		return probe.ParseKey(string(text))
+	}
+	key := probe.NewKey()
+	return key, statefile.Write(path, func(w io.Writer) error { _, err := fmt.Fprintln(w, key); return err })
+}

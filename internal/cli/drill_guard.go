@@ -1,0 +1,77 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/haldir-lb/haldir/internal/daemon"
+	"github.com/haldir-lb/haldir/internal/linux/privilege"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+)
+
+// drillStateCommand is a command that reads or changes what drills have stored on this node.
+type drillStateCommand struct {
+	output
+	daemonFlags
+}
+
+// guardCommand is the hidden command that causes a fault and ends it.
+const guardCommand = "internal-guard"
+
+func newDrillGuard(out output) *cobra.Command {
+	c := &drillStateCommand{output: out}
+	return withFlags(&cobra.Command{
+		Use: guardCommand, Short: "The process that causes a fault and ends it, started by haldir drill", Hidden: true,
+		RunE: func(*cobra.Command, []string) error {
+			signal.Ignore(syscall.SIGPIPE, syscall.SIGHUP)
+			ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
+			defer stop()
+			go func() { // standard input ends when haldir drill does
+				_, _ = io.Copy(io.Discard, os.Stdin)
+				stop()
+			}()
+			return c.drillNode().Guard(ctx.Done(), supervisor.Attach(1))
+		},
+	}, c.addSocket, c.addStateDir)
+}
+
+func newDrillRestore(out output) *cobra.Command {
+	c := &drillStateCommand{output: out}
+	return withFlags(&cobra.Command{
+		Use: daemon.RestoreCommand, Short: "End the fault of a drill whose processes were killed",
+		Long: `End the fault of a drill whose processes were all killed, and record that in its report.
+Nothing happens if there is no such fault. haldir does the same whenever it starts.`,
+		Example: "  haldir drill restore",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := privilege.Check(); err != nil {
+				return usage(err)
+			}
+			left, err := c.drillNode().Recover(cmd.Context())
+			switch {
+			case err != nil:
+				return err
+			case left.Fault == "":
+				fmt.Fprintln(c.stdout, "no fault of a drill is left")
+			default:
+				fmt.Fprintf(c.stdout, "ended the fault of the drill %s of %s\n", left.Fault, left.Began.Local().Format(time.DateTime))
+			}
+			return nil
+		},
+	}, c.addSocket, c.addStateDir)
+}
+
+// startGuard starts the process that causes the fault and ends it.
+func (c *drillCommand) startGuard(lock *os.File) (*supervisor.Detached, error) {
+	args := []string{"drill", guardCommand, "--run-dir", c.runDir, "--state-dir", c.stateDir}
+	if c.socket != "" {
+		args = append(args, "--socket", c.socket)
+	}
+	return supervisor.Detach(daemon.RunningProgram, args, lock)
+}

@@ -1,0 +1,183 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/haldir-lb/haldir/internal/drill/probe"
+	"github.com/haldir-lb/haldir/internal/drill/report"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
+)
+
+// probeCommand is haldir drill probe.
+type probeCommand struct {
+	output
+	daemonFlags
+	key, keyFile string
+	target       probe.Target
+	send, expect string
+	lasts        time.Duration
+}
+
+func newDrillProbe(out output) *cobra.Command {
+	c := &probeCommand{output: out}
+	cmd := &cobra.Command{
+		Use:   "probe ADDRESS",
+		Short: "Measure a drill, or a service, from the side of the clients",
+		Long: `Send requests to services at an even pace and record what became of each: answered by which
+server, lost, refused, reset or wrong. Run the probe on a client machine, or on the other
+director if you have none. There it sets accept_local on the interface while it runs, so
+that it also measures what that director itself serves after a takeover.
+
+With a key, ADDRESS is the director on which you run haldir drill, which shows the key. The
+probe waits for the drill, sends requests to the services in its configuration, and returns
+the results. It contacts no other machine.
+
+Without a key, ADDRESS is a service, such as 192.0.2.100:25 for TCP, http://192.0.2.100/up,
+or udp://192.0.2.100:53. The probe runs until its time is over or you press Ctrl-C.
+
+Exit status 0: every request was answered and no connection broke. 1: a request was not
+answered, a connection broke, or nothing could be measured. 2: wrong usage.`,
+		Example: `  haldir drill probe 192.0.2.2 --key k3v7-x2aa-m5qe-7tbn
+  haldir drill probe http://192.0.2.100/ --rate 1000 --for 10s`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx, stop := interruptible(cmd.Context())
+			defer stop()
+			if c.key != "" || c.keyFile != "" {
+				for _, name := range []string{"rate", "for", "lasting", "send", "expect", "host", "who"} {
+					if cmd.Flags().Changed(name) {
+						return usagef("--%s cannot be used with a key, because the drill decides what to send", name)
+					}
+				}
+				return c.visitDrill(ctx, args[0])
+			}
+			return c.probeService(ctx, args[0])
+		},
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&c.key, "key", "", "key that haldir drill shows")
+	flags.StringVar(&c.keyFile, "key-file", "", "file with the key, for unattended drills")
+	flags.IntVar(&c.target.Rate, "rate", 100, fmt.Sprintf("requests per second, 1 to %d", probe.MaxRate))
+	flags.DurationVar(&c.lasts, "for", 10*time.Second, fmt.Sprintf("how long to send, at most %v", probe.MaxTime))
+	flags.IntVar(&c.target.Lasting, "lasting", 0, "connections to open at the start and keep until the end")
+	flags.StringVar(&c.send, "send", "", `text to send by TCP or UDP, with escapes such as \r, \n and \x00`)
+	flags.StringVar(&c.expect, "expect", "", "text that every answer must contain")
+	flags.StringVar(&c.target.Host, "host", "", "Host header for HTTP (default: the address)")
+	flags.StringVar(&c.target.Who, "who", "", `HTTP header that names the server that answered, or "line" if the first line does`)
+	return withFlags(cmd, c.addSocket, c.addJSON)
+}
+
+// readKey returns the key of a drill.
+func (c *probeCommand) readKey() (probe.Key, error) {
+	if c.key != "" && c.keyFile != "" {
+		return "", errors.New("--key and --key-file cannot be used together")
+	}
+	if c.keyFile == "" {
+		return probe.ParseKey(c.key)
+	}
+	data, err := statefile.Read(c.keyFile, statefile.ReadBound)
+	if err != nil {
+		return "", fmt.Errorf("reading the key in %s: %w", c.keyFile, err)
+	}
+	key, err := probe.ParseKey(string(data))
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", c.keyFile, err)
+	}
+	return key, nil
+}
+
+// visitDrill measures a drill that runs on another machine.
+func (c *probeCommand) visitDrill(ctx context.Context, where string) error {
+	key, badKey := c.readKey()
+	at, badAddress := drillAddress(where)
+	if err := cmp.Or(badKey, badAddress); err != nil {
+		return usage(err)
+	}
+	visit := probe.Visit{Drill: at, Key: key, Standby: c.standby(ctx), Say: c.say}
+	clients, err := visit.Run(ctx)
+	if errors.Is(err, context.Canceled) {
+		return errors.New("interrupted: the drill gets no results from this probe")
+	}
+	return c.probed(clients, err)
+}
+
+// standby returns the addresses that this machine may take over. There are none if no director runs here.
+func (c *probeCommand) standby(ctx context.Context) probe.Standby {
+	status, err := c.client().Status(ctx)
+	if err != nil {
+		return nil
+	}
+	return probe.StandbyOf(status)
+}
+
+// drillAddress parses the address of the director that runs a drill, with or without a port.
+func drillAddress(text string) (netip.AddrPort, error) {
+	if a, err := netip.ParseAddr(strings.Trim(text, "[]")); err == nil {
+		return netip.AddrPortFrom(a, probe.Port), nil
+	}
+	at, err := netip.ParseAddrPort(text)
+	if err != nil || at.Port() == 0 {
+		return at, fmt.Errorf("%q: expected the address of a director, such as 192.0.2.2 or 192.0.2.2:%d", text, probe.Port)
+	}
+	return at, nil
+}
+
+// probeService measures one service.
+func (c *probeCommand) probeService(ctx context.Context, where string) error {
+	target, err := c.service(where)
+	if err != nil {
+		return usage(err)
+	}
+	options, err := probe.Options{Targets: []probe.Target{target}, Longest: c.lasts}.Checked()
+	if err != nil {
+		return usage(err)
+	}
+	p := probe.On(c.standby(ctx))
+	if err := p.Start(ctx, options); err != nil {
+		return err
+	}
+	_ = syncx.Sleep(ctx, c.lasts) // an interrupt only ends the measurement early
+	clients, _, err := p.Stop(context.WithoutCancel(ctx))
+	return c.probed(clients, err)
+}
+
+// service returns the target that an address and the flags describe.
+func (c *probeCommand) service(text string) (probe.Target, error) {
+	t, err := c.target.At(text)
+	if err != nil {
+		return t, err
+	}
+	if t.Send, err = unescape(c.send); err != nil {
+		return t, fmt.Errorf("--send: %w", err)
+	}
+	if t.Expect, err = unescape(c.expect); err != nil {
+		return t, fmt.Errorf("--expect: %w", err)
+	}
+	return t, nil
+}
+
+// unescape interprets the escapes of a Go string.
+func unescape(text string) ([]byte, error) {
+	plain, err := strconv.Unquote(`"` + strings.ReplaceAll(text, `"`, `\x22`) + `"`)
+	if err != nil {
+		return nil, fmt.Errorf(`%q: invalid escape (valid are \\, \r, \n, \t and \x00)`, text)
+	}
+	return []byte(plain), nil
+}
+
+// probed prints the measurements of a probe.
+func (c *probeCommand) probed(r report.Clients, err error) error {
+	if err != nil {
+		return err
+	}
+	return c.print(r, r.Text(), r.Lost() == 0 && len(r.Blind) == 0 && r.Broken() == 0)
+}

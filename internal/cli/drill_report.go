@@ -1,0 +1,87 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/drill/history"
+	"github.com/haldir-lb/haldir/internal/drill/report"
+)
+
+func newDrillReport(out output) *cobra.Command {
+	c := &drillStateCommand{output: out}
+	var page string
+	cmd := &cobra.Command{
+		Use:     "report [ID]",
+		Short:   "Show the report of a drill on this node",
+		Long:    "Show the report of the newest drill on this node, or of the one with the ID that haldir\ndrill or another report shows.",
+		Example: "  haldir drill report\n  haldir drill report --html drill.html",
+		RunE: func(_ *cobra.Command, args []string) error {
+			r, err := history.Report(c.stateDir, strings.Join(args, ""))
+			if err != nil {
+				return usage(err)
+			}
+			awaited, err := history.Awaited(c.runDir, r)
+			if err != nil {
+				return err
+			}
+			if awaited {
+				return usage(errors.New("a drill is running; it writes its report at the end"))
+			}
+			if page != "" {
+				return writePage(page, r)
+			}
+			return c.print(r, r.Text(), true)
+		},
+	}
+	cmd.Flags().StringVar(&page, "html", "", "write the report to this file as a web page")
+	withFlags(cmd, c.addRunDir, c.addStateDir, c.addJSON)
+	cmd.MarkFlagsMutuallyExclusive("html", "json")
+	return cmd
+}
+
+// writePage writes a report as a web page.
+func writePage(path string, r report.Report) error {
+	f, err := os.Create(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(r.HTML(f), f.Close())
+}
+
+func newDrillAccept(out output) *cobra.Command {
+	c := &drillStateCommand{output: out}
+	return withFlags(&cobra.Command{
+		Use:   "accept",
+		Short: "Acknowledge a failed drill, so that new ones can run",
+		Long: `Acknowledge a failed drill. Until then this node refuses new drills, and haldir status
+lists the failure as a problem. haldir events shows who acknowledged it.`,
+		Example: "  haldir drill report\n  haldir drill accept",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			h, err := history.Load(c.stateDir)
+			if err != nil {
+				return err
+			}
+			failed := h.Failed()
+			if failed == nil {
+				fmt.Fprintln(c.stdout, "there is no failed drill to accept")
+				return nil
+			}
+			if err := history.Accept(c.stateDir, operator(), time.Now()); err != nil {
+				return err
+			}
+			fmt.Fprintf(c.stdout, "accepted: the drill %s of %s\n", failed.Fault, failed.At.Local().Format(time.DateTime))
+			err = c.client().NoteDrill(cmd.Context(), api.DrillNote{Fault: failed.Fault, What: "accepted"})
+			if errors.Is(err, api.ErrNotRunning) {
+				return nil // without a daemon there is no journal
+			}
+			return err
+		},
+	}, c.addSocket, c.addStateDir)
+}

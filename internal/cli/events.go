@@ -1,0 +1,133 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
+)
+
+const (
+	// followWait is how long one request of --follow waits for new events.
+	followWait = 15 * time.Second
+	// followRetry is the pause after a failed request.
+	followRetry = time.Second
+)
+
+// eventsCommand is haldir events.
+type eventsCommand struct {
+	output
+	daemonFlags
+	since   string
+	follows bool
+}
+
+func newEvents(out output) *cobra.Command {
+	c := &eventsCommand{output: out}
+	cmd := &cobra.Command{
+		Use:   "events",
+		Short: "Show what happened on this node, when, why, and at whose request",
+		Long: `Print the events of this node, oldest first: VRRP state changes with their reason,
+health, changes of the IPVS table, notifications, reloads, crashed processes, split
+brains, addresses that other programs changed, drills, and requests of operators.
+While haldir is not running, print the events that it has stored.`,
+		Example: "  haldir events\n  haldir events --since 1h\n  haldir events --since 2030-01-02T12:00:00Z --json\n  haldir events --follow",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			from, err := parseSince(c.since, time.Now())
+			if err != nil {
+				return usage(err)
+			}
+			request := api.EventsRequest{Since: from}
+			if c.follows {
+				return c.follow(cmd.Context(), request)
+			}
+			return c.events(cmd.Context(), request)
+		},
+	}
+	cmd.Flags().StringVar(&c.since, "since", "", "show only events since this time: an age such as 90s or 1h, or a time such as 2030-01-02T12:00:00Z")
+	cmd.Flags().BoolVarP(&c.follows, "follow", "f", false, "wait for new events until interrupted")
+	cmd.Flags().BoolVar(&c.json, "json", false, "print JSON, one event per line")
+	return withFlags(cmd, c.addSocket, c.addStateDir)
+}
+
+func parseSince(text string, now time.Time) (time.Time, error) {
+	if text == "" {
+		return time.Time{}, nil
+	}
+	if age, err := time.ParseDuration(text); err == nil && age >= 0 {
+		return now.Add(-age), nil
+	}
+	at, err := time.Parse(time.RFC3339, text)
+	if err != nil {
+		return at, fmt.Errorf("--since %q: expected an age such as 90s or 1h, or a time such as 2030-01-02T12:00:00Z", text)
+	}
+	return at, nil
+}
+
+func (c *eventsCommand) events(ctx context.Context, request api.EventsRequest) error {
+	result, err := c.client().Events(ctx, request)
+	if api.Missing(err) {
+		return c.storedEvents(request.Since, err)
+	}
+	return cmp.Or(err, c.printEvents(result.Events))
+}
+
+// storedEvents prints the events on disk. The parameter silent is the error that explains why the daemon did not
+// answer.
+func (c *eventsCommand) storedEvents(since time.Time, silent error) error {
+	events, err := journal.Read(journal.Path(c.stateDir))
+	if len(events) == 0 {
+		return errors.Join(silent, err)
+	}
+	fmt.Fprintf(c.stderr, "%v. It has stored these events:\n", silent)
+	events = slices.DeleteFunc(events, func(e journal.Event) bool { return e.At.Before(since) })
+	return cmp.Or(c.printEvents(events), err)
+}
+
+// follow prints events until it is interrupted. It survives restarts of the daemon, because the IDs of
+// events keep increasing.
+func (c *eventsCommand) follow(ctx context.Context, request api.EventsRequest) error {
+	ctx, stop := interruptible(ctx)
+	defer stop()
+	reached := false
+	for {
+		result, err := c.client().Events(ctx, request)
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case err == nil:
+			reached = true
+			request.Wait = followWait
+			if err := c.printEvents(result.Events); err != nil {
+				return err
+			}
+			if n := len(result.Events); n > 0 {
+				request.After = result.Events[n-1].ID
+			}
+		case !reached || !api.Missing(err):
+			return err
+		default:
+			_ = syncx.Sleep(ctx, followRetry)
+		}
+	}
+}
+
+// printEvents prints the events sorted by time. The journal's own order can differ, because a notification is written
+// only when it has ended.
+func (c *eventsCommand) printEvents(events []journal.Event) error {
+	byTime := slices.SortedStableFunc(slices.Values(events), func(a, b journal.Event) int { return a.At.Compare(b.At) })
+	for _, e := range byTime {
+		if err := c.printItem(e, fmt.Sprintf("%s  %s\n", e.At.Local().Format("2006-01-02 15:04:05.000"), e)); err != nil {
+			return err
+		}
+	}
+	return nil
+}

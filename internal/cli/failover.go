@@ -1,0 +1,65 @@
+package cli
+
+import (
+	"cmp"
+
+	"github.com/spf13/cobra"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/cli/render"
+)
+
+// failoverCommand is haldir failover or haldir failback.
+type failoverCommand struct {
+	output
+	daemonFlags
+}
+
+func newFailover(out output) *cobra.Command {
+	c := &failoverCommand{output: out}
+	return withFlags(&cobra.Command{
+		Use:   "failover [ROUTER...]",
+		Short: "Hand over to the other node without losing a packet",
+		Long: `Hand over all virtual routers of which this node is master, or only the named
+ones. This node resigns, but continues to serve until its successor has announced
+the addresses. If no node takes over, it stays master and nothing is lost.
+
+Afterwards this node is a backup that does not preempt, even with the higher
+priority. It becomes master again only if the other node fails or hands back. After
+that, or after a restart of haldir, it preempts as configured. To keep this node from
+becoming master at all, use haldir maintenance.
+
+Exit status 0: the successor is master and this node has removed the addresses.
+1: not handed over; the message has the reason. 2: no such virtual router.`,
+		Example: "  haldir failover\n  haldir failover edge --json",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return c.printFailover(c.client().Failover(cmd.Context(), api.FailoverRequest{Routers: args}))
+		},
+	}, c.addSocket, c.addJSON)
+}
+
+func newFailback(out output) *cobra.Command {
+	c := &failoverCommand{output: out}
+	return withFlags(&cobra.Command{
+		Use:   "failback",
+		Short: "Return each virtual router to its preferred node",
+		Long: `Undo all failovers. The preferred node of a virtual router is the one with the
+highest priority. This node hands over the virtual routers that prefer another
+node, and takes back those that it handed over on request. You can run it on
+either node. A virtual router stays where it is if its preferred node cannot take
+over.
+
+Exit status 0: each virtual router is on its preferred node. 1: some are not, or
+there was nothing to do; the message has the reason.`,
+		Example: "  haldir failback",
+		RunE:    func(cmd *cobra.Command, _ []string) error { return c.printFailover(c.client().Failback(cmd.Context())) },
+	}, c.addSocket, c.addJSON)
+}
+
+// printFailover prints the result of a request that moves virtual routers.
+func (c *failoverCommand) printFailover(result api.FailoverResult, err error) error {
+	if err != nil {
+		return requestError(err)
+	}
+	return c.printResult(result, render.Handovers(result.Handovers), result.Done, cmp.Or(result.Refused, "some virtual routers were not handed over"))
+}

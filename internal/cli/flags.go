@@ -1,0 +1,88 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config/load"
+	"github.com/haldir-lb/haldir/internal/config/source"
+	"github.com/haldir-lb/haldir/internal/drill"
+	"github.com/haldir-lb/haldir/internal/util/secret"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
+)
+
+const (
+	defaultConfig = "/etc/haldir/haldir.toml"
+	defaultKey    = "/etc/haldir/" + secret.PairKey
+	defaultRunDir = "/run/haldir"
+)
+
+// configFlags name the configuration.
+type configFlags struct{ config source.File }
+
+func (f *configFlags) addConfig(cmd *cobra.Command) {
+	cmd.Flags().StringVarP(&f.config.Path, "config", "c", defaultConfig, "configuration file; haldir.toml includes the files conf.d/*.toml next to it")
+	if !strings.Contains(cmd.Use, " ") {
+		f.takesFile(cmd)
+	}
+	cmd.Flags().StringVar(&f.config.Node, "node", "", "name of this node (default: [node] name, or the short host name)")
+}
+
+// takesFile lets a command without other arguments accept the configuration file as its argument.
+func (f *configFlags) takesFile(cmd *cobra.Command) {
+	cmd.Use += " [FILE]"
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return nil
+		}
+		if cmd.Flags().Changed("config") {
+			return fmt.Errorf("two configuration files given: %s and %s", f.config.Path, args[0])
+		}
+		f.config.Path = args[0]
+		return nil
+	}
+}
+
+// daemonFlags locate the daemon and its files. A field is empty unless the command has added its flag.
+type daemonFlags struct{ runDir, stateDir, socket string }
+
+func (f *daemonFlags) addRunDir(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&f.runDir, "run-dir", defaultRunDir, "directory for the API socket and runtime state")
+}
+
+func (f *daemonFlags) addStateDir(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&f.stateDir, "state-dir", statefile.DefaultDir, "directory for state that survives a reboot")
+}
+
+// addSocket adds the flags that locate the daemon.
+func (f *daemonFlags) addSocket(cmd *cobra.Command) {
+	f.addRunDir(cmd)
+	cmd.Flags().StringVar(&f.socket, "socket", "", "API socket (default: "+api.SocketName+" in the run directory)")
+}
+
+func (f *daemonFlags) client() *api.Client { return api.NewClientIn(f.runDir, f.socketPath()) }
+
+func (f *daemonFlags) socketPath() string {
+	return cmp.Or(f.socket, filepath.Join(f.runDir, api.SocketName))
+}
+
+func (f *daemonFlags) drillNode() *drill.Node {
+	return &drill.Node{Client: f.client(), RunDir: f.runDir, StateDir: f.stateDir}
+}
+
+func sameFile(a, b string) bool {
+	real := func(path string) string {
+		path = load.Main(path)
+		if found, err := filepath.EvalSymlinks(path); err == nil {
+			path = found
+		}
+		path, _ = filepath.Abs(path)
+		return path
+	}
+	return real(a) == real(b)
+}

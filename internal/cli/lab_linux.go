@@ -1,0 +1,100 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/haldir-lb/haldir/lab"
+	"github.com/haldir-lb/haldir/lab/guest"
+)
+
+// labTimeout limits how long a lab may run in a guest.
+const labTimeout = 30 * time.Minute
+
+func newLab(out output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "lab",
+		Short: "Run a whole cluster on this machine, and test faults",
+		Long: `Run a whole cluster on this machine: directors, real servers, a router, and a client
+that records what became of every request. Each has its own network namespace, and a
+bridge connects them. If this kernel has no ip_vs, the lab runs in a guest kernel under
+QEMU, and installs what that needs on Debian.`,
+	}
+	cmd.AddCommand(newLabDemo(out), newLabRun(out))
+	return cmd
+}
+
+// labRunsHere reports whether this kernel has what the lab needs.
+func labRunsHere(ctx context.Context, spec lab.Spec) bool {
+	_, inside := guest.Inside()
+	return inside || spec.Lab.Forward == lab.ForwardNone || !guest.Needed(ctx)
+}
+
+// guestLab is a lab in a guest kernel.
+type guestLab struct {
+	args     []string // the arguments for this program in the guest
+	files    guest.Files
+	progress guest.Progress
+	report   io.Writer       // receives the content of the guest's file labReport; may be nil
+	begin    <-chan struct{} // closed to start the lab; if nil, the lab starts at once
+	started  bool            // set by the method run
+}
+
+func (l *guestLab) run(ctx context.Context) error {
+	self, err := os.Executable()
+	if err != nil {
+		return fmt.Errorf("finding this program: %w", err)
+	}
+	steps := []guest.Step{{Args: append([]string{guest.Self(self)}, l.args...)}}
+	if l.report != nil {
+		if err := l.files.AddProgram("cat"); err != nil {
+			return err
+		}
+		steps = append(steps, guest.Step{Name: labReport, Args: []string{"cat", labReport}})
+	}
+	out, errOut := &struct{ io.Writer }{os.Stdout}, &struct{ io.Writer }{os.Stderr}
+	results, err := guest.RunAll(ctx, guest.Options{
+		Env: guest.Environment(), Files: l.files, Begin: l.begin,
+		Stdout: out, Stderr: errOut, Progress: l.progress, Timeout: labTimeout,
+		OnStart: func(step guest.Step) {
+			l.started = true
+			if step.Name == labReport { // a failed demonstration writes no report
+				out.Writer, errOut.Writer = l.report, io.Discard
+			}
+		},
+	}, steps)
+	switch {
+	case errors.Is(err, context.Canceled):
+		return &statusError{code: exitProblem}
+	case err != nil:
+		return err
+	case results[0].ExitStatus() != 0:
+		return &statusError{code: results[0].ExitStatus()}
+	}
+	return nil
+}
+
+// labFile and labReport are paths in the guest: the description of the lab, and the report that the lab writes.
+const (
+	labFile   = "/lab.toml"
+	labReport = "/lab.json"
+)
+
+// labArguments returns the arguments of this command, with the name of the lab's file replaced by its path in the
+// guest.
+func labArguments(file string) []string {
+	args := slices.Clone(os.Args[1:])
+	for i, arg := range args {
+		if arg == file {
+			args[i] = labFile
+		}
+	}
+	return args
+}

@@ -1,0 +1,186 @@
+package cli
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/haldir-lb/haldir/internal/drill/report"
+	"github.com/haldir-lb/haldir/internal/linux/privilege"
+	"github.com/haldir-lb/haldir/lab"
+	"github.com/haldir-lb/haldir/lab/guest"
+)
+
+// labDemoCommand is haldir lab demo.
+type labDemoCommand struct {
+	output
+}
+
+func newLabDemo(out output) *cobra.Command {
+	c := &labDemoCommand{output: out}
+	var forward, page string
+	interval := lab.DefaultSpec(lab.ForwardNone).Lab.Interval
+	cmd := &cobra.Command{
+		Use:   "demo",
+		Short: "Show failovers under a thousand requests per second",
+		Long: `Show two machines with one address: an election, the death of a process, the crash and
+the return of the master, and a planned stop. Then show a pair that balances to two real
+servers. A client sends a thousand requests per second, and a table shows the results.
+
+If this kernel has no ip_vs, the second part runs in a guest kernel, which boots during
+the first part. If that is impossible, the demonstration ends after the first part.
+
+With --forward, show only that mode.`,
+		Example: `  haldir lab demo
+  haldir lab demo --forward none --html demo.html
+  haldir lab demo --forward nat --interval 1s`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			modes := []string{lab.ForwardNone, lab.ForwardDR}
+			if forward != "" {
+				modes = []string{forward}
+			}
+			var specs []lab.Spec
+			for _, mode := range modes {
+				spec := lab.DefaultSpec(mode)
+				spec.Lab.Interval = interval
+				if err := spec.Validate(); err != nil {
+					return usage(err)
+				}
+				specs = append(specs, spec)
+			}
+			if _, err := os.Stat(filepath.Dir(page)); err != nil {
+				return usagef("writing the report: %w", err)
+			}
+			reports, shown := c.labDemo(cmd.Context(), specs, page != "")
+			if page != "" && len(reports) > 0 {
+				if err := c.writeDemo(page, reports); err != nil && shown == nil {
+					return fmt.Errorf("writing the report: %w", err)
+				}
+			}
+			return shown
+		},
+	}
+	cmd.Flags().StringVar(&forward, "forward", "", "show only this mode: none (no balancing), dr, tun or nat")
+	cmd.Flags().DurationVar(&interval, "interval", interval, "VRRP advertisement interval")
+	cmd.Flags().StringVar(&page, "html", "", "write the report to this file as a web page")
+	return cmd
+}
+
+// writeDemo writes the reports as a web page. In a guest it writes them as JSON, for the host to read.
+func (c *labDemoCommand) writeDemo(file string, reports []report.Report) error {
+	var out bytes.Buffer
+	if _, inside := guest.Inside(); inside {
+		if err := json.NewEncoder(&out).Encode(reports); err != nil {
+			return err
+		}
+		return os.WriteFile(file, out.Bytes(), 0o644)
+	}
+	if err := report.HTML(&out, reports...); err != nil {
+		return err
+	}
+	if err := os.WriteFile(file, out.Bytes(), 0o644); err != nil {
+		return err
+	}
+	fmt.Fprintf(c.stdout, "\n  The report as a web page: %s\n", file)
+	return nil
+}
+
+// labDemo shows the parts in order, and returns their reports. If the last part needs a guest, the guest boots while
+// the earlier parts run.
+func (c *labDemoCommand) labDemo(ctx context.Context, parts []lab.Spec, reported bool) (reports []report.Report, err error) {
+	ctx, stop := interruptible(ctx)
+	defer stop()
+	var second *guestDemo
+	if last := len(parts) - 1; !labRunsHere(ctx, parts[last]) {
+		second = bootDemo(ctx, parts[last], reported, last > 0)
+		defer func() {
+			stop() // ends the guest if an earlier part has failed
+			_ = second.running.Wait()
+		}()
+		parts = parts[:last]
+	}
+	for _, spec := range parts {
+		if err := privilege.Check(); err != nil {
+			return nil, usage(err)
+		}
+		options := lab.DemoOptions{Spec: spec, Out: os.Stdout, Kernel: kernelRelease()}
+		if _, inside := guest.Inside(); inside {
+			options.Kernel += " (guest)"
+		}
+		if reported {
+			options.Report = new(report.Report)
+		}
+		err := lab.Demo(ctx, options)
+		if reported && options.Report.Result != "" {
+			reports = append(reports, *options.Report)
+		}
+		if err != nil {
+			return reports, err
+		}
+	}
+	if second == nil {
+		return reports, nil
+	}
+	more, err := second.show()
+	if err != nil && len(parts) > 0 && !second.lab.started && ctx.Err() == nil {
+		reason, _, _ := strings.Cut(err.Error(), "\n")
+		fmt.Fprintf(c.stdout, "\n  Not shown: balancing, because this kernel has no ip_vs and no guest started (%s). To try again: %s lab demo --forward %s\n",
+			reason, os.Args[0], lab.ForwardDR)
+		return reports, nil
+	}
+	return append(reports, more...), err
+}
+
+// guestDemo is a demonstration in a guest.
+type guestDemo struct {
+	lab     guestLab
+	begin   chan struct{} // closed to start a demonstration in the background
+	shown   atomic.Bool   // true once the guest's progress is to be printed
+	running errgroup.Group
+	report  bytes.Buffer
+}
+
+// bootDemo boots the guest of a demonstration. If background is set, the guest boots while another demonstration is
+// shown, and starts its own demonstration when the method show is called.
+func bootDemo(ctx context.Context, spec lab.Spec, reported, background bool) *guestDemo {
+	d := &guestDemo{begin: make(chan struct{})}
+	d.lab = guestLab{
+		args:  []string{"lab", "demo", "--forward", spec.Lab.Forward, "--interval", spec.Lab.Interval.String()},
+		files: guest.Files{},
+		progress: func(step string) {
+			if d.shown.Load() {
+				guest.ShowProgress(step)
+			}
+		},
+	}
+	d.shown.Store(!background)
+	if background {
+		d.lab.begin = d.begin
+	}
+	if reported {
+		d.lab.args, d.lab.report = append(d.lab.args, "--html", labReport), &d.report
+	}
+	d.running.Go(func() error { return d.lab.run(ctx) })
+	return d
+}
+
+// show shows the demonstration as soon as the guest has booted, and returns its reports.
+func (d *guestDemo) show() (reports []report.Report, err error) {
+	d.shown.Store(true)
+	fmt.Println()
+	close(d.begin)
+	err = d.running.Wait()
+	if broken := json.Unmarshal(d.report.Bytes(), &reports); broken != nil && d.report.Len() > 0 {
+		err = cmp.Or(err, fmt.Errorf("reading the report of the guest: %w", broken))
+	}
+	return reports, err
+}

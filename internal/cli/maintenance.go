@@ -1,0 +1,88 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/cli/render"
+)
+
+// maintenanceCommand is haldir maintenance.
+type maintenanceCommand struct {
+	output
+	daemonFlags
+}
+
+func newMaintenance(out output) *cobra.Command {
+	c := &maintenanceCommand{output: out}
+	cmd := &cobra.Command{
+		Use:   "maintenance on|off",
+		Short: "Keep a node from becoming master, across restarts and reboots",
+		Long: `"on" hands over all virtual routers, as haldir failover does, and then leaves the
+election: this node does not become master even if the other one fails. It is
+refused if no other node can take over, unless you use --force, which stops the
+service. Maintenance lasts across restarts and reboots, until "off" or until the
+time given by --for is over. Then this node takes part in elections again.
+
+If the pair has a key (see haldir pair key), NODE can be the other node. It decides as
+if you had run the command there. If it is away, it follows when it returns. Until then
+haldir status shows the order, and the opposite command replaces it.
+
+Exit status 0: done and verified. 1: refused or incomplete; the message has the
+reason.`,
+		Example: "  haldir maintenance on --reason \"new kernel\" --for 2h\n  haldir maintenance off",
+	}
+	var request api.MaintenanceRequest
+	var lasts time.Duration
+	run := func(cmd *cobra.Command, args []string) error {
+		request.On, request.For, request.Node = cmd.Name() == "on", api.Of(lasts), strings.Join(args, "")
+		return c.run(cmd.Context(), request)
+	}
+	on := &cobra.Command{Use: "on [NODE]", Short: "Hand over and leave the election", Example: `  haldir maintenance on --reason "new kernel"`, RunE: run}
+	on.Flags().StringVar(&request.Reason, "reason", "", "reason to show in haldir status")
+	on.Flags().DurationVar(&lasts, "for", 0, "end the maintenance after this time, such as 2h")
+	on.Flags().BoolVar(&request.Force, "force", false, "continue even if no other node takes over, which stops the service")
+	off := &cobra.Command{Use: "off [NODE]", Short: "Rejoin the election", Example: "  haldir maintenance off", RunE: run}
+	cmd.AddCommand(withFlags(on, c.addSocket, c.addJSON), withFlags(off, c.addSocket, c.addJSON))
+	return cmd
+}
+
+func (c *maintenanceCommand) run(ctx context.Context, request api.MaintenanceRequest) error {
+	result, err := c.client().Maintenance(ctx, request)
+	if err != nil {
+		return requestError(err)
+	}
+	if c.json {
+		return c.print(result, "", result.Done)
+	}
+	fmt.Fprint(c.stdout, render.Handovers(result.Handovers))
+	node := cmp.Or(request.Node, "this node")
+	switch {
+	case result.Later != "":
+		return fmt.Errorf("%s will follow when it can be reached: %s; %s replaces this order", node, result.Later, api.MaintenanceCommand(!request.On, node))
+	case result.Refused != "" && request.Node != "":
+		return fmt.Errorf("%s refuses: %s", node, strings.Replace(result.Refused, "this node", "it", 1))
+	case result.Refused != "":
+		return fmt.Errorf("not in maintenance: %s (--force ignores that, and stops the service)", result.Refused)
+	case !result.Done:
+		return errors.New("maintenance was switched, but some virtual routers have not followed yet: see haldir status")
+	case request.On:
+		until := api.MaintenanceCommand(false, request.Node)
+		if m := result.Maintenance; m != nil && !m.Until.IsZero() {
+			until = m.Until.Local().Format("15:04 on 2 January") + ", or " + until
+		}
+		fmt.Fprintf(c.stdout, "in maintenance: %s will not become master until %s\n", node, until)
+	case result.WasOff:
+		fmt.Fprintln(c.stdout, "this node was not in maintenance")
+	default:
+		fmt.Fprintf(c.stdout, "maintenance ended: %s takes part in elections again\n", node)
+	}
+	return nil
+}

@@ -1,0 +1,151 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/cli/render"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
+)
+
+// drainPollInterval is how often haldir drain reads the connections that are left.
+const drainPollInterval = 500 * time.Millisecond
+
+// orderCommand is a command that overrides the configuration of one real server.
+type orderCommand struct {
+	output
+	daemonFlags
+}
+
+// newOrders returns the commands that override the configuration of one real server.
+func newOrders(out output) []*cobra.Command {
+	simple := func(action, short, long string) *cobra.Command {
+		c := &orderCommand{output: out}
+		cmd := &cobra.Command{
+			Use: action + " SERVICE REAL", Short: short, Long: long, Example: "  haldir " + action + " web 192.0.2.11",
+		}
+		return c.newOrder(cmd, func(ctx context.Context, order api.Order, _ []string) error { return c.order(ctx, order) })
+	}
+	return []*cobra.Command{
+		newDrain(out),
+		simple("undrain", "Give a drained real server new connections again", "End a `haldir drain` at once."),
+		simple("disable", "Remove a real server from its service at once", `Remove a real server from its service and cut its connections. To let them finish,
+use `+"`haldir drain`"+`. The server stays disabled across restarts and reloads, until
+`+"`haldir enable`"+`.`),
+		simple("enable", "Return a disabled real server to its service", "End a `haldir disable` at once."),
+		newWeight(out),
+	}
+}
+
+// newOrder completes a command whose name is the action of an order, and whose first arguments are SERVICE and REAL.
+// The callback send gets the remaining arguments.
+func (c *orderCommand) newOrder(cmd *cobra.Command, send func(context.Context, api.Order, []string) error) *cobra.Command {
+	order := api.Order{Action: cmd.Name()}
+	cmd.Flags().StringVar(&order.Reason, "reason", "", "reason to show in haldir status")
+	cmd.Flags().BoolVar(&order.Here, "here", false, "limit the order to this node, even if the pair has a key")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		order.Service, order.Real = args[0], args[1]
+		return send(cmd.Context(), order, args[2:])
+	}
+	return withFlags(cmd, c.addSocket, c.addJSON)
+}
+
+func newWeight(out output) *cobra.Command {
+	c := &orderCommand{output: out}
+	cmd := &cobra.Command{
+		Use:   "weight SERVICE REAL WEIGHT",
+		Short: "Override the configured weight of a real server",
+		Long: `Override the configured weight of a real server with a number from 0 to 65535. The
+override lasts across restarts and reloads. To return to the configured weight, use
+the word "configured" instead of a number.`,
+		Example: "  haldir weight web 192.0.2.11 5 --reason 'one disk less'\n  haldir weight web 192.0.2.11 configured",
+	}
+	return c.newOrder(cmd, func(ctx context.Context, order api.Order, args []string) error {
+		if weight, err := strconv.ParseUint(args[0], 10, 16); err == nil {
+			order.Weight = uint32(weight)
+		} else if args[0] == "configured" {
+			order.Action = "configured"
+		} else {
+			return usagef("weight %q is neither a number from 0 to 65535 nor \"configured\"", args[0])
+		}
+		return c.order(ctx, order)
+	})
+}
+
+// order sends an order and prints the state of the server.
+func (c *orderCommand) order(ctx context.Context, order api.Order) error {
+	server, err := c.client().Order(ctx, order)
+	if err != nil {
+		return err
+	}
+	return c.print(server, render.Server(server)+"\n", true)
+}
+
+func newDrain(out output) *cobra.Command {
+	c := &orderCommand{output: out}
+	var timeout time.Duration
+	var noWait bool
+	cmd := &cobra.Command{
+		Use:   "drain SERVICE REAL",
+		Short: "Remove a real server from its service when its connections have ended",
+		Long: `Stop sending new connections to a real server, wait until the open ones have ended,
+and remove it. New connections go to other servers, even if the service is persistent.
+The drain continues if you interrupt this command, and lasts across restarts and
+reloads, until ` + "`haldir undrain`" + `. If the pair has a key (see haldir pair key), it
+holds on both directors. Otherwise drain the server on the other director too, or
+a takeover brings it back.
+
+Exit status 0: the server was removed, and no connection was cut. 1: connections
+were cut at the deadline, or another user ended the drain.`,
+		Example: "  haldir drain web 192.0.2.11 --reason 'new kernel'\n  haldir drain web 192.0.2.11 --timeout 1h --no-wait",
+	}
+	cmd.Flags().DurationVar(&timeout, "timeout", 0, "cut the remaining connections after this time (default: the drain time of the service; negative: never)")
+	cmd.Flags().BoolVar(&noWait, "no-wait", false, "start the drain and return")
+	return c.newOrder(cmd, func(ctx context.Context, order api.Order, _ []string) error {
+		if order.Timeout = api.Of(timeout); timeout == 0 && cmd.Flags().Changed("timeout") {
+			order.Timeout = api.Of(time.Microsecond) // zero would mean the drain time of the service
+		}
+		if noWait {
+			return c.order(ctx, order)
+		}
+		return c.drain(ctx, order)
+	})
+}
+
+// drain starts a drain and shows its progress until it ends.
+func (c *orderCommand) drain(ctx context.Context, order api.Order) error {
+	ctx, stop := interruptible(ctx)
+	defer stop()
+	server, err := c.client().Order(ctx, order)
+	if err != nil {
+		return err
+	}
+	defer showProgress(c.stderr, "")
+	others, most := server.Others, uint32(0)
+	for {
+		d := server.Draining()
+		if d == nil {
+			return fmt.Errorf("another user ended the drain of %s %s", server.Service, server.Real)
+		}
+		if !server.Master || !d.Ended.IsZero() {
+			showProgress(c.stderr, "")
+			server.Others = others
+			return c.print(server, render.Drained(server, *d), d.Left == 0)
+		}
+		most = max(most, server.Active+server.Inactive)
+		showProgress(c.stderr, render.DrainProgress(server, *d, most))
+		if syncx.Sleep(ctx, drainPollInterval) != nil {
+			return fmt.Errorf("interrupted; %s %s is still draining (haldir undrain stops that)", server.Service, server.Real)
+		}
+		if next, err := c.client().Server(ctx, order.Service, order.Real); err == nil {
+			server = next
+		} else if ctx.Err() == nil {
+			return fmt.Errorf("%w (the drain continues once haldir runs)", err)
+		}
+	}
+}

@@ -1,0 +1,42 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/haldir-lb/haldir/internal/util/secret"
+)
+
+func newPairing(out output) *cobra.Command {
+	cmd := &cobra.Command{Use: "pair", Short: "Make a key that both directors share"}
+	cmd.AddCommand(&cobra.Command{
+		Use:   "key",
+		Short: "Print a new key for both directors",
+		Long: `Print a new key. If both directors have it in ` + defaultKey + `, an order such
+as haldir drain on one of them holds on both. haldir reload --pair and signed VRRP
+adverts (hmac) need the key too. A director uses the file a few seconds after you create
+or change it. The key gives control of both directors, so only root may read the file:
+this command sets its mode.
+
+To replace the key, make and copy a new one in the same way. Signed adverts continue
+with the old one until both directors have the new one. If the key is a credential of
+systemd, put the new line above the old one, and restart haldir on each director. After
+that, remove the old line, and restart them again.`,
+		Example: "  haldir pair key > " + defaultKey + "\n  scp " + defaultKey + " lvs2:/etc/haldir/",
+		RunE: func(*cobra.Command, []string) error {
+			if file, ok := out.stdout.(*os.File); ok {
+				if info, err := file.Stat(); err == nil && info.Mode().IsRegular() {
+					if err := file.Chmod(0o600); err != nil {
+						return problem(fmt.Errorf("hiding the key from other users: %w", err))
+					}
+				}
+			}
+			_, err := io.WriteString(out.stdout, secret.NewKey())
+			return problem(err)
+		},
+	})
+	return cmd
+}

@@ -1,0 +1,163 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/haldir-lb/haldir/internal/cli/render"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon"
+	"github.com/haldir-lb/haldir/internal/linux/privilege"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/realserver"
+)
+
+// realserverCommand is a subcommand of haldir realserver.
+type realserverCommand struct {
+	output
+	configFlags
+	daemonFlags
+}
+
+func newRealserver(out output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "realserver",
+		Short: "Set up this host as a real server, verify that, or undo it",
+		Long: `Set up this host as a real server for every configured service that lists one of its
+addresses. For DR, put the virtual address on lo and set the ARP parameters that hide
+it, or redirect its packets to a different port. For TUN, create a tunnel with the
+address on it.
+For NAT, ignore ICMP redirects, and verify that replies leave through the director.`,
+	}
+	c := &realserverCommand{output: out} // only one of its commands runs
+	apply := c.newCommand("apply", "Set up this host, and verify the result",
+		`Set up this host. The previous state is saved first, so that "remove" can restore it
+exactly. If you run it again, it changes only what differs.`, c.apply, c.addConfig)
+	verify := c.newCommand("verify", "Compare this host with the configuration",
+		`Read every setting from the kernel. If one is wrong, the exit status is 1, and the line
+of the setting has the remedy.`, c.verify, c.addConfig, c.addJSON)
+	remove := c.newCommand("remove", "Undo apply",
+		`Undo the changes of "apply" in reverse order, and restore the previous values. Nothing
+else is changed.`, c.remove)
+	cmd.AddCommand(apply, verify, remove, newKeeper(out), newKeeperStatus(out))
+	return cmd
+}
+
+func (c *realserverCommand) newCommand(name, short, long string, run func(context.Context) error, flags ...func(*cobra.Command)) *cobra.Command {
+	return withFlags(&cobra.Command{
+		Use: name, Short: short, Long: long,
+		Example: "  haldir realserver " + name,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return run(cmd.Context()) },
+	}, append(flags, c.addRunDir)...)
+}
+
+// state returns the settings that this host needs.
+func (c *realserverCommand) state(ctx context.Context) (realserver.State, error) {
+	cfg, err := c.config.Load()
+	if err != nil {
+		return realserver.State{}, usage(err)
+	}
+	host, err := realserver.ReadHost()
+	if err != nil {
+		return realserver.State{}, err
+	}
+	state, err := realserver.Desired(realserverCluster(cfg), host)
+	if errors.Is(err, realserver.ErrNoService) {
+		if applied, _ := c.runner().Applied(ctx); applied {
+			err = fmt.Errorf("%w; an earlier setup still exists (remedy: haldir realserver remove)", err)
+		}
+		return state, usage(err)
+	}
+	return state, err
+}
+
+// realserverCluster returns what a real server needs to know about the configuration.
+func realserverCluster(cfg *config.Config) realserver.Cluster {
+	cluster := realserver.Cluster{VIPs: cfg.VIPs(), Directs: cfg.Directs()}
+	for listen, service := range config.Listeners(cfg.Services) {
+		service := service.At(listen)
+		out := realserver.Service{Name: service.Name, Protocol: service.Protocol, Forward: service.Forward, Listen: listen,
+			Redirect: service.Redirect, Tunnel: realserver.Tunnel(service.Attributes.Tunnel)}
+		out.VIPs = slicesx.Filter(service.Addresses(), func(vip netip.Addr) bool { return vip.Is4() == listen.Addr().Is4() })
+		out.Real = slicesx.Map(service.Real, func(r config.Real) netip.AddrPort { return netip.AddrPortFrom(r.Address, r.Port) })
+		cluster.Services = append(cluster.Services, out)
+	}
+	return cluster
+}
+
+func (c *realserverCommand) runner() *realserver.Runner {
+	return &realserver.Runner{StateDir: c.runDir, Kernel: realserver.HostKernel(), Log: daemon.NewLogger(c.stderr, "realserver")}
+}
+
+func (c *realserverCommand) apply(ctx context.Context) error {
+	state, err := c.state(ctx)
+	if err != nil {
+		return err
+	}
+	unlock, err := c.lock()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if err := c.runner().Apply(ctx, state); err != nil {
+		return err
+	}
+	return c.verifyState(ctx, state)
+}
+
+func (c *realserverCommand) verify(ctx context.Context) error {
+	state, err := c.state(ctx)
+	if err != nil {
+		return err
+	}
+	return c.verifyState(ctx, state)
+}
+
+func (c *realserverCommand) remove(ctx context.Context) error {
+	unlock, err := c.lock()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	return c.runner().Remove(ctx)
+}
+
+// realserverLock is the file in the run directory that a command locks while it changes or maintains the setup of the
+// real server.
+const realserverLock = "realserver.lock"
+
+// lock makes this process the only one that changes the real server.
+func (c *realserverCommand) lock() (unlock func(), err error) {
+	if err := privilege.Check(); err != nil {
+		return nil, usage(err)
+	}
+	if err := os.MkdirAll(c.runDir, 0o755); err != nil {
+		return nil, fmt.Errorf("creating the run directory: %w", err)
+	}
+	lock, err := supervisor.LockAs(c.runDir, realserverLock)
+	if errors.Is(err, supervisor.ErrLocked) {
+		return nil, usage(errors.New("haldir realserver run, or another command, is managing this host " +
+			"(remedy: systemctl reload or stop haldir-realserver)"))
+	}
+	if err != nil {
+		return nil, err
+	}
+	return func() { _ = lock.Close() }, nil
+}
+
+// verifyState prints one line for each setting. The exit status is 1 if one is wrong.
+func (c *realserverCommand) verifyState(ctx context.Context, state realserver.State) error {
+	findings, err := c.runner().Verify(ctx, state)
+	if err != nil {
+		return err
+	}
+	well := !slices.ContainsFunc(findings, func(f realserver.Finding) bool { return !f.OK })
+	return c.print(findings, render.Findings(findings, c.paint()), well)
+}

@@ -1,0 +1,80 @@
+package render
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// Ownership is the output of haldir arp: the stations that have the given address.
+type Ownership struct {
+	At        time.Time  `json:"at"`
+	Address   netip.Addr `json:"address"`
+	Interface string     `json:"interface"`
+	// Here is set if this host has the address on the interface.
+	Here    bool      `json:"here"`
+	Answers []Station `json:"answers"`
+}
+
+// Station is a station that answered for the address.
+type Station struct {
+	MAC  string `json:"mac"`
+	Name string `json:"name,omitempty"`
+	// Own is set if another interface of this host has answered.
+	Own   bool             `json:"own,omitempty"`
+	After api.Milliseconds `json:"after_ms"`
+}
+
+// Count returns how many hosts have the address.
+func (o Ownership) Count() int {
+	others := len(slicesx.Filter(o.Answers, func(a Station) bool { return !a.Own }))
+	if o.Here || others < len(o.Answers) {
+		return others + 1
+	}
+	return others
+}
+
+// Names lists the stations that have the address. The text changes when the address moves.
+func (o Ownership) Names() string {
+	list := slicesx.Map(o.Answers, Station.named)
+	if o.Here {
+		list = slices.Insert(list, 0, "this host")
+	}
+	return cmp.Or(strings.Join(list, " and "), "no station")
+}
+
+func (s Station) named() string { return s.MAC + phrase.InParentheses(s.Name) }
+
+// OwnerChange formats one line of haldir arp --watch. The parameter last is the previous result of Names.
+func OwnerChange(o Ownership, last string, p Paint) string {
+	line := fmt.Sprintf("%s  %s: %s%s", o.At.Format("15:04:05.000"), o.Address, o.Names(), phrase.IfSet(", previously %s", last))
+	if o.Count() != 1 {
+		line = p.bad(line)
+	}
+	return line + "\n"
+}
+
+// Owners formats the stations that have the given address.
+func Owners(o Ownership, p Paint) string {
+	var b strings.Builder
+	if o.Here {
+		fmt.Fprintf(&b, "%s  this host has it on %s\n", o.Address, o.Interface)
+	}
+	for _, a := range o.Answers {
+		fmt.Fprintf(&b, "%s  is at %s  %s  %s\n", o.Address, p.head(a.MAC), cmp.Or(a.Name, p.faint("unknown machine")), p.faint("after "+a.After.Duration().Round(10*time.Microsecond).String()))
+	}
+	switch n := o.Count(); {
+	case n == 0:
+		fmt.Fprintf(&b, "%s\n", p.bad(fmt.Sprintf("no station on %s has %s", o.Interface, o.Address)))
+	case n > 1:
+		fmt.Fprintf(&b, "%s\n", p.bad(fmt.Sprintf("%d stations have %s", n, o.Address)))
+	}
+	return b.String()
+}

@@ -1,0 +1,42 @@
+package render
+
+import (
+	"fmt"
+	"net/netip"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/ipvsctl"
+)
+
+// Connection is a connection in JSON.
+type Connection struct {
+	Protocol string         `json:"protocol,omitempty"` // empty for a template of a firewall-mark service
+	Client   netip.AddrPort `json:"client"`
+	Virtual  netip.AddrPort `json:"virtual"` // the mark, for a template of a firewall-mark service
+	Real     netip.AddrPort `json:"real"`
+	State    string         `json:"state"`
+	Expires  int            `json:"expires_s"`
+	Template bool           `json:"template,omitempty"`
+	Learned  bool           `json:"learned,omitempty"` // from another director
+}
+
+// ConnectionOf converts an entry of the kernel's table.
+func ConnectionOf(c ipvsctl.Connection) Connection {
+	return Connection{
+		Protocol: phrase.IfSet("%s", c.Protocol), Client: c.Client, Virtual: c.Virtual, Real: c.Dest, State: c.State,
+		Expires: int(c.Expires / time.Second), Template: c.Template(), Learned: c.Learned,
+	}
+}
+
+func (l Connection) String() string {
+	state := l.State
+	if l.Template {
+		state = "TEMPLATE"
+	}
+	text := fmt.Sprintf("%-4s %-24s %-24s %-24s %-12s %s", l.Protocol, l.Client, l.Virtual, l.Real, state, Short(time.Duration(l.Expires)*time.Second))
+	if l.Learned {
+		text += ", learned"
+	}
+	return text
+}

@@ -1,0 +1,58 @@
+package render
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+)
+
+// Examination is the output of haldir doctor.
+type Examination struct {
+	Node     string           `json:"node"`
+	Roles    []string         `json:"roles"`
+	Findings []doctor.Finding `json:"findings"`
+	Unknown  []facts.Unknown  `json:"unknown"`
+}
+
+// Doctor formats the findings.
+func Doctor(e Examination, p Paint) string {
+	var b strings.Builder
+	role := cmp.Or(strings.Join(e.Roles, ", "), "neither a director nor a real server in the configuration")
+	if e.Node != "" {
+		fmt.Fprintf(&b, "%s  %s\n", p.head(e.Node), p.faint(role))
+	}
+	faults := 0
+	for _, f := range e.Findings {
+		mark := p.faint("note   ")
+		switch f.Severity {
+		case doctor.Fault:
+			mark = p.bad("FAULT  ")
+			faults++
+		case doctor.Warning:
+			mark = p.middle("warning")
+		}
+		fmt.Fprintf(&b, "\n%s  %s: %s\n", mark, p.head(f.ID), f.Title)
+		for _, line := range [][2]string{{"evidence", f.Evidence}, {"consequence", f.Consequence}, {"remedy", f.Remedy}} {
+			fmt.Fprintf(&b, "         %-12s %s\n", p.faint(line[0]), line[1])
+		}
+	}
+	if len(e.Findings) > 0 {
+		b.WriteByte('\n')
+	}
+	for _, u := range e.Unknown {
+		fmt.Fprintf(&b, "%s  %s: %s\n", p.middle("unknown"), u.What, u.Reason)
+	}
+	switch {
+	case faults > 0:
+		fmt.Fprintf(&b, "%s\n", p.bad(phrase.Count(faults, "fault")))
+	case len(e.Findings) > 0:
+		fmt.Fprintf(&b, "%s, but %d to consider\n", p.good("no faults"), len(e.Findings))
+	default:
+		fmt.Fprintf(&b, "%s\n", p.good("no faults"))
+	}
+	return b.String()
+}

@@ -1,0 +1,31 @@
+package render
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/drill"
+	"github.com/haldir-lb/haldir/internal/drill/report"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+)
+
+// DrillPlan describes the drill to the operator who has to confirm it.
+func DrillPlan(p drill.Plan, b report.Budget, measured bool) string {
+	var text strings.Builder
+	addf := func(format string, args ...any) { fmt.Fprintf(&text, "  "+format+"\n", args...) }
+	fmt.Fprintf(&text, "Drill %s on %s, while %s can take over:\n", strings.Join(append([]string{p.Fault}, p.Target...), " "), p.Node, strings.Join(p.Peers, " or "))
+	addf("%s", p.What)
+	addf("What clients may notice: %s", p.Announced().Text)
+	if measured {
+		addf("It passes with an outage of at most %s and at most %s.", report.Duration(b.MaxOutage), phrase.Count(int(b.MaxLost), "lost request"))
+	} else {
+		addf("Without a probe it cannot pass.")
+	}
+	if p.Restores {
+		addf("The fault ends after %s, even if this command dies.", p.Lasts.Duration())
+	}
+	if len(p.Stays) > 0 {
+		addf("Afterwards %s stays master of %s, as configured. To return it, run haldir failback there.", strings.Join(p.Peers, " or "), strings.Join(p.Stays, ", "))
+	}
+	return text.String()
+}

@@ -1,0 +1,50 @@
+package render
+
+import (
+	"encoding"
+	"encoding/json"
+	"reflect"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/doctor/trace"
+	"github.com/haldir-lb/haldir/realserver"
+)
+
+// The JSON output of all commands has explicit field names in lower case.
+func TestJSONIsInOneStyle(t *testing.T) {
+	seen := map[reflect.Type]bool{}
+	for _, v := range []any{
+		CheckReport{}, Examination{}, VersionInfo{}, Ownership{}, ServerStatus{}, Connection{}, trace.Journey{}, trace.Frame{}, []realserver.Finding{},
+		api.Status{}, api.ReloadResult{}, api.ConfirmResult{}, api.Server{}, api.ChecksReport{}, api.FailoverResult{}, api.MaintenanceResult{}, api.EventsResult{},
+	} {
+		checkStyle(t, reflect.TypeOf(v), seen)
+	}
+}
+
+var lowerCase = regexp.MustCompile(`^[a-z][a-z0-9_]*$`)
+
+func checkStyle(t *testing.T, of reflect.Type, seen map[reflect.Type]bool) {
+	t.Helper()
+	for of.Kind() == reflect.Pointer || of.Kind() == reflect.Slice || of.Kind() == reflect.Map || of.Kind() == reflect.Array {
+		of = of.Elem()
+	}
+	own := reflect.PointerTo(of)
+	if of.Kind() != reflect.Struct || seen[of] || own.Implements(reflect.TypeFor[json.Marshaler]()) || own.Implements(reflect.TypeFor[encoding.TextMarshaler]()) {
+		return
+	}
+	seen[of] = true
+	for i := range of.NumField() {
+		f := of.Field(i)
+		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		if name == "-" || !f.IsExported() && !f.Anonymous {
+			continue
+		}
+		if !f.Anonymous && !lowerCase.MatchString(name) {
+			t.Errorf("%s.%s is called %q in JSON", of, f.Name, name)
+		}
+		checkStyle(t, f.Type, seen)
+	}
+}

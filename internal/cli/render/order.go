@@ -1,0 +1,92 @@
+package render
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// Server returns the overrides of a server and its state in the kernel.
+func Server(server api.Server) string {
+	parts := slicesx.Map(server.Overrides, api.Override.String)
+	text := fmt.Sprintf("%s %s: %s", server.Service, server.Real, cmp.Or(phrase.Join(parts...), "as configured"))
+	if !server.Changed {
+		text += ", unchanged"
+	}
+	switch {
+	case !server.Master:
+		text += "; this node does not have the address"
+	case server.Loaded == 0:
+		text += "; not in the kernel"
+	default:
+		text += fmt.Sprintf("; in the kernel with weight %d, %d active and %d inactive connections", server.Weight, server.Active, server.Inactive)
+	}
+	return text + Others(server.Others)
+}
+
+// Others lists the other directors to which the order also applies.
+func Others(all []api.Partnership) string {
+	return listOthers(all, "also on", "will follow when it can be reached")
+}
+
+// listOthers returns a clause about each of the other directors. It uses the text in done for a director that has
+// followed, and the text in later for one that has not.
+func listOthers(all []api.Partnership, done, later string) (text string) {
+	for _, o := range all {
+		if o.Problem == "" {
+			text += fmt.Sprintf("; %s %s", done, o.Node)
+		} else {
+			text += fmt.Sprintf("; %s %s: %s", o.Node, later, o.Problem)
+		}
+	}
+	return text
+}
+
+// Drained describes the result of a drain.
+func Drained(server api.Server, d api.Override) string {
+	how := "gets no new connections; this node does not have the address, so there are none to wait for"
+	switch took := Short(d.Ended.Sub(d.At)); {
+	case d.Left > 0:
+		how = fmt.Sprintf("removed after %s; %s cut", took, phrase.Count(int(d.Left), "connection"))
+	case !d.Ended.IsZero():
+		how = fmt.Sprintf("removed after %s; no connection was cut", took)
+	}
+	return fmt.Sprintf("%s %s: %s%s\n", server.Service, server.Real, how, Others(server.Others))
+}
+
+// DrainProgress returns the progress line of a drain. The parameter most is the largest number of connections so far.
+func DrainProgress(server api.Server, d api.Override, most uint32) string {
+	const width = 20
+	now := server.Active + server.Inactive
+	done := width
+	if most > 0 {
+		done = int(uint64(width) * uint64(most-now) / uint64(most))
+	}
+	left := cmp.Or(phrase.IfSet("%s left", elapsed(server.At, d.Until)), "no deadline")
+	return fmt.Sprintf("draining %s %s [%s%s] %d active, %d inactive, %s", server.Service, server.Real,
+		strings.Repeat("=", done), strings.Repeat(" ", width-done), server.Active, server.Inactive, left)
+}
+
+// renderOverride returns an override with its author, age and reason.
+func renderOverride(o api.Override, now time.Time) string {
+	text := fmt.Sprintf("%s by %s %s ago", o, o.By, Age(o.At, now))
+	if o.What == api.OverrideDrain && o.Ended.IsZero() {
+		text += phrase.IfSet(", at most %s longer", elapsed(now, o.Until))
+	}
+	if o.Left > 0 {
+		text += fmt.Sprintf(", %s cut", phrase.Count(int(o.Left), "connection"))
+	}
+	return text + phrase.InParentheses(o.Reason)
+}
+
+func renderLeaving(b *strings.Builder, leaving []api.LeavingStatus, now time.Time, p Paint) {
+	for _, l := range leaving {
+		fmt.Fprintf(b, "  %-21s %s active %-6d inactive %-6d %s\n", l.Address, p.middle(fmt.Sprintf("%-9s", "leaving")), l.Active, l.Inactive,
+			p.faint(fmt.Sprintf("for %s, cut in %s", Age(l.Since, now), Short(l.Until.Sub(now)))))
+	}
+}

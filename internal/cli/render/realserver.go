@@ -1,0 +1,76 @@
+package render
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/realserver"
+)
+
+// ServerStatus is the output of haldir realserver status.
+type ServerStatus struct {
+	Version int `json:"version"`
+	// At is when the host was read.
+	At       time.Time `json:"at"`
+	Services []string  `json:"services"`
+	// Connections counts the connections to TCP services. It is null if they could not be counted.
+	Connections *int `json:"connections"`
+	// Running reports whether a keeper runs; it is null if that is unknown. Keeper holds the keeper's last record; it
+	// is null if there never was a keeper.
+	Running  *bool                `json:"running"`
+	Keeper   *realserver.Record   `json:"keeper"`
+	Findings []realserver.Finding `json:"findings"`
+	Problems []string             `json:"problems,omitempty"`
+	Unknown  []string             `json:"unknown,omitempty"`
+}
+
+// Realserver formats the status.
+func Realserver(s ServerStatus, p Paint) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "%s  %s\n", p.head("real server of "+strings.Join(s.Services, ", ")), p.faint("read "+s.At.Format(time.RFC3339)))
+	if s.Connections != nil {
+		fmt.Fprintf(&b, "connections  %d\n", *s.Connections)
+	}
+	fmt.Fprintf(&b, "keeper       %s\n\n", keeperLine(s, p))
+	b.WriteString(Findings(s.Findings, p))
+	if len(s.Problems)+len(s.Unknown) > 0 {
+		b.WriteByte('\n')
+	}
+	PrintLines(&b, p.middle("unknown")+" ", s.Unknown...)
+	PrintLines(&b, p.bad("problem")+" ", s.Problems...)
+	return b.String()
+}
+
+func keeperLine(s ServerStatus, p Paint) string {
+	switch {
+	case s.Running == nil:
+		return p.middle("unknown whether it runs")
+	case !*s.Running:
+		return "not running: changes by other programs are not repaired"
+	case s.Keeper == nil:
+		return p.middle("starting")
+	}
+	k := s.Keeper
+	line := fmt.Sprintf("%s for %s, last applied %s ago, repaired %s", p.good(fmt.Sprintf("pid %d", k.PID)),
+		Age(k.Since, s.At), Age(k.Applied, s.At), phrase.Times(k.Repairs))
+	if k.Repairs > 0 {
+		line += fmt.Sprintf(", last %s ago: %s", Age(k.RepairedAt, s.At), k.Repaired)
+	}
+	return line
+}
+
+// Findings formats each finding as one line.
+func Findings(findings []realserver.Finding, p Paint) string {
+	var b strings.Builder
+	for _, f := range findings {
+		mark, wrong := p.good("ok   "), ""
+		if !f.OK {
+			mark, wrong = p.bad("WRONG"), fmt.Sprintf(", want %s: %s", f.Want, f.Remedy)
+		}
+		by := p.faint(phrase.IfSet("(%s)", strings.Join(f.Services, ", ")))
+		fmt.Fprintf(&b, "%s  %s = %s%s%s\n", mark, f.Item, f.Got, wrong, phrase.IfSet("  %s", by))
+	}
+	return b.String()
+}

@@ -1,0 +1,66 @@
+package render
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+)
+
+// Reload describes what a reload did, or would do.
+func Reload(request api.ReconfigureRequest, result api.ReloadResult) string {
+	var b strings.Builder
+	for _, n := range result.Nodes { // in the order of the changes
+		result.Changes = append(result.Changes, n.Changes...)
+		if n.Later != "" {
+			fmt.Fprintf(&b, "%s will follow once the change is confirmed and it can be reached: %s\n", n.Node, n.Later)
+			continue
+		}
+		fmt.Fprintf(&b, "on %s:\n%s", n.Node, cmp.Or(listChanges(n.ReloadResult), "no difference\n"))
+	}
+	if !request.Pair {
+		b.WriteString(listChanges(result))
+	}
+	switch {
+	case request.DryRun && len(result.Changes) == 0:
+		fmt.Fprintln(&b, "no difference from the running configuration")
+	case request.DryRun:
+		fmt.Fprintln(&b, "this would change; nothing has been changed")
+	case len(result.Changes)+len(result.Others) == 0:
+		fmt.Fprintln(&b, "applied; no difference")
+	}
+	if result.Until != nil {
+		fmt.Fprintf(&b, "will be undone at %s unless you run haldir confirm\n", result.Until.Local().Format(time.TimeOnly))
+	}
+	if request.Previous && !request.DryRun {
+		b.WriteString(describeRollback(result))
+	}
+	return b.String()
+}
+
+// listChanges returns a line for each change of a configuration, and for each effect on
+// clients.
+func listChanges(result api.ReloadResult) string {
+	var b strings.Builder
+	PrintLines(&b, "", result.Changes...)
+	PrintLines(&b, "clients: ", result.Losses...)
+	return b.String()
+}
+
+// describeRollback names the nodes that have returned to their previous configuration.
+func describeRollback(result api.ReloadResult) string {
+	text, also := "rolled back on this node", "also on"
+	switch {
+	case len(result.Others) == 0:
+		text = "rolled back only on this node"
+	case len(result.Changes) == 0:
+		text, also = "nothing to undo on this node", "rolled back on"
+	}
+	text += listOthers(result.Others, also, "follows when its time to confirm is over")
+	if result.RolledBack != nil {
+		text += "; the file on disk is unchanged: correct it before the next reload or restart applies it"
+	}
+	return text + "\n"
+}

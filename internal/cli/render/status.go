@@ -1,0 +1,249 @@
+package render
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// Status shows every detail of a status.
+func Status(s api.Status, p Paint) string {
+	var b strings.Builder
+	renderVerdict(&b, s, p)
+	fmt.Fprintf(&b, "%s  %s\n", p.head(s.Node), p.faint(fmt.Sprintf("haldir %s, %s, configuration %.8s of %s",
+		s.Release, s.At.Format(time.RFC3339), s.Config.Digest, s.Config.Loaded.Format(time.RFC3339))))
+	if m := s.Maintenance; m != nil {
+		fmt.Fprintf(&b, "%s %s: this node will not become master\n", p.middle("MAINTENANCE"), describeMaintenance(*m, s.At))
+	}
+	for _, r := range s.Routers {
+		renderRouter(&b, r, s.At, p)
+	}
+	for _, i := range s.Interfaces {
+		renderInterface(&b, i, p)
+	}
+	for _, g := range s.Groups {
+		fmt.Fprintf(&b, "\n%s %s\n", p.head(g.Name), p.faint("sync group of "+strings.Join(g.Members, ", ")))
+		renderNotified(&b, g.Notified, s.At, p)
+	}
+	for _, service := range s.Services {
+		renderService(&b, service, s.At, p)
+	}
+	for _, d := range s.Directors {
+		renderDirector(&b, d, p)
+	}
+	renderSync(&b, s.Sync, p)
+	renderDrift(&b, s.Drift, p)
+	for _, removed := range s.Removed {
+		fmt.Fprintf(&b, "\nservice %s %s\n", removed.Service, p.middle("is no longer configured"))
+		renderLeaving(&b, removed.Leaving, s.At, p)
+	}
+	for _, key := range s.Foreign {
+		fmt.Fprintf(&b, "\nservice %s %s\n", key, p.faint("does not belong to haldir and is left unchanged"))
+	}
+	b.WriteByte('\n')
+	for _, process := range s.Processes {
+		renderProcess(&b, process, s.At, p)
+	}
+	return b.String()
+}
+
+// Verdict shows only the verdict on the pair and the problems, without colours.
+func Verdict(s api.Status) string {
+	var b strings.Builder
+	renderVerdict(&b, s, false)
+	return b.String()
+}
+
+// renderVerdict shows the verdict on the pair, then the problems.
+func renderVerdict(b *strings.Builder, s api.Status, p Paint) {
+	for i, line := range s.Pair.Lines {
+		if i == 0 {
+			line += phrase.IfSet(" Remedy: %s", s.Pair.Remedy)
+		}
+		switch {
+		case s.Pair.Well():
+			line = p.good(line)
+		case s.Pair.State == string(verdict.Unknown):
+			line = p.middle(line)
+		case i == 0:
+			line = p.bad(line)
+		}
+		fmt.Fprintln(b, line)
+	}
+	for _, line := range s.Problems {
+		if !slices.Contains(s.Pair.Lines, line) {
+			fmt.Fprintf(b, "%s %s\n", p.bad("problem"), line)
+		}
+	}
+	PrintLines(b, p.middle("unknown")+" ", s.Unknown...)
+	if b.Len() > 0 {
+		b.WriteByte('\n')
+	}
+}
+
+func renderRouter(b *strings.Builder, r api.RouterStatus, now time.Time, p Paint) {
+	state := strings.ToUpper(r.State)
+	switch r.State {
+	case "master":
+		state = p.good(state)
+	case "backup":
+		state = p.middle(state)
+	default:
+		state = p.bad(state)
+	}
+	fmt.Fprintf(b, "\n%s %s for %s%s  %s\n", p.head(r.Name), state, Age(r.Since, now), phrase.InParentheses(r.Reason),
+		p.faint(fmt.Sprintf("%s vrid %d, %s, advert every %s", r.Interface, r.VRID, priorityOf(r), r.Interval.Duration())))
+	if r.Ceded {
+		fmt.Fprintf(b, "  %s\n", p.middle("handed over on request: takes over again only if the master fails or hands back"))
+	}
+	if peer := r.Peer; peer != nil {
+		fmt.Fprintf(b, "  peer %s, priority %d, last advert %s ago%s\n", peer.Address, peer.Priority, Short(peer.Age.Duration()), phrase.IfSet(", checksum %s", peer.Checksum))
+	} else {
+		fmt.Fprintf(b, "  %s\n", p.faint("no advert from a peer yet"))
+	}
+	if m := r.VirtualMAC; m != nil {
+		state := describeFact(m.Up, p.good("up"), p.faint("down, silent"), p.middle("unknown"))
+		if m.Up != nil && m.MAC == "" {
+			state = p.bad("missing")
+		}
+		fmt.Fprintf(b, "  virtual MAC %s on %s %s\n", cmp.Or(m.MAC, "-"), m.Interface, state)
+	}
+	for _, a := range r.Addresses {
+		here, elsewhere := p.good("here"), ""
+		if !a.Ours {
+			here = p.middle("here, added by another program")
+		}
+		switch {
+		case a.Extra:
+			elsewhere = " on " + a.Interface + ", not advertised"
+		case a.Interface != r.Interface && r.VirtualMAC == nil:
+			elsewhere = " on " + a.Interface
+		}
+		fmt.Fprintf(b, "  %-22s %s%s", a.Address, describeFact(a.Present, here, p.faint("not here"), p.middle("unknown")), p.faint(elsewhere))
+		if a.Present != nil && *a.Present {
+			b.WriteString(p.faint(phrase.IfSet(", announced %s ago", elapsed(a.Announced, now))))
+		}
+		b.WriteByte('\n')
+	}
+	renderMoved(b, r.Moved, now, p)
+	for _, u := range r.Units {
+		fmt.Fprintf(b, "  %-22s %s\n", u.Name, paintUnit(u, r, p)(cmp.Or(u.State, "unknown")))
+	}
+	for _, t := range r.Trackers {
+		renderTracker(b, t, now, p)
+	}
+	renderNotified(b, r.Notified, now, p)
+}
+
+// priorityOf returns the effective priority, with the configured one if it differs.
+func priorityOf(r api.RouterStatus) string {
+	if r.BasePriority == 0 || r.BasePriority == r.Priority {
+		return fmt.Sprintf("priority %d", r.Priority)
+	}
+	return fmt.Sprintf("priority %d of %d (%s)", r.Priority, r.BasePriority, cmp.Or(r.PriorityReason, "reason unknown"))
+}
+
+func renderService(b *strings.Builder, s api.ServiceStatus, now time.Time, p Paint) {
+	loaded := describeFact(s.Loaded, p.good("loaded"), p.faint("not loaded"), p.middle("unknown whether loaded"))
+	fmt.Fprintf(b, "\n%s %s %s %s, %s, %s", p.head(s.Name), s.Protocol, s.Listen, s.Forward, s.Scheduler, loaded)
+	if s.Stats != nil {
+		fmt.Fprintf(b, "%s", p.faint(fmt.Sprintf(", %d connections so far", s.Stats.Connections)))
+	}
+	b.WriteByte('\n')
+	switch pool := s.Pool; pool.State {
+	case "ok", "undecided", "":
+	default:
+		fmt.Fprintf(b, "  %s %s\n", p.bad(pool.State), p.faint(fmt.Sprintf("weight %v of %v is up, quorum %d", pool.Up, pool.All, pool.Quorum)))
+	}
+	for _, r := range s.Real {
+		renderReal(b, r, now, p)
+	}
+	if s.Sorry != nil {
+		sorry := *s.Sorry
+		sorry.Health = "sorry"
+		renderReal(b, sorry, now, p)
+	}
+	renderLeaving(b, s.Leaving, now, p)
+	renderNotified(b, s.Notified, now, p)
+}
+
+func renderReal(b *strings.Builder, r api.RealStatus, now time.Time, p Paint) {
+	weight := "-"
+	if r.Weight != nil {
+		weight = fmt.Sprint(*r.Weight)
+	}
+	fmt.Fprintf(b, "  %-21s %s weight %-5s active %-6d inactive ", r.Address, p.health(r.Health, fmt.Sprintf("%-9s", r.Health)), weight, r.Active)
+	notes := slicesx.Map(r.Overrides, func(o api.Override) string { return renderOverride(o, now) })
+	notes = append(notes, phrase.IfSet("rising to weight %d", r.Rising), describeChecked(r.Checked))
+	if r.Health == "down" {
+		notes = append(notes, r.Reason, r.Detail, "since "+Age(r.HealthSince, now))
+	} else if r.Warning {
+		notes = append(notes, r.Reason, r.Detail)
+	}
+	if r.Stale {
+		notes = append(notes, "stale")
+	}
+	if r.Notified != nil {
+		notes = append(notes, phrase.IfSet("notification failed: %s", r.Notified.Problem))
+	}
+	if text := phrase.Join(notes...); text != "" {
+		fmt.Fprintf(b, "%-6d %s\n", r.Inactive, p.faint(text))
+	} else {
+		fmt.Fprintf(b, "%d\n", r.Inactive)
+	}
+}
+
+func renderProcess(b *strings.Builder, c api.ProcessStatus, now time.Time, p Paint) {
+	state := p.good(fmt.Sprintf("pid %d", c.PID))
+	if c.PID == 0 {
+		state = p.bad("not running")
+	}
+	fmt.Fprintf(b, "%-10s %s for %s", c.Role, state, Age(c.Since, now))
+	if c.Restarts > 0 || c.LastExit != "" {
+		fmt.Fprintf(b, ", restarted %s (last exit: %s", phrase.Times(c.Restarts), c.LastExit)
+		if c.Down > 0 {
+			fmt.Fprintf(b, ", was down for %s", Short(c.Down.Duration()))
+		}
+		b.WriteByte(')')
+	}
+	if c.PID != 0 {
+		b.WriteString(phrase.IfSet("  %s", p.faint(c.Scheduling)))
+	}
+	b.WriteByte('\n')
+}
+
+// describeChecked returns how long ago the last check ended, or an empty string before the first check.
+func describeChecked(ago *api.Milliseconds) string {
+	if ago == nil {
+		return ""
+	}
+	return "checked " + Short(ago.Duration()) + " ago"
+}
+
+// Outdated returns a hint if the daemon runs a different version than this program.
+func Outdated(running, installed string) string {
+	if running == installed {
+		return ""
+	}
+	return fmt.Sprintf("\nthis program is haldir %s: run haldir upgrade to switch the daemon to it\n", installed)
+}
+
+// Redraw cuts the text to the height of the terminal, and adds the control sequences that draw it over the previous
+// text without flicker. The parameter lines is that height, or 0 if the output is not a terminal.
+func Redraw(text string, lines int) string {
+	if lines == 0 {
+		return text
+	}
+	all := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
+	if more := len(all) - (lines - 1); more > 0 {
+		all = append(all[:lines-2:lines-2], fmt.Sprintf("… and %d more lines", more+1))
+	}
+	return "\x1b[H" + strings.Join(all, "\x1b[K\n") + "\x1b[K\n\x1b[J"
+}

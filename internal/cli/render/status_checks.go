@@ -1,0 +1,59 @@
+package render
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+)
+
+// Checks formats the checks of a real server.
+func Checks(report api.ChecksReport, p Paint) string {
+	var b strings.Builder
+	for i, c := range report.Checks {
+		if i > 0 {
+			b.WriteByte('\n')
+		}
+		fmt.Fprintf(&b, "%s %s for %s  %s\n", p.head(c.Target), p.health(c.Health, c.Health), Age(c.Since, report.At), p.faint("used by "+strings.Join(c.Services, ", ")))
+		if c.Checked != nil {
+			fmt.Fprintf(&b, "  %s in %s: %s\n", describeChecked(c.Checked), c.Duration.Duration().Round(10*time.Microsecond), phrase.Join(c.Reason, c.Detail))
+		}
+		if c.Stale {
+			fmt.Fprintf(&b, "  %s\n", p.middle("stale: not confirmed by a recent check"))
+		}
+		PrintLines(&b, "  ", phrase.IfSet("%d successes in a row", c.Rising), phrase.IfSet("%d failures in a row", c.Falling),
+			p.middle(phrase.IfSet("flapping: needs %d successes in a row to return", c.Flapping)))
+		if c.Share != nil {
+			fmt.Fprintf(&b, "  requests %d%% of its weight\n", *c.Share)
+		}
+		for _, r := range slices.Backward(c.History) {
+			renderRecord(&b, r, report.At, p)
+		}
+	}
+	PrintLines(&b, p.middle("unknown")+" history: ", report.Unknown)
+	return b.String()
+}
+
+func renderRecord(b *strings.Builder, r api.CheckRecord, now time.Time, p Paint) {
+	outcome := fmt.Sprintf("%-17s", r.Outcome)
+	switch {
+	case r.Outcome == "passed" && !r.Warning:
+		outcome = p.good(outcome)
+	case r.Outcome == "failed":
+		outcome = p.bad(outcome)
+	default:
+		outcome = p.middle(outcome)
+	}
+	when := Age(r.Last, now) + " ago"
+	if r.Count > 1 {
+		when = fmt.Sprintf("%s to %s ago", Age(r.First, now), Age(r.Last, now))
+	}
+	fmt.Fprintf(b, "  %s %6d×  %-24s %s %s\n", outcome, r.Count, when, phrase.Join(r.Reason, r.Detail),
+		p.faint(fmt.Sprintf("(then %s, %s at most)", r.Health, r.Longest.Duration().Round(10*time.Microsecond))))
+	for line := range strings.Lines(r.Output) {
+		fmt.Fprintf(b, "    %s\n", p.faint("| "+strings.TrimRight(line, "\n")))
+	}
+}

@@ -1,0 +1,160 @@
+package render
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// renderDirector shows the last report of another director.
+func renderDirector(b *strings.Builder, d api.DirectorStatus, p Paint) {
+	heard := "heard " + Short(d.Age.Duration()) + " ago"
+	if d.Silent {
+		heard = p.bad("silent for " + Short(d.Age.Duration()))
+	}
+	config := p.good("same configuration")
+	if !d.SameConfig {
+		config = p.bad(fmt.Sprintf("different configuration, %.8s", d.Digest))
+	}
+	fmt.Fprintf(b, "\ndirector %s at %s %s, %s  %s\n", p.head(d.Node), d.Address, heard, config, p.faint("haldir "+d.Release))
+	routers := slicesx.Map(d.Routers, func(r api.PeerRouter) string {
+		return fmt.Sprintf("%s %s (priority %d)", r.Name, r.State, r.Priority)
+	})
+	PrintLines(b, "  ", phrase.Join(routers...))
+	for _, j := range d.Judgements {
+		fmt.Fprintf(b, "  %s\n", p.middle(fmt.Sprintf("finds %s %s, here it is %s", j.Target, j.Theirs, j.Ours)))
+	}
+}
+
+// renderDrift shows how another program changed the IPVS table.
+func renderDrift(b *strings.Builder, d *api.DriftStatus, p Paint) {
+	if d == nil {
+		return
+	}
+	fmt.Fprintf(b, "\n%s %s ago, %s since haldir started; undone by\n", p.middle("another program changed the IPVS table"),
+		Short(d.Age.Duration()), phrase.Times(d.Times))
+	PrintLines(b, "  ", d.Repairs...)
+	PrintLines(b, "  ", p.faint(phrase.IfSet("and %d more", d.Operations-len(d.Repairs))))
+}
+
+// strangersShown is how many unknown VRIDs of an interface are shown. There may be 255.
+const strangersShown = 5
+
+// renderInterface shows the packets that VRRP has dropped on an interface, if any.
+func renderInterface(b *strings.Builder, i api.InterfaceStatus, p Paint) {
+	if len(i.Dropped) == 0 {
+		return
+	}
+	counts := slicesx.Map(slices.Sorted(maps.Keys(i.Dropped)), func(reason string) string { return fmt.Sprint(reason, " ", i.Dropped[reason]) })
+	fmt.Fprintf(b, "\n%s over %s dropped VRRP packets: %s\n", p.head(i.Interface), i.Family, strings.Join(counts, ", "))
+	shown := min(len(i.Strangers), strangersShown)
+	for _, s := range i.Strangers[:shown] {
+		fmt.Fprintf(b, "  vrid %d from %s, %s ago: %s\n", s.VRID, s.Address, Short(s.Age.Duration()), p.middle("not configured here"))
+	}
+	PrintLines(b, "  ", p.faint(phrase.IfSet("and %d more", len(i.Strangers)-shown)))
+}
+
+// renderSync shows the synchronisation of connections.
+func renderSync(b *strings.Builder, s *api.SyncStatus, p Paint) {
+	if s == nil {
+		return
+	}
+	fmt.Fprintf(b, "\n%s on %s, id %d: %s, %s\n", p.head("connection sync"), s.Interface, s.ID,
+		describeFact(s.Sends, p.good("sends"), p.bad("does not send"), p.middle("unknown whether it sends")),
+		describeFact(s.Listens, p.good("listens"), p.bad("does not listen"), p.middle("unknown whether it listens")))
+	if c := s.Connections; c != nil {
+		more := ""
+		if c.More {
+			more = " and more (the table is too large to count)"
+		}
+		fmt.Fprintf(b, "  %d connections of this node, %d learned from others%s\n", c.Own, c.Learned, more)
+	}
+	if q := s.Backlog; q != nil {
+		lost := fmt.Sprintf("%d messages lost", q.Lost)
+		if q.Lost > 0 {
+			lost = p.bad(lost)
+		}
+		fmt.Fprintf(b, "  %d bytes wait to be sent, %d to be read; %s because the buffer was full\n", q.Unsent, q.Unread, lost)
+	} else {
+		fmt.Fprintf(b, "  %s\n", p.middle("unknown how many messages are waiting"))
+	}
+	for _, o := range s.Others {
+		more := ""
+		if o.More {
+			more = " and more"
+		}
+		fmt.Fprintf(b, "  %s has learned %d%s and has %d of its own, as of %s ago\n", o.Node, o.Learned, more, o.Own, Short(o.Age.Duration()))
+	}
+	if len(s.Others) == 0 {
+		fmt.Fprintf(b, "  %s\n", p.middle("unknown how many the other director has: it does not report that"))
+	}
+}
+
+func renderTracker(b *strings.Builder, t api.TrackerStatus, now time.Time, p Paint) {
+	notes := phrase.Join(phrase.IfSet("for %s", elapsed(t.Since, now)), describeChecked(t.Checked), trackerProblem(t))
+	if t.Stale {
+		notes = phrase.Join(notes, "stale")
+	}
+	if t.Effect != "" {
+		notes = phrase.IfSet(", %s", notes)
+	}
+	fmt.Fprintf(b, "  %-22s %s%s\n", t.Name, p.health(t.State, fmt.Sprintf("%-7s", t.State)), phrase.IfSet(" %s", p.middle(t.Effect)+p.faint(notes)))
+}
+
+// trackerProblem returns the result of the last check if that explains a problem.
+func trackerProblem(t api.TrackerStatus) string {
+	if t.State == "up" && !t.Warning {
+		return ""
+	}
+	return phrase.Join(t.Reason, t.Detail)
+}
+
+func renderNotified(b *strings.Builder, n *api.NotifyStatus, now time.Time, p Paint) {
+	if n == nil {
+		return
+	}
+	var how string
+	switch {
+	case n.Problem != "":
+		how = p.bad(n.Problem)
+	case n.Took == nil:
+		how = p.middle("running")
+	default:
+		how = p.good("done") + p.faint(" in "+Short(n.Took.Duration()))
+	}
+	fmt.Fprintf(b, "  last notification: %s %s ago, %s%s\n", n.State, Age(n.At, now), how, p.faint(phrase.IfSet(", again in %s", elapsed(now, n.Again))))
+}
+
+// paintUnit returns the colour of the state of a unit.
+func paintUnit(u api.UnitStatus, r api.RouterStatus, p Paint) func(string) string {
+	switch {
+	case u.State == "active" && r.State == "master":
+		return p.good
+	case u.State == "inactive" && r.State != "master":
+		return p.faint
+	case u.State == "failed":
+		return p.bad
+	}
+	return p.middle
+}
+
+// renderMoved shows the addresses that a cloud provider moves between the nodes.
+func renderMoved(b *strings.Builder, m *api.MovedStatus, now time.Time, p Paint) {
+	if m == nil {
+		return
+	}
+	where := p.faint("not sent here by the cloud")
+	if m.Here {
+		where = p.good("sent here by the cloud") + p.faint(", taken "+Age(m.Since, now)+" ago")
+	}
+	if m.Problem != "" {
+		where += ", " + p.bad(m.Problem) + p.faint(phrase.IfSet(", again in %s", elapsed(now, m.Again)))
+	}
+	fmt.Fprintf(b, "  %-22s %s\n", strings.Join(m.Addresses, ", "), where)
+}

@@ -1,0 +1,123 @@
+package render
+
+import (
+	"flag"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/testutil/apitest"
+)
+
+var update = flag.Bool("update", false, "rewrite the golden files")
+
+func TestRenderStatus(t *testing.T) {
+	for name, test := range map[string]struct {
+		show func(api.Status, Paint) string
+		p    Paint
+	}{"plain": {Status, false}, "coloured": {Status, true}, "overview": {Overview, false}} {
+		t.Run(name, func(t *testing.T) {
+			got := test.show(apitest.FullStatus(), test.p)
+			file := filepath.Join("testdata", "status-"+name+".txt")
+			if *update {
+				if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
+					t.Fatal(err)
+				}
+			}
+			want, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got != string(want) {
+				t.Errorf("got:\n%s\nwant:\n%s", got, want)
+			}
+		})
+	}
+}
+
+func TestOverviewShowsThePairKey(t *testing.T) {
+	s := api.Status{Directors: []api.DirectorStatus{
+		{Node: "lvs2", Sharing: &api.Partnership{Node: "lvs2"}}, {Node: "lvs3", Sharing: &api.Partnership{Node: "lvs3", Problem: "it is silent"}},
+	}}
+	got := Overview(s, false)
+	for _, want := range []string{"CONFIGURATION  PAIR KEY\n", "  in use\n", "  not in use\n"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("%s\nwant %q in it", got, want)
+		}
+	}
+}
+
+func TestColoursAddNothingButColour(t *testing.T) {
+	escapes := regexp.MustCompile("\x1b\\[[0-9;]*m")
+	for _, show := range []func(api.Status, Paint) string{Status, Overview} {
+		plain, coloured := show(apitest.FullStatus(), false), show(apitest.FullStatus(), true)
+		if strings.Contains(plain, "\x1b") {
+			t.Error("the plain form has escapes")
+		}
+		if got := escapes.ReplaceAllString(coloured, ""); got != plain {
+			t.Errorf("without its colours the coloured form is\n%s\nwant\n%s", got, plain)
+		}
+	}
+}
+
+func TestShort(t *testing.T) {
+	for in, want := range map[time.Duration]string{
+		-time.Second: "0s", 0: "0s", 1900 * time.Microsecond: "1ms", 999 * time.Millisecond: "999ms",
+		12345 * time.Millisecond: "12.3s", 59*time.Second + 990*time.Millisecond: "59.9s", time.Minute: "1m", 10 * time.Minute: "10m",
+		90*time.Minute + 400*time.Millisecond: "1h30m", 20 * time.Hour: "20h", 70*time.Minute + time.Second: "1h10m1s",
+		24 * time.Hour: "1d0h", 25 * time.Hour: "1d1h", 48*time.Hour - time.Minute: "1d23h", 1000 * time.Hour: "41d16h",
+	} {
+		if got := Short(in); got != want {
+			t.Errorf("short(%v) = %s, want %s", in, got, want)
+		}
+	}
+}
+
+func TestRedrawFitsTheTerminal(t *testing.T) {
+	if got := Redraw("a\nb\n", 0); got != "a\nb\n" {
+		t.Errorf("not to a terminal: %q", got)
+	}
+	if got, want := Redraw("a\nb\n", 5), "\x1b[Ha\x1b[K\nb\x1b[K\n\x1b[J"; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+	if got, want := Redraw("1\n2\n3\n4\n5\n6\n", 5), "\x1b[H1\x1b[K\n2\x1b[K\n3\x1b[K\n… and 3 more lines\x1b[K\n\x1b[J"; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+}
+
+func TestRenderSync(t *testing.T) {
+	yes, no := true, false
+	s := api.SyncStatus{Interface: "eth1", ID: 51, Sends: &yes, Listens: &no, Connections: &api.SyncConnections{Own: 14, Learned: 2}}
+	s.Backlog = &api.SyncBacklog{Unread: 120, Lost: 7}
+	render := func() string {
+		var b strings.Builder
+		renderSync(&b, &s, Paint(false))
+		return b.String()
+	}
+	const head = "\nconnection sync on eth1, id 51: sends, does not listen\n  14 connections of this node, 2 learned from others\n" +
+		"  0 bytes wait to be sent, 120 to be read; 7 messages lost because the buffer was full\n"
+	if got, want := render(), head+"  unknown how many the other director has: it does not report that\n"; got != want {
+		t.Errorf("without word from the other: %q, want %q", got, want)
+	}
+	s.Others = []api.SyncOther{{Node: "lvs2", Age: api.Of(3 * time.Second), SyncConnections: api.SyncConnections{Own: 2, Learned: 13}}}
+	if got, want := render(), head+"  lvs2 has learned 13 and has 2 of its own, as of 3s ago\n"; got != want {
+		t.Errorf("with word from the other: %q, want %q", got, want)
+	}
+	s.Backlog = nil
+	if got := render(); !strings.Contains(got, "unknown how many messages are waiting") {
+		t.Errorf("without the sockets: %q, want that it is unknown what waits", got)
+	}
+}
+
+func TestStatusReportsNewlyInstalledVersion(t *testing.T) {
+	if got := Outdated("1.0", "1.0"); got != "" {
+		t.Errorf("hint for the same version: %q, want none", got)
+	}
+	if got := Outdated("0.9", "1.0"); !strings.Contains(got, "1.0") || !strings.Contains(got, "haldir upgrade") {
+		t.Errorf("hint for a different version: %q, want the installed version and the command", got)
+	}
+}

@@ -1,0 +1,101 @@
+// Package render turns the results of commands into text, and defines the JSON of those that have no type elsewhere. It
+// reads nothing, not even the clock.
+package render
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+)
+
+// Paint adds colours to text. The value false leaves text plain.
+type Paint bool
+
+func (p Paint) with(code, text string) string {
+	if !p || text == "" {
+		return text
+	}
+	return "\x1b[" + code + "m" + text + "\x1b[0m"
+}
+
+func (p Paint) good(text string) string { return p.with("32", text) }
+
+func (p Paint) bad(text string) string { return p.with("31;1", text) }
+
+func (p Paint) middle(text string) string { return p.with("33", text) }
+
+func (p Paint) head(text string) string { return p.with("1", text) }
+
+func (p Paint) faint(text string) string { return p.with("2", text) }
+
+// health returns the text in the colour of a health status: green, yellow or red.
+func (p Paint) health(health, text string) string {
+	switch health {
+	case "up":
+		return p.good(text)
+	case "down":
+		return p.bad(text)
+	}
+	return p.middle(text)
+}
+
+// describeFact returns one of three texts, depending on whether the fact is true, false or nil (unknown).
+func describeFact(fact *bool, yes, no, unknown string) string {
+	switch {
+	case fact == nil:
+		return unknown
+	case *fact:
+		return yes
+	}
+	return no
+}
+
+// PrintLines prints each of the lines after a prefix, except for empty ones.
+func PrintLines(w io.Writer, prefix string, lines ...string) {
+	for _, line := range lines {
+		if line != "" {
+			fmt.Fprintln(w, prefix+line)
+		}
+	}
+}
+
+// Age returns how long ago a time was.
+func Age(then, now time.Time) string { return cmp.Or(elapsed(then, now), "an unknown time") }
+
+// elapsed returns the time between two moments, or an empty string if one of them is not set.
+func elapsed(from, to time.Time) string {
+	if from.IsZero() || to.IsZero() {
+		return ""
+	}
+	return Short(to.Sub(from))
+}
+
+// Short formats a duration with about two significant units.
+func Short(d time.Duration) string {
+	const day = 24 * time.Hour
+	switch {
+	case d < 0:
+		return "0s"
+	case d < time.Second:
+		return d.Truncate(time.Millisecond).String()
+	case d < time.Minute:
+		return d.Truncate(100 * time.Millisecond).String()
+	case d < day:
+		return safetext.Duration(d.Truncate(time.Second))
+	}
+	return fmt.Sprintf("%dd%dh", d/day, d%day/time.Hour)
+}
+
+// PrintJSON prints v as indented JSON.
+func PrintJSON(w io.Writer, v any) error {
+	encoder := json.NewEncoder(w)
+	encoder.SetIndent("", "  ")
+	return encoder.Encode(v)
+}
+
+// Error formats an error as one line.
+func Error(err error, p Paint) string { return p.bad(err.Error()) + "\n" }

@@ -1,0 +1,85 @@
+package render
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/doctor/trace"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+)
+
+// Journey formats the predicted path.
+func Journey(j trace.Journey, p Paint) string {
+	var b strings.Builder
+	field := func(head string, lines ...string) { PrintLines(&b, fmt.Sprintf("%-12s ", head), lines...) }
+	line := func(head, format string, args ...any) { field(head, fmt.Sprintf(format, args...)) }
+	fmt.Fprintf(&b, "%s\n\n", p.head(fmt.Sprintf("%s %s -> %s", j.Protocol, endpoint(j.Client), j.Target)))
+	if j.Director != "" {
+		line("director", "%s answers for %s", j.Director, j.Target.Addr())
+	}
+	if s := j.Service; s != nil {
+		line("service", "%s%s, %s, according to %s", s.Match, phrase.InParentheses(s.Name), s.Scheduler, s.From)
+	}
+	if c := j.Choice; c != nil {
+		chosen := "unknown"
+		if c.Real.IsValid() {
+			chosen = p.good(c.Real.String())
+		}
+		line("real server", "%s, chosen by the %s: %s", chosen, c.By, c.Why)
+		for _, candidate := range c.Candidates {
+			text := fmt.Sprintf("%-21s %s  weight %d  active %d  inactive %d", candidate.Real, candidate.Forward, candidate.Weight, candidate.Active, candidate.Inactive)
+			if candidate.Out != "" {
+				text = p.faint(text + "  excluded: " + candidate.Out)
+			}
+			field("", text)
+		}
+	}
+	if len(j.Hops) > 0 {
+		b.WriteByte('\n')
+	}
+	for i, hop := range j.Hops {
+		line(fmt.Sprintf("hop %d", i+1), "%s -> %s", hop.From, hop.To)
+		line("", "MAC %s -> %s", cmp.Or(hop.SourceMAC, "unknown"), cmp.Or(hop.DestinationMAC, "unknown"))
+		if hop.Outer != nil {
+			line("", "in %s, outer IP %s -> %s", hop.Outer.Type, hop.Outer.Source, hop.Outer.Destination)
+		}
+		line("", "IP %s -> %s", endpoint(hop.Source), endpoint(hop.Destination))
+		field("", p.faint(hop.Note))
+	}
+	if len(j.Hops) > 0 {
+		b.WriteByte('\n')
+	}
+	field("reply", j.Reply)
+	if len(j.Needs) > 0 {
+		field("needs", j.Needs[0])
+		field("", j.Needs[1:]...)
+	}
+	field(p.middle("unknown"), j.Unknown...)
+	field(p.bad("ends"), j.Ends)
+	return b.String()
+}
+
+// Frame formats a frame as one line.
+func Frame(f trace.Frame, p Paint) string {
+	direction := "in "
+	if f.Out {
+		direction = "out"
+	}
+	line := fmt.Sprintf("%s %s %s  %s -> %s  ", f.At.Format("15:04:05.000000"), f.Interface, direction,
+		Station{MAC: f.SourceMAC, Name: f.From}.named(), Station{MAC: f.DestinationMAC, Name: f.To}.named())
+	if f.Outer != nil {
+		line += fmt.Sprintf("[%s %s -> %s] ", f.Outer.Type, f.Outer.Source, f.Outer.Destination)
+	}
+	line += p.head(fmt.Sprintf("%s -> %s", f.Source, f.Destination)) + phrase.IfSet("  %s", f.Flags)
+	return line + "  " + p.faint(fmt.Sprintf("%d bytes", f.Length)) + "\n"
+}
+
+// endpoint formats an address, with its port unless that is 0.
+func endpoint(a netip.AddrPort) string {
+	if a.Port() == 0 {
+		return a.Addr().String()
+	}
+	return a.String()
+}

@@ -1,0 +1,251 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/cli/render"
+	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
+)
+
+// watchInterval is how often status --watch redraws.
+const watchInterval = time.Second
+
+// statusTimeout is how long status waits for the director. In an outage the operator needs an answer soon.
+const statusTimeout = 2 * time.Second
+
+// statusCommand is haldir status.
+type statusCommand struct {
+	output
+	daemonFlags
+	release string // the version of this program
+	view    view
+	watches bool
+	check   bool
+	real    string
+}
+
+func newStatus(out output, release string) *cobra.Command {
+	c := &statusCommand{output: out, release: release}
+	cmd := &cobra.Command{
+		Use:   "status [NAME]...",
+		Short: "Show whether the pair is healthy, and the state of this node",
+		Long: `Show whether clients are served, by which node, and whether another node could take
+over now. Then list the problems, and each virtual router, service and other
+director. The state is read from the kernel and the running processes each time.
+
+With names or --all, show every detail: trackers, addresses, announcements, and
+real servers with their health and connections.
+
+Exit status 0: there is no problem. 1: there is one, or the daemon does not run.
+It is 0 too if only the state of the other node is unknown.
+
+--check prints the verdict and the problems for a monitoring system such as Icinga or
+Nagios, and uses the exit statuses of their plugins. 0: the pair is healthy. 1: it serves,
+but something is wrong or unknown. 2: no node serves, or too few real servers answer.
+3: unknown, because haldir does not answer or hears no other node.`,
+		Example: "  haldir status\n  haldir status --watch\n  haldir status web edge\n  haldir status --json\n  haldir status --real 192.0.2.11",
+		RunE: func(cmd *cobra.Command, names []string) error {
+			c.view.names = names
+			switch {
+			case c.real != "":
+				return c.checks(cmd.Context())
+			case c.check:
+				return c.monitor(cmd.Context())
+			case c.watches:
+				return c.watch(cmd.Context())
+			default:
+				return c.status(cmd.Context())
+			}
+		},
+	}
+	withFlags(cmd, c.addSocket, c.addJSON)
+	cmd.Flags().BoolVarP(&c.watches, "watch", "w", false, "redraw every second until interrupted")
+	cmd.Flags().BoolVarP(&c.view.all, "all", "a", false, "show every detail")
+	cmd.Flags().StringVar(&c.real, "real", "", "show the checks of one real server (address with or without port) and their recent results")
+	cmd.Flags().BoolVar(&c.check, "check", false, "print only what is wrong, with the exit statuses of monitoring plugins")
+	for _, other := range []string{"watch", "all", "json", "real"} {
+		cmd.MarkFlagsMutuallyExclusive("check", other)
+	}
+	cmd.MarkFlagsMutuallyExclusive("watch", "json")
+	cmd.MarkFlagsMutuallyExclusive("watch", "real")
+	cmd.MarkFlagsMutuallyExclusive("all", "json")
+	return cmd
+}
+
+// view selects what a status shows: every detail of all objects, every detail of the named objects, or an overview.
+type view struct {
+	all   bool
+	names []string
+}
+
+// format returns a status as text. It fails if the status lacks one of the names.
+func (v view) format(s api.Status, p render.Paint) (string, error) {
+	if len(v.names) > 0 {
+		var unknown []string
+		if s, unknown = only(s, v.names); len(unknown) > 0 {
+			return "", usagef("no virtual router, service, sync group or director is called %q", unknown[0])
+		}
+	} else if !v.all {
+		return render.Overview(s, p), nil
+	}
+	return render.Status(s, p), nil
+}
+
+// fetchStatus asks the director for its status. If the director does not answer, the error names the
+// virtual addresses that the kernel has.
+func (c *statusCommand) fetchStatus(ctx context.Context) (api.Status, error) {
+	bounded, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	status, err := c.client().Status(bounded)
+	if errors.Is(err, api.ErrNotRunning) {
+		if ours, _ := c.heldAddresses(ctx); len(ours) > 0 {
+			return status, fmt.Errorf("%w, but this host still has %s (remedy: start haldir, or run haldir cleanup)", err, safetext.List(ours))
+		}
+		return status, explainNotRunning(err)
+	}
+	silent := errors.Is(err, api.ErrNoDirector)
+	if err == nil || ctx.Err() != nil || bounded.Err() == nil && !silent {
+		return status, err
+	}
+	why := fmt.Sprintf("the director did not answer within %v", statusTimeout)
+	if silent {
+		why = api.ErrNoDirector.Error()
+	}
+	has := "this host has no virtual address"
+	switch ours, err := c.heldAddresses(ctx); {
+	case err != nil:
+		has = err.Error()
+	case len(ours) > 0:
+		has = "this host has " + safetext.List(ours)
+	}
+	return status, fmt.Errorf("unknown whether the pair is healthy: %s; %s", why, has)
+}
+
+// heldAddresses reads from the kernel which virtual addresses this host has.
+func (c *statusCommand) heldAddresses(ctx context.Context) (ours []string, err error) {
+	bounded, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	host := apply.NewKernel(c.runDir, slog.New(slog.DiscardHandler))
+	defer host.Close()
+	present, err := host.Addresses(bounded)
+	for _, a := range present {
+		if a.Ours && a.Interface != "lo" { // lo has the addresses of a real server
+			ours = append(ours, fmt.Sprintf("%s on %s", a.Prefix, a.Interface))
+		}
+	}
+	return ours, err
+}
+
+func (c *statusCommand) status(ctx context.Context) error {
+	status, err := c.fetchStatus(ctx)
+	if err != nil {
+		return err
+	}
+	text, err := c.view.format(status, c.paint())
+	if err != nil && !c.json {
+		return err
+	}
+	return c.print(status, text+render.Outdated(status.Release, c.release), len(status.Problems)+len(status.Unknown) == 0)
+}
+
+// Exit statuses of monitoring plugins.
+const (
+	pluginOK = iota
+	pluginWarning
+	pluginCritical
+	pluginUnknown
+)
+
+// monitor prints the verdict and the problems to stdout, where monitoring systems read them.
+func (c *statusCommand) monitor(ctx context.Context) error {
+	status, err := c.fetchStatus(ctx)
+	var b strings.Builder
+	code := pluginUnknown
+	if err != nil {
+		fmt.Fprintln(&b, "Unknown:", err)
+	} else {
+		b.WriteString(render.Verdict(status))
+		switch state := verdict.State(status.Pair.State); {
+		case state == verdict.CutOff:
+		case !status.Pair.Served:
+			code = pluginCritical
+		case state == verdict.OK && len(status.Problems)+len(status.Unknown) == 0:
+			code = pluginOK
+		default:
+			code = pluginWarning
+		}
+	}
+	if _, err := io.WriteString(c.stdout, strings.TrimRight(b.String(), "\n")+"\n"); err != nil || code != pluginOK {
+		return &statusError{code: code}
+	}
+	return nil
+}
+
+func (c *statusCommand) watch(ctx context.Context) error {
+	ctx, stop := interruptible(ctx)
+	defer stop()
+	for ctx.Err() == nil {
+		next := time.Now().Add(watchInterval)
+		status, err := c.fetchStatus(ctx)
+		text := ""
+		if err == nil {
+			text, err = c.view.format(status, c.paint())
+		}
+		if err != nil {
+			text = render.Error(err, c.paint())
+		}
+		if _, err := io.WriteString(c.stdout, render.Redraw(text, lines(c.stdout))); err != nil {
+			return err
+		}
+		_ = syncx.Sleep(ctx, time.Until(next))
+	}
+	return nil
+}
+
+// checks prints the checks of one real server with their recent results. The command fails if one of
+// them is not up.
+func (c *statusCommand) checks(ctx context.Context) error {
+	report, err := c.client().Checks(ctx, c.real)
+	if err != nil {
+		return err
+	}
+	bad := func(r api.CheckReport) bool { return r.Health != "up" || r.Stale }
+	return c.print(report, render.Checks(report, c.paint()), report.Unknown == "" && !slices.ContainsFunc(report.Checks, bad))
+}
+
+// only filters a status down to the objects with the given names. A virtual router with IPv4 and IPv6 addresses has two
+// entries, such as "edge" and "edge/ipv6", and the first name selects both. The second result lists the names that
+// match nothing.
+func only(s api.Status, names []string) (api.Status, []string) {
+	found := map[string]bool{}
+	wanted := func(name string) bool {
+		common, _, _ := strings.Cut(name, "/")
+		for _, n := range names {
+			if n == name || n == common {
+				found[n] = true
+				return true
+			}
+		}
+		return false
+	}
+	s.Routers = slicesx.Filter(s.Routers, func(r api.RouterStatus) bool { return wanted(r.Name) })
+	s.Services = slicesx.Filter(s.Services, func(v api.ServiceStatus) bool { return wanted(v.Name) })
+	s.Directors = slicesx.Filter(s.Directors, func(d api.DirectorStatus) bool { return wanted(d.Node) })
+	s.Groups = slicesx.Filter(s.Groups, func(g api.GroupStatus) bool { return wanted(g.Name) })
+	s.Interfaces, s.Processes, s.Removed, s.Foreign, s.Sync, s.Drift = nil, nil, nil, nil, nil, nil
+	return s, slices.DeleteFunc(slices.Clone(names), func(n string) bool { return found[n] })
+}

@@ -1,0 +1,181 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/haldir-lb/haldir/arp"
+	"github.com/haldir-lb/haldir/internal/cli/render"
+	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/doctor/trace"
+	"github.com/haldir-lb/haldir/ipvsctl"
+	"github.com/haldir-lb/haldir/ipvsctl/ipvsnl"
+)
+
+// traceCommand is haldir trace.
+type traceCommand struct {
+	output
+	hostFlags
+	protocol string
+	live     bool
+	count    int
+	wait     time.Duration
+}
+
+const (
+	// ownerWait is how long to wait for stations that have the address.
+	ownerWait = 500 * time.Millisecond
+	// tableTimeout limits how long reading the connection table may take.
+	tableTimeout = 10 * time.Second
+)
+
+func newTrace(out output) *cobra.Command {
+	c := &traceCommand{output: out}
+	cmd := &cobra.Command{
+		Use:   "trace CLIENT ADDRESS:PORT",
+		Short: "Show the path of a client's packet, or capture it",
+		Long: `Show the path of a packet from a client to a virtual address: the director that receives
+it, the matching service, the real server and why it is chosen, the MAC and IP addresses
+at each hop, what the real server needs, and the way of the reply. Run this on the
+master, whose kernel decides. CLIENT is an address for a new connection, or an address
+and port for a connection that may exist.
+
+With --live the command captures the client's frames on this host's interfaces instead.
+
+Exit status 0: the packet arrives, or frames were captured. 1: it does not arrive, or
+none were captured.`,
+		Example: "  haldir trace 198.51.100.7 192.0.2.100:80\n  haldir trace 198.51.100.7:40123 192.0.2.100:80\n  haldir trace 198.51.100.7 192.0.2.100:80 --live",
+		RunE:    func(cmd *cobra.Command, args []string) error { return c.run(cmd, args[0], args[1]) },
+	}
+	cmd.Flags().StringVar(&c.protocol, "protocol", "tcp", "tcp, udp or sctp")
+	cmd.Flags().BoolVar(&c.live, "live", false, "capture the client's next frames on this host's interfaces")
+	cmd.Flags().IntVar(&c.count, "count", 10, "with --live: end after this many frames, 1 to 10000")
+	cmd.Flags().DurationVar(&c.wait, "timeout", 30*time.Second, "with --live: end after this time, 1s to 1h")
+	return withFlags(cmd, c.addConfig, c.addSocket, c.addJSON)
+}
+
+func (c *traceCommand) run(cmd *cobra.Command, client, target string) error {
+	in, err := c.parse(client, target)
+	if err != nil {
+		return usage(err)
+	}
+	ctx, stop := interruptible(cmd.Context())
+	defer stop()
+	var unknown []facts.Unknown
+	in.Input, unknown, err = c.readHost(ctx, cmd.Flags().Changed("config"), in.Client.Addr(), in.Target.Addr())
+	if err != nil {
+		return usage(err)
+	}
+	in.Directory = doctor.NewDirectory(in.Input)
+	unknown = append(unknown, lookForOwner(ctx, &in)...)
+	if in.Connections, err = connectionsOf(ctx, in); err != nil {
+		unknown = append(unknown, facts.Unknown{What: "the connection table", Reason: err.Error()})
+	}
+	journey := trace.Predict(in)
+	for _, u := range slices.Concat(unknown, in.Host.Unknown) {
+		journey.Unknown = append(journey.Unknown, u.What+": "+u.Reason)
+	}
+	if c.live {
+		return c.traceLive(ctx, in, journey)
+	}
+	return c.print(journey, render.Journey(journey, c.paint()), journey.Ends == "")
+}
+
+func (c *traceCommand) parse(client, target string) (in trace.Input, err error) {
+	protocol, badProtocol := ipvsctl.ParseProtocol(c.protocol)
+	from, badClient := parseEndpoint(client)
+	to, badTarget := netip.ParseAddrPort(target)
+	from, to = netip.AddrPortFrom(from.Addr().Unmap(), from.Port()), netip.AddrPortFrom(to.Addr().Unmap(), to.Port())
+	switch err = cmp.Or(badProtocol, badClient); {
+	case err != nil:
+	case badTarget != nil || to.Port() == 0:
+		err = fmt.Errorf(`%q: expected an address and port, such as "192.0.2.100:80"`, target)
+	case from.Addr().Is4() != to.Addr().Is4():
+		err = fmt.Errorf("%s and %s must both be IPv4 or both IPv6", from.Addr(), to.Addr())
+	case c.count < 1 || c.count > 10000:
+		err = fmt.Errorf("--count %d: must be between 1 and 10000", c.count)
+	case c.wait < time.Second || c.wait > time.Hour:
+		err = fmt.Errorf("--timeout %s: must be between 1s and 1h", c.wait)
+	}
+	return trace.Input{Client: from, Target: to, Protocol: protocol}, err
+}
+
+// lookForOwner looks for the station that has the virtual address, unless this host has the address itself.
+func lookForOwner(ctx context.Context, in *trace.Input) []facts.Unknown {
+	for _, a := range in.Host.Has(in.Target.Addr()) {
+		if link, ok := in.Host.Link(a.Interface); ok && !link.Loopback && !link.NoARP {
+			return nil
+		}
+	}
+	name, err := segmentOf(in.Host, in.Target.Addr(), "")
+	if err != nil {
+		return []facts.Unknown{{What: "the station that has " + in.Target.Addr().String(), Reason: err.Error()}}
+	}
+	a := ownerQuery{directory: in.Directory, question: arp.Question{Interface: name, Address: in.Target.Addr(), Wait: ownerWait}}
+	a.findMachines(ctx)
+	in.Segment = facts.LookAround(ctx, facts.Look{Ask: []facts.Question{{Interface: name, Address: in.Target.Addr()}}, For: ownerWait})
+	return in.Segment.Unknown
+}
+
+// connectionsOf reads the connections of the client to the target, and the persistence templates of the
+// target.
+func connectionsOf(ctx context.Context, in trace.Input) ([]ipvsctl.Connection, error) {
+	if !in.Host.HasIPVS {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, tableTimeout)
+	defer cancel()
+	var list []ipvsctl.Connection
+	err := ipvsnl.Connections(ctx, func(c ipvsctl.Connection) bool {
+		if c.Virtual.Addr() == in.Target.Addr() && (c.Template() || c.Client.Addr() == in.Client.Addr()) {
+			list = append(list, c)
+		}
+		return true
+	})
+	return list, err
+}
+
+// traceLive prints the client's frames as they are captured.
+func (c *traceCommand) traceLive(ctx context.Context, in trace.Input, journey trace.Journey) error {
+	w := trace.Watch{Client: in.Client, Ends: []netip.AddrPort{in.Target}, Protocol: uint8(in.Protocol)}
+	if journey.Choice != nil {
+		for _, candidate := range journey.Choice.Candidates {
+			w.Ends = append(w.Ends, candidate.Real)
+		}
+	}
+	for _, l := range in.Host.Links {
+		if l.Up && !l.Loopback && len(l.MAC) == 6 && l.Master == 0 {
+			w.Interfaces = append(w.Interfaces, l.Name)
+		}
+	}
+	if len(w.Interfaces) == 0 {
+		return errors.New("this host has no interface to capture on")
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.wait)
+	defer cancel()
+	seen := 0
+	var failure error
+	ready := func() {
+		if !c.json {
+			fmt.Fprintf(c.stderr, "capturing on %s\n", strings.Join(w.Interfaces, ", "))
+		}
+	}
+	err := trace.Capture(ctx, w, in.Directory, ready, func(frame trace.Frame) bool {
+		seen++
+		failure = c.printItem(frame, render.Frame(frame, c.paint()))
+		return failure == nil && seen < c.count
+	})
+	if err == nil && seen == 0 {
+		return fmt.Errorf("no frame from %s to %s was captured", in.Client.Addr(), in.Target)
+	}
+	return errors.Join(err, failure)
+}

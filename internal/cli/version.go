@@ -1,0 +1,33 @@
+package cli
+
+import (
+	"cmp"
+	"os"
+	"runtime"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/haldir-lb/haldir/internal/cli/render"
+)
+
+func newVersion(out output, release string) *cobra.Command {
+	return withFlags(&cobra.Command{
+		Use:     "version",
+		Short:   "Print version, commit, Go version, kernel and ip_vs",
+		Example: "  haldir version --json",
+		RunE: func(*cobra.Command, []string) error {
+			v := render.VersionInfo{Release: release, Go: runtime.Version(), Kernel: kernelRelease(), IPVS: "not loaded, or missing in this kernel"}
+			if data, err := os.ReadFile("/proc/net/ip_vs"); err == nil {
+				first, _, _ := strings.Cut(string(data), "\n")
+				v.IPVS = strings.TrimPrefix(first, "IP Virtual Server version ")
+			}
+			return out.print(v, render.Version(v), true)
+		},
+	}, out.addJSON)
+}
+
+func kernelRelease() string {
+	data, _ := os.ReadFile("/proc/sys/kernel/osrelease")
+	return cmp.Or(strings.TrimSpace(string(data)), "unknown")
+}

@@ -1,0 +1,53 @@
+package simulate
+
+import (
+	"net/netip"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// Check simulates the elections of all nodes. The result wrong lists the known faults of the configuration, and an
+// error for each election that ends with no master or with two. If the outcome of such an election depends on the files
+// of other nodes, the error goes into the result doubts instead. The function routers is the same as in Elections.
+func Check(cfg *config.Config, routers func(*config.Config) []vrrp.RouterConfig) (outcomes []Outcome, wrong, doubts config.Diagnostics) {
+	var own []netip.Addr
+	if addresses, err := load.HostAddresses(); err == nil && cfg.Directs() {
+		own = slicesx.Map(addresses, func(a load.HostAddress) netip.Addr { return a.Prefix.Addr() })
+	}
+	wrong = slices.Clone(cfg.Faults)
+	outcomes, problems := Elections(cfg, own, routers)
+	for _, p := range problems {
+		found := cfg.AboutVRRP(p.VRRP, p.Message, p.Legal)
+		if p.Unsure {
+			doubts = append(doubts, found)
+		} else {
+			wrong = append(wrong, found)
+		}
+	}
+	return outcomes, wrong, doubts
+}
+
+// Worsened returns the errors of a new configuration that the running one does not have. Errors are faults of the
+// configuration, and elections that end with no master or with two.
+func Worsened(before, next *config.Config, routers func(*config.Config) []vrrp.RouterConfig) config.Diagnostics {
+	wrong, known := slices.Clone(next.Faults), before.Faults
+	if !reflect.DeepEqual(before.VRRP, next.VRRP) || !reflect.DeepEqual(before.SyncGroups, next.SyncGroups) {
+		if _, wrong, _ = Check(next, routers); len(wrong) > 0 {
+			_, known, _ = Check(before, routers)
+		}
+	}
+	return slices.DeleteFunc(wrong, func(d config.Diagnostic) bool {
+		return slices.ContainsFunc(known, func(k config.Diagnostic) bool { return k.Path == d.Path && k.Message == d.Message })
+	})
+}
+
+// RoundUp rounds up to milliseconds, so that the result is never shorter than the timers.
+func RoundUp(d time.Duration) time.Duration {
+	return (d + time.Millisecond - 1).Truncate(time.Millisecond)
+}

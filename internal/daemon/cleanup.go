@@ -1,0 +1,62 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/linux/systemd"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/script"
+	"github.com/haldir-lb/haldir/vrrp/vrrpsock"
+)
+
+const (
+	// orphanTimeout is longer than the longest handover.
+	orphanTimeout = 140 * time.Second
+	// orphanPollInterval is how often to check whether the orphaned director has ended.
+	orphanPollInterval = 20 * time.Millisecond
+)
+
+// directorRuns reports whether a director process is running and continues to run. A director process whose
+// supervisor has died hands over, undoes its changes and exits, so directorRuns waits up to orphanTimeout for its end.
+func directorRuns(ctx context.Context, socket string) bool {
+	client := api.NewSoleClient(socket)
+	for over := time.Now().Add(orphanTimeout); time.Now().Before(over); time.Sleep(orphanPollInterval) {
+		if _, err := client.Status(ctx); err != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// Cleanup restores the host after all processes have died. It does nothing while haldir runs, or answers at the API socket.
+func (d Daemon) Cleanup(ctx context.Context, socket string) error {
+	log := NewLogger(d.Stderr, "cleanup")
+	// The lock is held while haldir runs, even if its director does not answer.
+	switch lock, err := supervisor.Lock(d.RunDir); {
+	case err == nil:
+		defer lock.Close()
+	case errors.Is(err, supervisor.ErrLocked):
+		log.Info("haldir is running; nothing to clean up")
+		return nil
+	case !errors.Is(err, fs.ErrNotExist):
+		return err
+	}
+	if directorRuns(ctx, socket) {
+		log.Info("haldir is running with a different run directory; nothing to clean up")
+		return nil
+	}
+	return d.cleanHost(ctx, log)
+}
+
+// cleanHost removes the leftovers of a dead director from the host.
+func (d Daemon) cleanHost(ctx context.Context, log *slog.Logger) error {
+	host := apply.NewKernel(d.RunDir, log)
+	defer host.Close()
+	return apply.Cleanup(ctx, d.RunDir, host, vrrpsock.Network{}, systemd.Systemd{Run: script.RunSafe}.Cleanup, log)
+}

@@ -1,0 +1,173 @@
+package preflight
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/linux/systemd"
+	"github.com/haldir-lb/haldir/internal/util/script"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/ipvsctl"
+	"github.com/haldir-lb/haldir/ipvsctl/ipvsnl"
+)
+
+// Director checks whether this host can be a director with a configuration. It returns either errors or warnings. If
+// there are no errors, it listens to the network for a few seconds.
+func Director(ctx context.Context, cfg *config.Config) (wrong, warnings config.Diagnostics) {
+	wrong, doubts := lacksIPVS(cfg, netif.Module, func(t ipvsctl.Tunnel) (bool, error) { return ipvsnl.SupportsTunnel(ctx, t) })
+	if len(wrong) > 0 {
+		return wrong, nil
+	}
+	unitProblem := func(unit string) string { return systemd.Systemd{Run: script.RunSafe}.Problem(ctx, unit) }
+	return nil, slices.Concat(doubts, warnSegment(ctx, cfg), unfitUnits(cfg, unitProblem))
+}
+
+// lacksIPVS returns an error for each feature that the configured services need and this kernel lacks: IPVS itself, the
+// module of a scheduler, or a type of tunnel. The result doubts lists the features that might be missing. lacksIPVS
+// does not make the kernel load a module.
+func lacksIPVS(cfg *config.Config, module func(string) (netif.ModuleState, error), supports func(ipvsctl.Tunnel) (bool, error)) (wrong, doubts config.Diagnostics) {
+	if len(cfg.Services) == 0 {
+		return nil, nil
+	}
+	found := config.Diagnostic{File: cfg.Files[0], Path: fmt.Sprintf("service %q", cfg.Services[0].Name)}
+	state, err := module("ip_vs")
+	if err == nil && state == netif.ModuleUnknown {
+		err = errors.New("ip_vs is not loaded, and the list of kernel modules is missing")
+	}
+	switch {
+	case err != nil:
+		found.Message = "cannot tell whether this host supports services: " + err.Error()
+		return nil, config.Diagnostics{found}
+	case state == netif.ModuleAbsent:
+		found.Message, found.Legal = "this host cannot be a director of services: its kernel has no ip_vs module", "a kernel with CONFIG_IP_VS, and its modules"
+		return config.Diagnostics{found}, nil
+	case state == netif.ModuleAvailable:
+		supports = func(ipvsctl.Tunnel) (bool, error) {
+			return false, errors.New("ip_vs is not loaded (remedy: modprobe ip_vs)")
+		}
+	}
+	wrong, doubts = lacksTunnels(cfg, supports)
+	return append(lacksSchedulers(cfg, module), wrong...), doubts
+}
+
+// lacksSchedulers returns an error for each service whose scheduler this kernel does not have.
+func lacksSchedulers(cfg *config.Config, module func(string) (netif.ModuleState, error)) (wrong config.Diagnostics) {
+	for _, s := range cfg.Services {
+		if state, _ := module("ip_vs_" + s.Scheduler); state == netif.ModuleAbsent {
+			wrong = append(wrong, config.Diagnostic{
+				File: cfg.Files[0], Path: fmt.Sprintf("service %q scheduler", s.Name), Value: fmt.Sprintf("%q", s.Scheduler),
+				Message: "this kernel has no module ip_vs_" + s.Scheduler, Legal: "a scheduler that it has, such as \"wlc\"",
+			})
+		}
+	}
+	return wrong
+}
+
+// lacksTunnels returns an error for each service whose tunnels this kernel does not support.
+func lacksTunnels(cfg *config.Config, supports func(ipvsctl.Tunnel) (bool, error)) (wrong, doubts config.Diagnostics) {
+	for _, s := range cfg.Services {
+		for _, real := range s.Real {
+			tunnel := desired.Tunnel(&s, &real)
+			if tunnel == (ipvsctl.Tunnel{}) {
+				continue // no tunnel, or IP in IP, which every kernel supports
+			}
+			found := config.Diagnostic{File: cfg.Files[0], Path: fmt.Sprintf("service %q tunnel.type", s.Name), Value: fmt.Sprintf("%q", tunnel.Type)}
+			if has, err := supports(tunnel); err != nil {
+				found.Message = "cannot tell whether this kernel supports these tunnels: " + err.Error()
+				doubts = append(doubts, found)
+			} else if !has {
+				found.Message, found.Legal = "this kernel does not support these tunnels or their checksum", "\"ipip\", without checksum"
+				wrong = append(wrong, found)
+			}
+			break // the other real servers have the same tunnel
+		}
+	}
+	return wrong, doubts
+}
+
+// unfitUnits returns a warning for each unit that cannot follow its virtual router on this host.
+func unfitUnits(cfg *config.Config, problem func(unit string) string) (found config.Diagnostics) {
+	for _, v := range cfg.VRRP {
+		for i, unit := range v.Units {
+			if what := problem(unit); v.Priority != 0 && what != "" {
+				found = append(found, config.Diagnostic{File: cfg.Files[0], Path: fmt.Sprintf("vrrp %q units[%d]", v.Name, i), Value: strconv.Quote(unit), Message: what})
+			}
+		}
+	}
+	return found
+}
+
+// listenFor is how long haldir check --director listens for other virtual routers. Their usual interval is a second.
+const listenFor = 3 * time.Second
+
+// warnSegment listens for VRRP adverts. It warns if unrelated virtual routers use a router_id of this node, or if this
+// node's firewall drops packets between the directors.
+func warnSegment(ctx context.Context, cfg *config.Config) config.Diagnostics {
+	in := doctor.Input{Config: &config.Config{VRRP: cfg.VRRP}, Host: facts.Read(ctx, facts.Wants{})}
+	look := facts.Look{For: listenFor, Packets: doctor.Look(in).Packets}
+	for _, v := range cfg.VRRP {
+		if v.Priority != 0 && !slices.Contains(look.Listen, v.Interface) {
+			look.Listen = append(look.Listen, v.Interface)
+		}
+	}
+	if len(look.Listen) == 0 {
+		return nil
+	}
+	in.Segment = facts.LookAround(ctx, look)
+	found := usedRouterIDs(cfg, in.Segment.Adverts)
+	for _, f := range doctor.Examine(in) {
+		if f.ID == "firewall-vrrp" || f.ID == "firewall-peers" {
+			found = append(found, config.Diagnostic{File: cfg.Files[0], Message: fmt.Sprintf("%s (remedy: %s)", f.Title, f.Remedy)})
+		}
+	}
+	for _, u := range in.Segment.Unknown {
+		found = append(found, config.Diagnostic{File: cfg.Files[0], Message: fmt.Sprintf("cannot read %s, so a router_id may be in use: %s", u.What, u.Reason)})
+	}
+	return found
+}
+
+// usedRouterIDs returns a warning for each virtual router whose router_id is also used by an unrelated virtual router
+// with different addresses.
+func usedRouterIDs(cfg *config.Config, heard []facts.Advert) (found config.Diagnostics) {
+	for _, v := range cfg.VRRP {
+		rival, used := slicesx.Find(heard, func(a facts.Advert) bool {
+			return a.Interface == v.Interface && a.VRID == v.RouterID && !slices.Contains(v.Peers, a.Source) &&
+				slices.ContainsFunc(v.VIPs(), func(own netip.Addr) bool { return own.Is4() == a.Source.Is4() }) &&
+				!slices.ContainsFunc(a.Addresses, func(address netip.Addr) bool { return slices.Contains(v.VIPs(), address) })
+		})
+		if v.Priority == 0 || !used {
+			continue
+		}
+		found = append(found, config.Diagnostic{
+			File: cfg.Files[0], Path: fmt.Sprintf("vrrp %q router_id", v.Name), Value: strconv.Itoa(int(v.RouterID)),
+			Message:    fmt.Sprintf("%s uses the same number for other addresses", rival.Source),
+			Suggestion: fmt.Sprintf("router_id = %d", freeRouterID(cfg, v, heard)),
+		})
+	}
+	return found
+}
+
+// freeRouterID returns a router_id that neither the configuration nor the network uses. It prefers the last byte of the
+// first virtual address, because virtual addresses are unique.
+func freeRouterID(cfg *config.Config, v config.VRRP, heard []facts.Advert) uint8 {
+	id := max(1, v.VIPs()[0].AsSlice()[v.VIPs()[0].BitLen()/8-1])
+	for range 255 {
+		used := slices.ContainsFunc(cfg.VRRP, func(o config.VRRP) bool { return o.RouterID == id }) ||
+			slices.ContainsFunc(heard, func(a facts.Advert) bool { return a.VRID == id })
+		if !used {
+			break
+		}
+		id = max(1, id+1)
+	}
+	return id
+}

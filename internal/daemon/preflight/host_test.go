@@ -1,0 +1,81 @@
+package preflight
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/ipvsctl"
+)
+
+func TestCheckNamesUnfitUnits(t *testing.T) {
+	cfg := &config.Config{Files: []string{"haldir.toml"}, VRRP: []config.VRRP{
+		{Name: "edge", Priority: 100, Units: []string{"good.service", "boot.service"}},
+		{Name: "elsewhere", Units: []string{"boot.service"}},
+	}}
+	found := unfitUnits(cfg, func(unit string) string { return strings.TrimPrefix(unit, "good.service") })
+	if len(found) != 1 || found[0].Error() != `haldir.toml: vrrp "edge" units[1] = "boot.service": boot.service` {
+		t.Errorf("found %v, want only boot.service of the router that this node runs", found)
+	}
+}
+
+func TestCheckProposesAFreeRouterID(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	c.Files = []string{"haldir.toml"}
+	advert := func(id uint8, address string) facts.Advert {
+		return facts.Advert{Interface: "eth0", Source: netip.MustParseAddr("192.0.2.7"), VRID: id, Addresses: []netip.Addr{netip.MustParseAddr(address)}}
+	}
+	const said = `haldir.toml: vrrp "edge" router_id = 51: 192.0.2.7 uses the same number for other addresses (did you mean router_id = `
+	for name, test := range map[string]struct {
+		heard []facts.Advert
+		want  string
+	}{
+		"the other director":        {[]facts.Advert{advert(51, "192.0.2.100")}, ""},
+		"a different number":        {[]facts.Advert{advert(52, "192.0.2.200")}, ""},
+		"a stranger":                {[]facts.Advert{advert(51, "192.0.2.200")}, said + "100?)"},
+		"strangers with both":       {[]facts.Advert{advert(51, "192.0.2.200"), advert(100, "192.0.2.201")}, said + "101?)"},
+		"a stranger, and the other": {[]facts.Advert{advert(51, "192.0.2.100"), advert(51, "192.0.2.200")}, said + "100?)"},
+	} {
+		got := ""
+		if found := usedRouterIDs(c, test.heard); len(found) > 0 {
+			got = found.Error()
+		}
+		if got != test.want {
+			t.Errorf("%s: %q, want %q", name, got, test.want)
+		}
+	}
+}
+
+func TestCheckNamesWhatTheKernelLacks(t *testing.T) {
+	real := []config.Real{{Address: netip.MustParseAddr("192.0.2.11")}}
+	tunnels := func(kind string) config.Service {
+		s := config.Service{Name: kind, Scheduler: "wlc", Forward: "tun", Real: real}
+		s.Attributes.Tunnel.Type = kind
+		return s
+	}
+	cfg := &config.Config{Files: []string{"haldir.toml"}, Services: []config.Service{{Name: "web", Scheduler: "wlc", Real: real}, {Name: "mail", Scheduler: "twos"}, tunnels("ipip"), tunnels("gre")}}
+	ipvs := netif.ModuleLoaded
+	module := func(name string) (netif.ModuleState, error) {
+		if name == "ip_vs_twos" {
+			return netif.ModuleAbsent, nil
+		}
+		return ipvs, nil
+	}
+	const (
+		twos    = `haldir.toml: service "mail" scheduler = "twos": this kernel has no module ip_vs_twos (legal: a scheduler that it has, such as "wlc")`
+		gre     = `haldir.toml: service "gre" tunnel.type = "gre": this kernel does not support these tunnels or their checksum (legal: "ipip", without checksum)`
+		unknown = `haldir.toml: service "gre" tunnel.type = "gre": cannot tell whether this kernel supports these tunnels: ip_vs is not loaded (remedy: modprobe ip_vs)`
+	)
+	wrong, doubts := lacksIPVS(cfg, module, func(ipvsctl.Tunnel) (bool, error) { return false, nil })
+	if len(wrong) != 2 || wrong[0].Error() != twos || wrong[1].Error() != gre || len(doubts) != 0 {
+		t.Errorf("lacksIPVS = %v, %v; want\n%s\n%s", wrong, doubts, twos, gre)
+	}
+	ipvs = netif.ModuleAvailable
+	if wrong, doubts := lacksIPVS(cfg, module, nil); len(wrong) != 1 || len(doubts) != 1 || doubts[0].Error() != unknown {
+		t.Errorf("before ip_vs is loaded: %v, %v; want\n%s", wrong, doubts, unknown)
+	}
+}

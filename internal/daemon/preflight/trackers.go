@@ -1,0 +1,240 @@
+package preflight
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/track"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/spelling"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// failedTracker is a tracker that fails on this host now.
+type failedTracker struct {
+	router string // the vrrp block that contains the tracker
+	name   string
+	text   string // why it fails, and what to write or to change
+	// effect is what the tracker does to its virtual router while it is down, if it was never up.
+	effect track.Factor
+}
+
+// trialTimeout limits how long the trial of a tracker may take.
+const trialTimeout = 2 * time.Second
+
+// tryTrackers checks trackers of this node once, and returns those that fail. This lets an operator notice a
+// misconfigured tracker before the tracker changes a priority. Trackers of interfaces and services are skipped, because
+// they have no check.
+func tryTrackers(ctx context.Context, cfg *config.Config, wanted func(config.Tracker) bool, servers []facts.Server) []failedTracker {
+	type use struct {
+		router config.VRRP
+		config.Tracker
+	}
+	uses := make(map[string]use)
+	for _, v := range cfg.VRRP {
+		for _, t := range cfg.Trackers(v) {
+			if _, known := uses[t.Target()]; v.Priority != 0 && t.Check != nil && !known && wanted(t) {
+				uses[t.Target()] = use{v, t}
+			}
+		}
+	}
+	var targets []healthcheck.Target
+	for _, t := range desired.NewProbes(cfg).Targets {
+		if _, used := uses[t.ID]; used {
+			t.Timeout = min(t.Timeout, trialTimeout)
+			targets = append(targets, t)
+		}
+	}
+	runner := healthcheck.NewRunner(nil, slog.New(slog.DiscardHandler))
+	runner.Extend(track.Types())
+	var failed []failedTracker
+	_ = runner.Once(ctx, targets, func(t healthcheck.Target, r healthcheck.Result, _ time.Duration) { // an interrupted trial is inconclusive
+		if r.Outcome != healthcheck.Fail {
+			return
+		}
+		u := uses[t.ID]
+		effect := desired.TrackerStates{}.Factor(cfg, u.router, u.Tracker)
+		effect.Status = track.Down
+		failed = append(failed, failedTracker{u.router.Name, u.Name(), describeFailure(u.Tracker, r, servers), effect})
+	})
+	slices.SortFunc(failed, func(a, b failedTracker) int {
+		return cmp.Or(strings.Compare(a.router, b.router), strings.Compare(a.name, b.name))
+	})
+	return failed
+}
+
+// describeFailure returns a line about a tracker that failed.
+func describeFailure(t config.Tracker, r healthcheck.Result, servers []facts.Server) string {
+	reason, remedy := explainFailure(t, r, servers)
+	text := "tracker " + t.Name() + " fails here now: " + reason
+	// If the tracker has arguments, the program may be running with different ones.
+	if t.Kind == config.TrackProcess && strings.HasPrefix(r.Detail, "0 of ") && !strings.Contains(t.Subject, " ") {
+		text = fmt.Sprintf("no process %q runs here", t.Subject)
+	}
+	return text + phrase.IfSet(": %s", remedy)
+}
+
+// explainFailure returns why a tracker failed, and the remedy. It looks for clues in the list of servers on this host.
+func explainFailure(t config.Tracker, r healthcheck.Result, servers []facts.Server) (reason, remedy string) {
+	reason = phrase.Join(string(r.Reason), r.Detail)
+	switch {
+	case t.Kind == config.TrackProcess && strings.Contains(r.Detail, track.OnlyContainer):
+		remedy = track.OnlyContainer
+	case t.Kind == config.TrackProcess:
+		programs := slicesx.Map(servers, func(s facts.Server) string { return s.Program })
+		names := slicesx.Filter(programs, func(name string) bool { return name != "" })
+		slices.Sort(names)
+		if near := spelling.Nearest(t.Subject, slices.Compact(names)); near != t.Subject {
+			remedy = phrase.IfSet("did you mean %q?", near)
+		}
+	case t.Kind != config.TrackCheck || !t.Address.IsLoopback():
+	case r.Reason == healthcheck.ReasonRefused:
+		where, how := findServer(t, servers)
+		return string(r.Reason) + where, how
+	case r.Reason == healthcheck.ReasonStatus && strings.HasPrefix(r.Detail, "status 3"):
+		remedy = `expect = { status = ["200-399"] }, or type = "tcp"`
+	case r.Reason == healthcheck.ReasonStatus && r.Detail == "status 400" && t.Check.Type == "http":
+		remedy = `type = "https" if this server expects TLS`
+	case r.Reason == healthcheck.ReasonCertificate:
+		remedy = "sni with a name in the certificate, ca with the file of its issuer, or skip_verify = true"
+	}
+	return reason, remedy
+}
+
+// findServer looks for the server that a refused check was meant for. It prefers a server that listens on the same port
+// at another address. Otherwise it names well-known servers on other ports.
+func findServer(t config.Tracker, servers []facts.Server) (where, how string) {
+	port := t.Check.Port
+	var elsewhere []string
+	for _, s := range servers {
+		switch {
+		case s.At.Port() == port && !s.Accepts(t.Address):
+			return fmt.Sprintf("; %s listens only on %s", cmp.Or(s.Program, "a server"), s.At), listenEverywhere(s.Program, port)
+		case usualServers[s.Program] && s.Accepts(t.Address):
+			elsewhere = append(elsewhere, fmt.Sprintf("%s on port %d", s.Program, s.At.Port()))
+		}
+	}
+	elsewhere = slices.Compact(elsewhere)
+	return fmt.Sprintf("; nothing listens on port %d%s", port, phrase.IfSet(", but %s", phrase.Join(elsewhere[:min(len(elsewhere), 3)]...))), ""
+}
+
+// listenEverywhere returns the setting that makes a server listen on all addresses.
+func listenEverywhere(program string, port uint16) string {
+	settings := map[string]string{"haproxy": "bind *:", "nginx": "listen ", "apache2": "Listen ", "httpd": "Listen "}
+	if setting, known := settings[program]; known {
+		return fmt.Sprintf("use %s%d", setting, port)
+	}
+	return "have it listen on all addresses"
+}
+
+// usualServers are programs that often serve clients at a virtual address.
+var usualServers = map[string]bool{
+	"haproxy": true, "nginx": true, "apache2": true, "httpd": true, "envoy": true, "traefik": true, "caddy": true, "varnishd": true, "squid": true,
+	"lighttpd": true, "kube-apiserver": true, "postgres": true, "pgbouncer": true, "mysqld": true, "mariadbd": true, "proxysql": true,
+	"redis-server": true, "valkey-server": true, "mongod": true, "vault": true,
+}
+
+// proposeTrackers returns a warning for each virtual router whose server on this host is checked by neither a tracker
+// nor a service. Without a check, the addresses stay on a node whose server does not answer.
+func proposeTrackers(cfg *config.Config, servers []facts.Server) (found config.Diagnostics) {
+	for _, v := range cfg.VRRP {
+		if v.Priority == 0 || cfg.KnowsServers(v) {
+			continue
+		}
+		tracked := func(s facts.Server) bool {
+			return slices.ContainsFunc(cfg.Trackers(v), func(t config.Tracker) bool {
+				program, _, _ := strings.Cut(t.Subject, " ")
+				return t.Kind == config.TrackProcess && program == s.Program
+			})
+		}
+		serves := func(s facts.Server) bool { return slices.ContainsFunc(v.VIPs(), s.Accepts) }
+		s, runs := slicesx.Find(servers, func(s facts.Server) bool { return usualServers[s.Program] && serves(s) })
+		if !runs { // a tracked program that clients do not reach
+			s, runs = slicesx.Find(servers, func(s facts.Server) bool { return tracked(s) && !s.At.Addr().IsLoopback() })
+		}
+		if !runs {
+			continue
+		}
+		text := fmt.Sprintf("%s listens on port %d here, but nothing tells haldir whether it answers: ", s.Program, s.At.Port())
+		if !s.Accepts(loopback) {
+			if serves(s) && tracked(s) { // with net.ipv4.ip_nonlocal_bind, only its process can be tracked
+				continue
+			}
+			text = fmt.Sprintf("%s listens only on %s", s.Program, s.At)
+			if serves(s) {
+				text += ", so it cannot start on a node without that address"
+			}
+			text += ": " + listenEverywhere(s.Program, s.At.Port()) + ", and "
+		}
+		text += fmt.Sprintf(`add track = [{ check = { port = %d }, every = "300ms" }]`, s.At.Port())
+		found = append(found, cfg.AboutVRRP(v.Name, text, ""))
+	}
+	return found
+}
+
+var loopback = netip.AddrFrom4([4]byte{127, 0, 0, 1})
+
+// Trackers returns warnings about the trackers if this host is a director. Trackers that run a user's program are
+// tried only if withPrograms is set. After an error the warnings are still valid, but give less advice.
+func Trackers(ctx context.Context, cfg *config.Config, withPrograms bool) (warnings config.Diagnostics, err error) {
+	runsHere := func(v config.VRRP) bool {
+		_, err := net.InterfaceByName(v.Interface)
+		return v.Priority != 0 && err == nil
+	}
+	if !slices.ContainsFunc(cfg.VRRP, runsHere) {
+		return nil, nil
+	}
+	servers, err := facts.Servers()
+	if err != nil {
+		err = fmt.Errorf("listing the servers of this host: %w", err)
+	}
+	for _, f := range tryTrackers(ctx, cfg, func(t config.Tracker) bool { return withPrograms || t.Check.Type != "exec" }, servers) {
+		warnings = append(warnings, cfg.AboutVRRP(f.router, f.text, ""))
+	}
+	return append(warnings, proposeTrackers(cfg, servers)...), err
+}
+
+// NewTrackers tries the trackers of a configuration that the daemon with this status does not have yet. It returns a line
+// for each one that fails, and for each master that a reload would therefore move.
+func NewTrackers(ctx context.Context, cfg *config.Config, status api.Status) []string {
+	known, master := make(map[string]bool), make(map[string]bool)
+	for _, r := range status.Routers {
+		block := config.Block(r.Name)
+		master[block] = master[block] || r.State == vrrp.Master.String()
+		for _, t := range r.Trackers {
+			known[cmp.Or(t.Target, t.Name)] = true // older daemons report only the name
+		}
+	}
+	servers, _ := facts.Servers() // only for better advice
+	var lines []string
+	moves := make(map[string]string) // by block
+	for _, f := range tryTrackers(ctx, cfg, func(t config.Tracker) bool { return !known[t.Target()] && !known[t.Name()] }, servers) {
+		lines = append(lines, f.text)
+		switch {
+		case f.effect.Fails():
+			moves[f.router] = "it gives up its addresses, and no node has them while all have this problem"
+		case f.effect.Lasts() && moves[f.router] == "":
+			moves[f.router] = "its addresses move to another node if one is ready and does not have this problem"
+		}
+	}
+	for _, block := range slices.Sorted(maps.Keys(moves)) {
+		if master[block] {
+			lines = append(lines, fmt.Sprintf("this node is master of %s: %s", block, moves[block]))
+		}
+	}
+	return lines
+}

@@ -1,0 +1,152 @@
+package daemon
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"slices"
+	"syscall"
+
+	sd "github.com/coreos/go-systemd/v22/daemon"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
+	"github.com/haldir-lb/haldir/internal/config/simulate"
+	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/daemon/checker"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/director"
+	"github.com/haldir-lb/haldir/internal/daemon/notify"
+	"github.com/haldir-lb/haldir/internal/daemon/speaker"
+	"github.com/haldir-lb/haldir/internal/linux/firewall"
+	"github.com/haldir-lb/haldir/internal/linux/nft"
+	"github.com/haldir-lb/haldir/internal/linux/systemd"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/script"
+	"github.com/haldir-lb/haldir/internal/util/secret"
+	"github.com/haldir-lb/haldir/vrrp/vrrpsock"
+)
+
+// RunSpeaker runs the speaker process. The parameter booted is set if the host has just booted.
+func (d Daemon) RunSpeaker(ctx context.Context, in *supervisor.Inherited, booted bool) error {
+	return speaker.Run(ctx, in.Links[supervisor.Director], vrrpsock.Network{Deposit: in.Deposit}, booted, in.Orphaned, in.Pulse, NewLogger(d.Stderr, "speaker"))
+}
+
+// RunChecker runs the checker process.
+func (d Daemon) RunChecker(ctx context.Context, in *supervisor.Inherited) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		<-in.Orphaned
+		cancel()
+	}()
+	return checker.Run(ctx, in.Links[supervisor.Director], in.Pulse, NewLogger(d.Stderr, "checker"))
+}
+
+// RunDirector runs the director process. The parameter next is the program to run after an upgrade. If the first director
+// of a node cannot start with the configuration, the error contains a RefusedError.
+func (d Daemon) RunDirector(ctx context.Context, in *supervisor.Inherited, next string) error {
+	log := NewLogger(d.Stderr, "director")
+	reload := make(chan os.Signal, 1)
+	signal.Notify(reload, syscall.SIGHUP)
+	defer signal.Stop(reload)
+	host := apply.NewKernel(d.RunDir, log)
+	defer host.Close()
+	process := director.New(director.Options{
+		Path: d.Config.Path,
+		Load: func(before *config.Config, files []config.Text) (*config.Config, error) {
+			c, err := d.loadForDirector(before, files, log)
+			if before != nil || supervisor.Restarted() {
+				return c, err
+			}
+			if err == nil {
+				err = d.examine(ctx, c)
+			}
+			if err != nil {
+				return nil, RefusedError{err}
+			}
+			return c, nil
+		},
+		// The running configuration stays valid even if an interface has disappeared.
+		LoadTexts: func(texts []config.Text, known config.HostValues) (*config.Config, error) {
+			options := d.Config.LenientOptions()
+			options.Known = known
+			return load.Texts(texts, options)
+		},
+		Restarted:       supervisor.Restarted(),
+		RunDir:          d.RunDir,
+		StateDir:        d.StateDir,
+		UnitDir:         unitDir(),
+		Supervisor:      in.Links[supervisor.Supervisor],
+		Speaker:         in.Links[supervisor.Speaker],
+		Checker:         in.Links[supervisor.Checker],
+		Pulse:           in.Pulse,
+		Memory:          in.Memory,
+		Host:            host,
+		RunProgram:      script.RunSafe,
+		DropRefusals:    nft.DropRefusals,
+		Post:            notify.Post,
+		HowToOpen:       firewall.HowToOpen,
+		Examine:         func(ctx context.Context) error { return d.examineNext(ctx, next) },
+		Peers:           peer.NewUDP(log),
+		Streams:         peer.TCP{},
+		Keys:            func() ([]secret.Key, error) { return secret.ReadKeys(d.Config.Folder()) },
+		AdvertKeys:      d.readAdvertKeys,
+		KeyIsCredential: secret.KeyIsCredential(),
+		Listen:          api.Listen,
+		Ready:           func() { NotifySystemd(log, sd.SdNotifyReady) },
+		Reloading:       func() { NotifySystemd(log, sd.SdNotifyReloading) },
+		Release:         d.Release,
+		Log:             log,
+	})
+	host.Announcer.Sure = process.Sure
+	return process.Run(ctx, in.Orphaned, reload)
+}
+
+// loadForDirector reads the configuration of a director that starts or reloads, and logs the warnings. The parameter
+// before is the running configuration, or nil at the start. If the parameter files is not nil, its texts are used
+// instead of the files on disk.
+func (d Daemon) loadForDirector(before *config.Config, files []config.Text, log *slog.Logger) (c *config.Config, err error) {
+	if files == nil {
+		c, err = load.Files(d.Config.Path, d.Config.DirectorOptions(before))
+	} else if files, err = load.Placed(d.Config.Path, files); err == nil {
+		c, err = load.Texts(files, d.Config.DirectorOptions(before))
+	}
+	if err != nil {
+		return c, err
+	}
+	doubts := slices.Concat(c.Faults, c.Warnings)
+	for _, doubt := range doubts[:min(len(doubts), config.MostShown)] {
+		log.Warn(doubt.Error())
+	}
+	if before != nil {
+		if wrong := simulate.Worsened(before, c, desired.Routers); len(wrong) > 0 {
+			return nil, wrong
+		}
+	}
+	return c, nil
+}
+
+// unitDir returns systemd's folder for settings that last until the next reboot, or an empty string if systemd did not
+// start haldir.
+func unitDir() string {
+	if os.Getenv("NOTIFY_SOCKET") == "" {
+		return ""
+	}
+	return systemd.RuntimeDir
+}
+
+// readAdvertKeys reads the keys that sign VRRP adverts.
+func (d Daemon) readAdvertKeys() ([]secret.Key, error) {
+	keys, err := secret.ReadAdvertKeys(d.Config.Folder())
+	if err == nil && len(keys) == 0 {
+		path := filepath.Join(d.Config.Folder(), secret.PairKey)
+		err = fmt.Errorf("hmac needs the key of the pair, and %s does not exist (remedy: haldir pair key > %s, then copy it to the other directors)", path, path)
+	}
+	return keys, err
+}

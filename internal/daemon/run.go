@@ -1,0 +1,162 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"time"
+
+	sd "github.com/coreos/go-systemd/v22/daemon"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/drill/history"
+	"github.com/haldir-lb/haldir/internal/linux/privilege"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+)
+
+// justBooted is how long after a boot haldir assumes that the host's links might have only just come up. The kernel
+// does not report when a link came up.
+const justBooted = time.Minute
+
+// Supervise runs the supervisor until the node stops. The parameter uptime is the time since the host booted. If the node
+// does not start, the error is a RefusedError, or supervisor.ErrRefused after the director has printed the reason.
+func (d Daemon) Supervise(ctx context.Context, uptime time.Duration) error {
+	booted := uptime < justBooted && !supervisor.Upgraded()
+	log, next := NewLogger(d.Stderr, "supervisor"), installed()
+	undo, err := d.makeRunDir()
+	if err != nil {
+		return RefusedError{err}
+	}
+	if err := d.recoverDrill(); err != nil {
+		log.Warn("undoing the fault of an interrupted drill failed", "error", err)
+	}
+	signals := supervisor.Listen()
+	defer signals.Close()
+
+	watchdog, err := sd.SdWatchdogEnabled(false) // zero without systemd's watchdog
+	if err != nil {
+		log.Warn("reading the timeout of systemd's watchdog", "error", err)
+	}
+	setWatchdog := func(timeout time.Duration) {
+		if watchdog > 0 {
+			NotifySystemd(log, fmt.Sprintf("WATCHDOG_USEC=%d", timeout.Microseconds()))
+		}
+	}
+	if supervisor.Upgraded() {
+		setWatchdog(watchdog) // the previous program turned it off
+	}
+	err = supervisor.Run(supervisor.Config{
+		RunDir: d.RunDir,
+		Command: func(role supervisor.Role, upgraded bool) *exec.Cmd {
+			args := []string{RoleCommand(role)}
+			if role == supervisor.Director {
+				args = append(args, "--run-dir", d.RunDir, "--state-dir", d.StateDir, "--next-program", next)
+				args = append(args, d.configArgs()...)
+			}
+			if role == supervisor.Speaker && booted {
+				args, booted = append(args, "--booted"), false // only the first speaker
+			}
+			path := next
+			if !upgraded {
+				path = program(next)
+			}
+			cmd := exec.Command(path, args...)
+			cmd.Args[0] = os.Args[0]
+			cmd.Stdout, cmd.Stderr = d.Stdout, d.Stderr
+			return cmd
+		},
+		Become: func(variable string) error {
+			setWatchdog(0) // the new program may be an earlier version, which sends no heartbeats to systemd
+			defer setWatchdog(watchdog)
+			return signals.Exec(next, os.Args, append(os.Environ(), variable))
+		},
+		Cleanup:    func(ctx context.Context) error { return d.cleanHost(ctx, log) },
+		Alive:      func() { NotifySystemd(log, sd.SdNotifyWatchdog) },
+		AliveEvery: watchdog / 3,
+
+		Stop:   signals.Stop,
+		Reload: signals.Reload,
+		Log:    log,
+	})
+	switch {
+	case errors.Is(err, supervisor.ErrRefused):
+		undo()
+	case errors.Is(err, supervisor.ErrLocked):
+		return RefusedError{cmp.Or(notRunning(ctx, filepath.Join(d.RunDir, api.SocketName)), err)}
+	}
+	return err
+}
+
+// makeRunDir creates the run directory if it is missing. If the node then does not start, the returned function undo
+// removes the newly created directory.
+func (d Daemon) makeRunDir() (undo func(), err error) {
+	undo = func() {}
+	if _, err := os.Stat(d.RunDir); errors.Is(err, fs.ErrNotExist) {
+		undo = func() { _ = os.RemoveAll(d.RunDir) }
+	}
+	err = os.MkdirAll(d.RunDir, 0o755)
+	if errors.Is(err, fs.ErrPermission) {
+		err = cmp.Or(privilege.Check(), err)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("creating the run directory: %w", err)
+	}
+	return undo, nil
+}
+
+// configArgs returns the flags that make another process use the same configuration.
+func (d Daemon) configArgs() []string {
+	args := []string{"--config", d.Config.Path}
+	if d.Config.Node != "" {
+		args = append(args, "--node", d.Config.Node)
+	}
+	return args
+}
+
+// recoverDrill starts a process that ends the fault of a killed drill. The current process cannot end the fault itself,
+// because that might require the director, which has not started yet.
+func (d Daemon) recoverDrill() error {
+	left, err := history.Underway(d.RunDir)
+	if err != nil || left == nil || !left.Abandoned {
+		return err
+	}
+	p, err := supervisor.Detach(RunningProgram, []string{"drill", RestoreCommand, "--run-dir", d.RunDir, "--state-dir", d.StateDir})
+	if err != nil {
+		return err
+	}
+	return errors.Join(p.Hold.Close(), p.Output.Close())
+}
+
+// RunningProgram is a path to the program of this process. It works even if its file was moved or replaced.
+const RunningProgram = "/proc/self/exe"
+
+// program returns a path to the program that this process runs, even if a different version was installed in its
+// place. So a process that is restarted after a crash has the same version as the others.
+func program(installed string) string {
+	there, _ := os.Stat(installed)
+	here, _ := os.Stat(RunningProgram)
+	if os.SameFile(there, here) { // false if one is missing
+		return installed
+	}
+	return RunningProgram
+}
+
+// installed returns the path by which this program was started. The next version will be installed there. Call
+// installed at the start, before the file can be moved or replaced. The path in /proc/self/exe is not suitable, because
+// it changes when the file is moved. It also has its symbolic links resolved, and an upgrade might change such a link.
+func installed() string {
+	path, err := exec.LookPath(os.Args[0])
+	if err == nil {
+		path, err = filepath.Abs(path)
+	}
+	if err == nil && program(path) == path {
+		return path
+	}
+	path, _ = os.Executable()
+	return cmp.Or(path, RunningProgram)
+}

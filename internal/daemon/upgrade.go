@@ -1,0 +1,66 @@
+package daemon
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// UpgradeReport is the result of an upgrade in JSON.
+type UpgradeReport struct {
+	From string `json:"from"`
+	To   string `json:"to"`
+	// Silent is how long no speaker process was running.
+	Silent api.Milliseconds `json:"silent_ms"`
+	// Adopted counts the services and real servers that stayed in the IPVS table, as their connection counters prove.
+	Adopted int `json:"ipvs_adopted"`
+	// Changed lists what differs from before the upgrade.
+	Changed []string `json:"changed"`
+}
+
+// JudgeUpgrade reports what an upgrade changed, from the status before and after it.
+func JudgeUpgrade(before, after api.Status) UpgradeReport {
+	r := UpgradeReport{From: before.Release, To: after.Release, Silent: after.Process(supervisor.Speaker).Down, Changed: []string{}}
+	for _, was := range before.Routers {
+		if was.State == "unknown" { // the speaker had just started
+			continue
+		}
+		is, _ := slicesx.Find(after.Routers, func(v api.RouterStatus) bool { return v.Name == was.Name })
+		// Only a master has something to lose. It does not matter if a backup has started again.
+		if is.State != was.State || is.State == vrrp.Master.String() && !is.Since.Equal(was.Since) {
+			r.Changed = append(r.Changed, fmt.Sprintf("%s was %s and is %s (%s)", was.Name, was.State, is.State, is.Reason))
+		}
+	}
+	was, now := counters(before), counters(after)
+	for _, entry := range slices.Sorted(maps.Keys(was)) {
+		// The counters of an entry that was deleted and added again would start at zero.
+		if n, there := now[entry]; !there || n < was[entry] {
+			r.Changed = append(r.Changed, entry+" is gone, or was deleted and added again")
+			continue
+		}
+		r.Adopted++
+	}
+	return r
+}
+
+// counters returns how many connections the kernel has counted for each entry of the IPVS table.
+func counters(s api.Status) map[string]uint64 {
+	all := make(map[string]uint64)
+	for _, service := range s.Services {
+		name := fmt.Sprintf("%s at %s", service.Name, service.Listen)
+		if service.Stats != nil {
+			all[name] = service.Stats.Connections
+		}
+		for _, real := range service.Real {
+			if real.Stats != nil {
+				all[fmt.Sprintf("%s of %s", real.Address, name)] = real.Stats.Connections
+			}
+		}
+	}
+	return all
+}

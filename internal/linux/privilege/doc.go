@@ -1,0 +1,2 @@
+// Package privilege checks whether this process may change the network of its host.
+package privilege
