@@ -2,6 +2,9 @@ package examples
 
 import (
 	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -30,4 +33,58 @@ func TestCommandsEncryptAndExtendThePairKey(t *testing.T) {
 	if got := h.run("test ! -e /etc/haldir/pair.key; systemd-creds decrypt --name=pair.key /etc/haldir/pair.key.cred 2>/dev/null"); got != want {
 		t.Errorf("the credential has\n%s\nwant\n%s", got, want)
 	}
+}
+
+// TestPagesNameOnlyExistingCommands asks the program for the help of each command in a page, and finds its flags there.
+func TestPagesNameOnlyExistingCommands(t *testing.T) {
+	s := newSite(t)
+	pages, err := filepath.Glob(testenv.Path(t, "docs/*.md"))
+	testenv.Must(t, err)
+	commands := regexp.MustCompile("(?m)(?:`|^ {4,}(?:\\w+# +)?)haldir ([a-z]+(?: [a-z]+)?)([^`#|&;\n]*)")
+	flags := regexp.MustCompile(` (--[a-z-]+)`)
+	helps := make(map[string]string)
+	for _, page := range append(pages, testenv.Path(t, "README.md")) {
+		text, err := os.ReadFile(page)
+		testenv.Must(t, err)
+		for _, m := range commands.FindAllStringSubmatch(string(text), -1) {
+			words := strings.Fields(m[1])
+			if helps[m[1]] == "" {
+				out, _ := exec.Command(s.haldir, append(words, "--help")...).CombinedOutput() // the usage is checked below
+				helps[m[1]] = string(out)
+			}
+			for _, want := range append([][]string{{"", "Usage:\n  haldir " + words[0]}}, flags.FindAllStringSubmatch(m[2], -1)...) {
+				if !strings.Contains(helps[m[1]], want[1]) {
+					t.Errorf("%s: %s: the help lacks %q", page, m[0], want[1])
+				}
+			}
+		}
+	}
+	if len(helps) < 20 {
+		t.Errorf("found only %d commands", len(helps))
+	}
+}
+
+// TestREADMEMakesAPair follows the README with HAProxy, except that it starts haldir without systemd.
+func TestREADMEMakesAPair(t *testing.T) {
+	t.Parallel()
+	testenv.Long(t)
+	testenv.Program(t, "haproxy", "haproxy")
+	s := newSite(t)
+	files := regexp.MustCompile("(?s)```toml\n(.*?)```").FindStringSubmatch(testenv.Page(t, "README.md"))
+	check, rest, _ := strings.Cut(testenv.Commands(t, "README.md", "systemctl enable --now haldir"), "\n")
+	_, status, _ := strings.Cut(rest, "\n")
+	web1, web2 := s.host("web1").plug("eth0", "lan", "192.0.2.1/24"), s.host("web2").plug("eth0", "lan", "192.0.2.2/24")
+	for _, h := range []host{web1, web2} {
+		h.run("printf 'frontend web\\n mode http\\n bind *:80\\n http-request return status 200\\n' >/run/proxy.cfg; haproxy -D -f /run/proxy.cfg\n" +
+			"cat >/etc/haldir/haldir.toml <<'END'\n" + files[1] + "END\n" + check)
+		h.Start(t, "haldir", "haldir run")
+	}
+	web2.await(status, "OK: web1 serves, web2 can take over.")
+
+	// The commands of a remedy open the firewall that has caused it.
+	web2.run("nft 'add table inet filter; add chain inet filter input { type filter hook input priority 0; policy drop; iifname lo accept; udp dport 9513 accept; }'")
+	const remedy = `haldir status | sed -n '1s/.*Remedy: //p'`
+	web2.await(remedy, "nft insert")
+	web2.run(web2.run(remedy))
+	web2.await(status, "OK: web1 serves, web2 can take over.")
 }

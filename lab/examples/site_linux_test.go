@@ -75,7 +75,7 @@ func (h host) await(script, beginning string) {
 	h.site.Helper()
 	ticker := time.NewTicker(200 * time.Millisecond)
 	defer ticker.Stop()
-	for limit := time.Now().Add(2 * testenv.Patience); ; <-ticker.C {
+	for limit := time.Now().Add(testenv.Patience); ; <-ticker.C {
 		out, err := h.Try(script)
 		if err == nil && strings.HasPrefix(out, beginning) {
 			return
