@@ -67,7 +67,7 @@ func loaded() bool {
 // Rules holds the nftables rules, which include the rules of iptables-nft.
 type Rules struct {
 	chains []*nftables.Chain
-	rules  map[nft.Chain][]*nftables.Rule
+	rules  map[nft.Chain][][]expr.Any
 }
 
 func keyOf(table *nftables.Table, chain string) nft.Chain {
@@ -77,7 +77,7 @@ func keyOf(table *nftables.Table, chain string) nft.Chain {
 var families = map[nftables.TableFamily]string{nftables.TableFamilyINet: "inet", nftables.TableFamilyIPv4: "ip", nftables.TableFamilyIPv6: "ip6"}
 
 func readRules(conn *nftables.Conn) (Rules, error) {
-	r := Rules{rules: make(map[nft.Chain][]*nftables.Rule)}
+	r := Rules{rules: make(map[nft.Chain][][]expr.Any)}
 	all, err := conn.ListChains()
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EINVAL) {
 		return r, nil // this kernel has no nftables
@@ -89,7 +89,7 @@ func readRules(conn *nftables.Conn) (Rules, error) {
 		if families[c.Table.Family] == "" {
 			continue
 		}
-		rules, err := conn.GetRules(c.Table, c)
+		rules, err := nft.Rules(keyOf(c.Table, c.Name))
 		if err != nil {
 			return r, err
 		}
@@ -158,7 +158,7 @@ func (r Rules) drops(chain nft.Chain, passed []nft.Chain) drops {
 	found := nothing
 	for _, rule := range r.rules[chain] {
 		does, always := nothing, true
-		for _, e := range rule.Exprs {
+		for _, e := range rule {
 			switch e := e.(type) {
 			case *expr.Counter, *expr.Log:
 			case *expr.Reject:
@@ -191,7 +191,7 @@ func (r Rules) zone(table *nftables.Table, ifname string) string {
 	for _, chain := range zoneChains {
 		for _, rule := range r.rules[keyOf(table, chain)] {
 			matches := true
-			for _, e := range rule.Exprs {
+			for _, e := range rule {
 				switch e := e.(type) {
 				case *expr.Counter:
 				case *expr.Meta:

@@ -70,9 +70,9 @@ func (r Rules) Passage(t nftrace.Trace) Passage {
 
 // asks reports whether a rule depends on the address at offset4 in the IPv4 header or at offset6 in the IPv6 header.
 // Link-local and multicast addresses do not count, because neither clients nor services have them.
-func asks(rule *nftables.Rule, offset4, offset6 uint32) bool {
+func asks(rule []expr.Any, offset4, offset6 uint32) bool {
 	found := false
-	for _, e := range rule.Exprs {
+	for _, e := range rule {
 		switch e := e.(type) {
 		case *expr.Payload:
 			found = found || e.Base == expr.PayloadBaseNetworkHeader && (e.Offset == offset4 && e.Len <= 4 || e.Offset == offset6 && e.Len > 1)

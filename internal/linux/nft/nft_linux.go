@@ -53,6 +53,9 @@ type Chain struct {
 	Table, Name string
 }
 
+// header is the length of the nftables header, which follows the netlink header.
+const header = 4
+
 // generation returns the number of the last transaction.
 func generation() (uint32, error) {
 	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
@@ -60,7 +63,6 @@ func generation() (uint32, error) {
 		return 0, err
 	}
 	defer func() { _ = conn.Close() }()
-	const header = 4 // length of the nftables header, which follows the netlink header
 	replies, err := conn.Execute(netlink.Message{
 		Header: netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETGEN, Flags: netlink.Request}, Data: make([]byte, header),
 	})
@@ -92,6 +94,8 @@ func Unsupported(err error) bool {
 func Same(want, read []expr.Any) bool {
 	return slices.EqualFunc(want, read, func(w, r expr.Any) bool {
 		switch r := r.(type) {
+		case nil:
+			return false
 		case *expr.Counter:
 			_, ok := w.(*expr.Counter)
 			return ok

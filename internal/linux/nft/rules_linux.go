@@ -1,0 +1,105 @@
+package nft
+
+import (
+	"encoding/binary"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"github.com/mdlayher/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// Rules reads the expressions of each rule of a chain. A missing chain has no rules. An expression that cannot be
+// decoded is nil. Conn.GetRules fails on such an expression, and on each that has a direction, as in "ct original".
+func Rules(chain Chain) ([][]expr.Any, error) {
+	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = conn.Close() }()
+	request := netlink.NewAttributeEncoder()
+	request.String(unix.NFTA_RULE_TABLE, chain.Table)
+	request.String(unix.NFTA_RULE_CHAIN, chain.Name)
+	attributes, err := request.Encode()
+	if err != nil {
+		return nil, err
+	}
+	replies, err := conn.Execute(netlink.Message{
+		Header: netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETRULE, Flags: netlink.Request | netlink.Dump},
+		Data:   append([]byte{byte(chain.Family), unix.NFNETLINK_V0, 0, 0}, attributes...),
+	})
+	rules := make([][]expr.Any, len(replies))
+	for i, m := range replies {
+		list := attribute(m.Data[min(header, len(m.Data)):], unix.NFTA_RULE_EXPRESSIONS)
+		for elements, err := netlink.NewAttributeDecoder(list); err == nil && elements.Next(); {
+			rules[i] = append(rules[i], decode(chain.Family, elements.Bytes()))
+		}
+	}
+	return rules, err
+}
+
+// attribute returns the value of the first netlink attribute of a type, or nil.
+func attribute(attributes []byte, typ uint16) []byte {
+	for all, err := netlink.NewAttributeDecoder(attributes); err == nil && all.Next(); {
+		if all.Type() == typ {
+			return all.Bytes()
+		}
+	}
+	return nil
+}
+
+// decode returns an expression of a kind that haldir writes or examines, or nil.
+func decode(family nftables.TableFamily, element []byte) expr.Any {
+	data := attribute(element, unix.NFTA_EXPR_DATA)
+	var e expr.Any
+	switch unix.ByteSliceToString(attribute(element, unix.NFTA_EXPR_NAME)) {
+	case "ct":
+		return decodeCt(data)
+	case "immediate":
+		e = &expr.Immediate{}
+		if attribute(attribute(data, unix.NFTA_IMMEDIATE_DATA), unix.NFTA_DATA_VERDICT) != nil {
+			e = &expr.Verdict{}
+		}
+	case "bitwise":
+		e = &expr.Bitwise{}
+	case "cmp":
+		e = &expr.Cmp{}
+	case "counter":
+		e = &expr.Counter{}
+	case "log":
+		e = &expr.Log{}
+	case "match":
+		e = &expr.Match{}
+	case "meta":
+		e = &expr.Meta{}
+	case "nat":
+		e = &expr.NAT{}
+	case "payload":
+		e = &expr.Payload{}
+	case "range":
+		e = &expr.Range{}
+	case "reject":
+		e = &expr.Reject{}
+	case "target":
+		e = &expr.Target{}
+	default:
+		return nil
+	}
+	if expr.Unmarshal(byte(family), data, e) != nil {
+		return nil
+	}
+	return e
+}
+
+// decodeCt decodes an expression that loads a value of connection tracking. It returns nil for one that stores a value.
+func decodeCt(data []byte) expr.Any {
+	key, register := attribute(data, unix.NFTA_CT_KEY), attribute(data, unix.NFTA_CT_DREG)
+	if len(key) != 4 || len(register) != 4 {
+		return nil
+	}
+	e := &expr.Ct{Key: expr.CtKey(binary.BigEndian.Uint32(key)), Register: binary.BigEndian.Uint32(register)}
+	if direction := attribute(data, unix.NFTA_CT_DIRECTION); len(direction) > 0 {
+		e.Direction = uint32(direction[0])
+	}
+	return e
+}
