@@ -52,6 +52,17 @@ func (s LiveService) Spec() Service {
 	return spec
 }
 
+// Entries returns how many entries of the kernel's connection table belong to the destinations of t: connections in any
+// state, and persistence templates.
+func (t LiveTable) Entries() (sum uint64) {
+	for _, s := range t {
+		for _, d := range s.Dests {
+			sum += uint64(d.ActiveConns) + uint64(d.InactiveConns) + uint64(d.PersistentConns)
+		}
+	}
+	return sum
+}
+
 // Table returns the Spec of every service.
 func (t LiveTable) Table() Table {
 	table := make(Table, len(t))

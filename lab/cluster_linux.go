@@ -107,7 +107,7 @@ func (c *Cluster) startDirectors() error {
 func (c *Cluster) StartServers(ctx context.Context) error {
 	for _, n := range c.servers() {
 		err := n.StartResponder(ctx)
-		if err == nil && c.Spec.serves(n.Kind) {
+		if err == nil && c.Spec.serves(n.Kind) && c.Spec.Lab.Forward != ForwardSNAT {
 			err = n.ApplyRealServer(ctx)
 		}
 		if err != nil {

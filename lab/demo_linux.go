@@ -183,6 +183,9 @@ func (d *demo) setUp(ctx context.Context) error {
 		what = "they have the address on tunl0, which decapsulates the director's packets"
 	case ForwardNAT:
 		what = "their gateway is the pair's inside address"
+	case ForwardSNAT:
+		d.say("The real servers need no setup, because they reply to the virtual address.")
+		return nil
 	}
 	d.say("haldir realserver apply has set up the real servers: %s.", what)
 	return nil
@@ -232,7 +235,7 @@ func (d *demo) send(ctx context.Context) error {
 	switch d.spec.Lab.Forward {
 	case ForwardNone:
 		d.say("d1 answers all of them.")
-	case ForwardNAT:
+	case ForwardNAT, ForwardSNAT:
 		d.say("All real servers answer, and their replies return through the director.")
 	default:
 		d.say("All real servers answer, and their replies bypass the director.")

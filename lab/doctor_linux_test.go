@@ -149,6 +149,8 @@ func (p *pair) examined() {
 		p.expectFindings(p.Node("rs1"), "rp-filter-tunnel")
 	case ForwardNAT:
 		p.answersItsSegment()
+	case ForwardSNAT:
+		p.answersEverybody()
 	}
 }
 

@@ -58,7 +58,7 @@ func forEachForward(t *testing.T, story func(*testing.T, string)) {
 // and a crash of the director. With DR, and in long tests, it also checks a crash of a real server.
 // Long tests compare the output of trace and doctor with the facts.
 func TestServicesInEveryWayOfForwarding(t *testing.T) {
-	forEachForward(t, func(t *testing.T, forward string) {
+	story := func(t *testing.T, forward string) {
 		p := newPair(t, dual(forward))
 		checks := []func([]traffic.Report){p.forwards()}
 		if forward == ForwardDR || !testing.Short() {
@@ -73,7 +73,9 @@ func TestServicesInEveryWayOfForwarding(t *testing.T) {
 			p.traced()
 			p.examined()
 		}
-	})
+	}
+	forEachForward(t, story)
+	t.Run(ForwardSNAT, func(t *testing.T) { story(t, ForwardSNAT) })
 }
 
 // forwards checks the phase "test", without faults. The returned function checks the reports.
@@ -96,7 +98,7 @@ func (p *pair) forwards() func([]traffic.Report) {
 		for _, vip := range p.Spec.VIPs() {
 			has, err := n.Has(vip)
 			p.must(err)
-			if has != (p.Spec.Lab.Forward != ForwardNAT) {
+			if has == translates(p.Spec.Lab.Forward) {
 				p.t.Errorf("%s has %s = %v with %s", n.Name, vip, has, p.Spec.Lab.Forward)
 			}
 		}
@@ -116,7 +118,7 @@ func (p *pair) forwards() func([]traffic.Report) {
 func (p *pair) replyPath(origins map[Origin]int) {
 	p.t.Helper()
 	want := []Origin{{"rs1", 64}, {"rs2", 64}}
-	if p.Spec.Lab.Forward == ForwardNAT {
+	if translates(p.Spec.Lab.Forward) {
 		want = []Origin{{"d1", 63}}
 	}
 	for origin, n := range origins {
@@ -136,7 +138,7 @@ func (p *pair) replyPath(origins map[Origin]int) {
 func (p *pair) hops(r traffic.Report) {
 	p.t.Helper()
 	want := uint8(63)
-	if p.Spec.Lab.Forward == ForwardNAT {
+	if translates(p.Spec.Lab.Forward) {
 		want = 62
 	}
 	for _, s := range r.Servers {

@@ -10,6 +10,8 @@ const (
 	ForwardDR  = "dr"
 	ForwardTUN = "tun"
 	ForwardNAT = "nat"
+	// ForwardSNAT leaves the real servers as they are, with the router as their gateway.
+	ForwardSNAT = "snat"
 	// ForwardNone means no services: the directors answer the client themselves. It needs no
 	// ip_vs.
 	ForwardNone = "none"
@@ -28,6 +30,9 @@ type Spec struct {
 // balances reports whether there are services and real servers.
 func (s Spec) balances() bool { return s.Lab.Forward != ForwardNone }
 
+// translates reports whether the replies of a forwarding mode return through the director, which can then map ports.
+func translates(forward string) bool { return forward == ForwardNAT || forward == ForwardSNAT }
+
 // title names the cluster.
 func (s Spec) title() string {
 	if !s.balances() {
@@ -43,7 +48,7 @@ type Settings struct {
 	// DirectorsServe makes each director a real server too, as in a cluster of two machines.
 	// RealServers can then be 0. DirectorsServe requires dr or tun.
 	DirectorsServe bool   `toml:"directors_serve"`
-	Forward        string `toml:"forward"` // dr, tun, nat, none
+	Forward        string `toml:"forward"` // dr, tun, nat, snat, none
 	// PrivateReal puts the real servers into a private network that does not contain the virtual address. A separate
 	// router carries their replies. PrivateReal requires dr.
 	PrivateReal bool `toml:"private_real"`
@@ -81,7 +86,7 @@ type Service struct {
 	Name      string `toml:"name"`
 	Protocol  string `toml:"protocol"`  // udp, tcp
 	Port      uint16 `toml:"port"`      // on the virtual address
-	RealPort  uint16 `toml:"real_port"` // default Port; different only with ForwardNAT
+	RealPort  uint16 `toml:"real_port"` // default Port; different only with ForwardNAT or ForwardSNAT
 	Scheduler string `toml:"scheduler"` // default rr
 	// Stream makes the real servers send data continuously on each connection.
 	Stream bool `toml:"stream"`
@@ -89,7 +94,7 @@ type Service struct {
 	Extra string `toml:"extra"`
 }
 
-// servicePort is the port of the default services on the virtual address. With ForwardNAT, mappedPort is their port
+// servicePort is the port of the default services on the virtual address. With NAT, mappedPort is their port
 // on the real servers.
 const (
 	servicePort = 8000
@@ -100,7 +105,7 @@ const (
 // requests and 20 connections a second. On an emulated guest, a connection costs as much as ten requests.
 func DefaultSpec(forward string) Spec {
 	realPort := uint16(0)
-	if forward == ForwardNAT {
+	if translates(forward) {
 		realPort = mappedPort
 	}
 	s := Spec{

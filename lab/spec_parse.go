@@ -99,7 +99,7 @@ func (s Spec) Validate() error {
 		}
 	}
 	between("lab.directors", s.Lab.Directors, 1, 8)
-	modes := []string{ForwardDR, ForwardTUN, ForwardNAT, ForwardNone}
+	modes := []string{ForwardDR, ForwardTUN, ForwardNAT, ForwardSNAT, ForwardNone}
 	if !slices.Contains(modes, s.Lab.Forward) {
 		bad("lab.forward", fmt.Sprintf("%q", s.Lab.Forward), strings.Join(modes, ", "))
 	}
@@ -160,8 +160,8 @@ func (s Spec) validateServices() []error {
 		if service.Stream && service.Protocol != "tcp" {
 			bad("stream", true, "false, except for tcp")
 		}
-		if service.RealPort != 0 && service.RealPort != service.Port && s.Lab.Forward != ForwardNAT {
-			bad("real_port", service.RealPort, "the port of the service; only nat maps ports")
+		if service.RealPort != 0 && service.RealPort != service.Port && !translates(s.Lab.Forward) {
+			bad("real_port", service.RealPort, "the port of the service; only nat and snat map ports")
 		}
 		for _, key := range []string{"name " + service.Name, fmt.Sprintf("%s port %d", service.Protocol, service.Port)} {
 			if seen[key] {

@@ -64,6 +64,9 @@ func (p *pair) realAddress(name string, family netip.Addr) netip.Addr {
 func (p *pair) capture(n *Node, client, target netip.AddrPort) func() []trace.Frame {
 	p.t.Helper()
 	w := trace.Watch{Interfaces: []string{Interface}, Client: client, Ends: []netip.AddrPort{target}, Protocol: unix.IPPROTO_TCP}
+	if p.Spec.Lab.Forward == ForwardSNAT {
+		w.Source = target.Addr()
+	}
 	for _, real := range p.Nodes(KindReal) {
 		w.Ends = append(w.Ends, netip.AddrPortFrom(p.realAddress(real.Name, target.Addr()), mappedPort))
 	}
@@ -73,7 +76,7 @@ func (p *pair) capture(n *Node, client, target netip.AddrPort) func() []trace.Fr
 	go func() {
 		ended <- n.Do(func() error {
 			return trace.Capture(ctx, w, &doctor.Directory{}, func() { close(ready) }, func(f trace.Frame) bool {
-				if f.Source.Addr() == client.Addr() && f.Out == (len(frames) == 1) {
+				if (f.Source.Addr() == client.Addr() || f.Source == netip.AddrPortFrom(w.Source, client.Port())) && f.Out == (len(frames) == 1) {
 					frames = append(frames, f)
 				}
 				return len(frames) < 2

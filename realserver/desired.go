@@ -98,6 +98,8 @@ func (n needs) add(service Service, server netip.AddrPort, ifname string) error 
 		}
 		put(n.replies, server.Addr(), service.Name)
 		n.addEndpoint(service, local)
+	case "snat": // the server replies to the director as to any client
+		n.addEndpoint(service, local)
 	default:
 		return fmt.Errorf("service %q: a real server cannot be set up for forwarding by %q", service.Name, service.Forward)
 	}

@@ -79,11 +79,11 @@ type Cluster struct {
 	Directs bool
 }
 
-// Service is one listener of a service, with the real servers of that listener.
+// Service is one listener of a service, with the real servers and the sorry server of that listener.
 type Service struct {
 	Name     string
 	Protocol string // "tcp", "udp" or "sctp"
-	Forward  string // "dr", "tun" or "nat"
+	Forward  string // "dr", "tun", "nat" or "snat"
 	Listen   netip.AddrPort
 	// VIPs are further virtual addresses, for a firewall-mark service.
 	VIPs []netip.Addr

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -26,6 +27,9 @@ type Runner struct {
 	StateDir string
 	Kernel   Kernel       // nil means HostKernel()
 	Log      *slog.Logger // nil means slog.Default()
+	// SourceReplaced reports whether the director replaces the source of the requests to an address of this host, by a
+	// rule of its own. Verify calls it, unless it is nil, if replies from that address do not leave through the director.
+	SourceReplaced func(ctx context.Context, server netip.Addr) bool
 	// Lost lists what cannot be restored because a record was damaged. Apply and Remove
 	// add to it.
 	Lost []string

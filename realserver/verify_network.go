@@ -60,9 +60,12 @@ func (r *Runner) replyFindings(ctx context.Context, state State) ([]Finding, err
 			f.OK = f.OK && slices.Contains(reply.Via, way.Gateway)
 		}
 		f.Got = strings.Join(got, " and ")
+		if !f.OK && r.SourceReplaced != nil && r.SourceReplaced(ctx, reply.From) {
+			f.Got, f.OK = f.Got+", but the director replaces the source", true
+		}
 		if !f.OK {
 			f.Remedy = "replies must leave through the director: in the network configuration of the system, set the default route to the " +
-				"address of the director in the network of this host"
+				`address of the director in the network of this host; or use forward = "snat"`
 		}
 		all = append(all, f)
 	}

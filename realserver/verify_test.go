@@ -73,7 +73,7 @@ func TestVerifyReportsFaultWithRemedy(t *testing.T) {
 	const replies = "way of replies from 192.0.2.11 to clients"
 	const via = "via 10.0.0.1 or 192.0.2.100 or 192.0.2.101"
 	const redirect = "replies must leave through the director: in the network configuration of the system, set the default route to the " +
-		"address of the director in the network of this host"
+		"address of the director in the network of this host; or use forward = \"snat\""
 	tests := []struct {
 		name  string
 		spoil func(b bench)

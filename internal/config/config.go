@@ -227,8 +227,10 @@ type Service struct {
 	Marked []Range
 	// Scheduler is the name of the scheduler in the kernel, such as "wlc".
 	Scheduler string
-	// Forward is "dr", "tun" or "nat".
+	// Forward is "dr", "tun", "nat" or "snat".
 	Forward string
+	// Sources lists the sources for "snat", at most one of each family; see SourceFor.
+	Sources []netip.Addr
 	// Redirect is true for DR if the real servers do not have the virtual address, but redirect its
 	// packets to a local port.
 	Redirect bool

@@ -7,11 +7,14 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // addressKinds concern the virtual addresses on this host.
 var addressKinds = []Kind{
 	{"interface-down", Fault, "no adverts are sent or received on it, so this node cannot take over"},
+	{"interface-is-port", Fault, "the packets that arrive on a port belong to its bridge or bond, so this node hears no adverts and no clients there"},
 	{"vip-mask", Fault, "the kernel treats the whole network as local, so this host cannot reach its neighbours"},
 	{"vip-on-segment", Fault, "this host answers ARP for the address instead of the director, so clients bypass the director"},
 	{"vip-missing", Fault, "the kernel drops the packets that the director forwards, because this host does not have their destination address"},
@@ -34,6 +37,19 @@ func (p *examination) interfacesDown() {
 		case !link.Carrier:
 			p.found("interface-down", "ip link shows "+v.Interface+" with NO-CARRIER", "check the cable and the switch port",
 				"virtual router %s is on %s, which has no carrier", v.Name, v.Interface)
+		}
+	}
+}
+
+// ports reports interfaces of virtual addresses that are a port of a bridge or bond. A member of a VRF is no port.
+func (p *examination) ports() {
+	for _, name := range p.interfaces() {
+		link, _ := p.Host.Link(name)
+		above, is := slicesx.Find(p.Host.Links, func(l netif.Link) bool { return l.Index == link.Master })
+		if link.Master != 0 && is && above.Type != "vrf" {
+			p.found("interface-is-port", fmt.Sprintf("ip link shows %s with master %s", name, above.Name),
+				fmt.Sprintf("write %s instead of %s in the configuration", above.Name, name),
+				"%s is a port of the %s %s", name, above.Type, above.Name)
 		}
 	}
 }

@@ -29,7 +29,7 @@ func NewDirectory(in Input) *Directory {
 		}
 	}
 	for _, s := range p.Config.Services {
-		for _, real := range servers(s) {
+		for _, real := range s.RemoteServers() {
 			d.add(p, real.Address, "real server "+real.Address.String())
 		}
 	}

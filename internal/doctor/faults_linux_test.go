@@ -1,13 +1,18 @@
 package doctor
 
 import (
+	"errors"
+	"net"
 	"net/netip"
+	"strings"
 	"testing"
 
 	"github.com/vishvananda/netlink"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 func TestHealthyHostsHaveNoFindings(t *testing.T) {
@@ -215,6 +220,60 @@ var hostFaults = []fault{
 		[]string{"rp-filter-path"}, "rp_filter is strict on eth0, but the default route leaves by eth1", "",
 	},
 	{
+		"a strict reverse path filter on a pair without services", director, "dr",
+		func(w *ward) {
+			w.cfg.Services = nil
+			w.cable("eth1", "198.51.100.2/24")
+			w.route("198.51.100.1", "eth1")
+			w.sysctl("net/ipv4/conf/eth0/rp_filter", "1")
+		},
+		[]string{"rp-filter-address"}, "rp_filter is strict on eth0, but the default route leaves by eth1", "",
+	},
+	{
+		"a strict reverse path filter towards the real servers", director, "nat",
+		func(w *ward) {
+			w.cfg = load(w.t, "d1", strings.Replace(text("nat"), `"2001:db8::100/64"]`, `"2001:db8::100/64", "10.1.0.1/24 dev eth1"]`, 1))
+			w.cable("eth1", "10.1.0.2/24")
+			w.sysctl("net/ipv4/conf/all/rp_filter", "1")
+		}, nil, "", "",
+	},
+	{
+		"the interface is the port of a bridge", director, "dr",
+		func(w *ward) {
+			bridge := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "vmbr0"}}
+			w.link("eth0", func(l netlink.Link) error {
+				return errors.Join(netlink.LinkAdd(bridge), netlink.LinkSetMaster(l, bridge))
+			})
+		},
+		[]string{"interface-is-port"}, "eth0 is a port of the bridge vmbr0", "with master vmbr0",
+	},
+	{
+		"another service at the address that a real server has", realServer, "dr",
+		func(w *ward) {
+			w.cfg = load(w.t, "rs1", text("dr")+"[[service]]\nname = \"db\"\nlisten = [\"192.0.2.100:5432\"]\nreal = [{ address = \"192.0.2.21\" }]\n")
+		},
+		[]string{"vip-is-local"}, "this host cannot be a client of service db at 192.0.2.100", "as a server of service web",
+	},
+	{"a real server of source NAT without any setup", realServer, "snat", set("net/ipv4/conf/all/accept_redirects", "1"), nil, "", ""},
+	{
+		"NAT replies past a director that masquerades", realServer, "nat",
+		func(w *ward) {
+			w.route("192.0.2.1", "eth0")
+			w.station("192.0.2.100/24")
+			w.far.Do(w.t, func() { // stands for the service, which answers this host only if the source is replaced
+				service, err := net.Listen("tcp", "192.0.2.100:80")
+				testenv.Must(w.t, err)
+				w.t.Cleanup(func() { _ = service.Close() })
+			})
+			w.look = w.connect
+		}, nil, "", "",
+	},
+	{
+		"NAT replies past a director that does not answer this host", realServer, "nat",
+		func(w *ward) { w.route("192.0.2.1", "eth0"); w.station("192.0.2.100/24"); w.look = w.connect },
+		[]string{"nat-bypass"}, "replies of NAT service web bypass the director", "",
+	},
+	{
 		"NAT replies past the director", realServer, "nat",
 		func(w *ward) { w.route("192.0.2.1", "eth0") },
 		[]string{"nat-bypass"}, "replies of NAT service web bypass the director", "",
@@ -315,4 +374,10 @@ var hostFaults = []fault{
 		"segments that fit into GRE", realServer, "gre", func(w *ward) { w.mss(1436) },
 		[]string{"tunnel-missing"}, "this real server of TUN service web has no tunnel", "",
 	},
+}
+
+// connect only makes the connections that the doctor wants.
+func (w *ward) connect(want facts.Look) (seen *facts.Segment) {
+	w.ns.Do(w.t, func() { seen = facts.LookAround(w.t.Context(), facts.Look{Connect: want.Connect}) })
+	return &facts.Segment{Answers: seen.Answers}
 }

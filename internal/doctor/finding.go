@@ -47,6 +47,7 @@ func Kinds() []Kind {
 func Examine(in Input) []Finding {
 	p := newExamination(in)
 	p.interfacesDown()
+	p.ports()
 	p.realServerAddresses()
 	p.directorAddresses()
 	p.duplicates()
@@ -59,6 +60,7 @@ func Examine(in Input) []Finding {
 	p.acceptRedirects()
 	p.reversePath()
 	p.replyPath()
+	p.ownVIPs()
 	p.realServersInReach()
 	p.portsInTable()
 	p.listening()
@@ -66,6 +68,7 @@ func Examine(in Input) []Finding {
 	p.modules()
 	p.ipvsSysctls()
 	p.conntrack()
+	p.buckets()
 	p.firewall()
 	p.segment()
 	p.time()

@@ -220,7 +220,7 @@ func (f *tester) balanced(s config.Service) {
 			t.instead, to = true, netip.AddrPortFrom(f.own(router.Interface, listen.Addr()).Addr(), listen.Port())
 		}
 		f.add(t, protocol, client, to)
-		for _, real := range servers(s.At(listen)) {
+		for _, real := range s.At(listen).RemoteServers() {
 			if way, ok := f.Host.Ways[real.Address]; ok && !way.Local {
 				f.forwarded(s, real, listen, client, router.Interface, way.Interface)
 			}
@@ -237,10 +237,10 @@ func (f *tester) forwarded(s config.Service, real config.Real, listen netip.Addr
 	case "tun":
 		protocol, to := tunnel(s, real, listen.Addr())
 		f.add(request, protocol, own, to)
-	case "nat":
+	case "nat", "snat":
 		// IPVS rewrites the reply after the filter. If connection tracking knows the connection, no test packet can
-		// stand for the reply.
-		if hidden {
+		// stand for the reply. With snat it does as soon as haldir runs.
+		if hidden = hidden && !s.SNAT(); hidden {
 			packet := nftrace.Packet{In: back, Out: front, Source: at, Hidden: true}
 			f.add(test{id: "firewall-service", what: "replies of " + at.String() + " (service " + s.Name + ")", packet: packet}, protocol, client, netip.AddrPortFrom(client, clientPort))
 		}

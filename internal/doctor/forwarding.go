@@ -80,9 +80,9 @@ func (p *examination) routing6() {
 func (p *examination) replyInterfaces(four bool) []string {
 	var names []string
 	for _, s := range p.served {
-		for _, real := range servers(s) {
+		for _, real := range s.RemoteServers() {
 			way, ok := p.Host.Ways[real.Address]
-			if s.Forward == "nat" && ok && !way.Local && real.Address.Is4() == four {
+			if s.NAT() && ok && !way.Local && real.Address.Is4() == four {
 				names = slicesx.Include(names, way.Interface)
 			}
 		}

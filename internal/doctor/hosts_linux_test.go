@@ -48,10 +48,10 @@ TUNNEL
 address = "192.0.2.11"
 `
 
-// text returns the configuration for a mode: "dr", "nat", "tun", "tun6" for both IP families, or a type of tunnel.
+// text returns the configuration for a mode: "dr", "nat", "snat", "tun", "tun6" for both IP families, or a type of tunnel.
 func text(mode string) string {
 	switch mode {
-	case "dr", "nat":
+	case "dr", "nat", "snat":
 		return strings.Replace(clusterText, "MODE", mode, 1)
 	case "tun6":
 		return strings.Replace(clusterText, "MODE", "tun", 1)
@@ -81,7 +81,7 @@ func realServer(t *testing.T, mode string) *ward {
 	routers := []string{"192.0.2.1", "2001:db8::1"}
 	if mode == "nat" {
 		routers = []string{"192.0.2.100", "2001:db8::100"}
-	} else {
+	} else if mode != "snat" {
 		w.sysctl("net/ipv4/conf/all/arp_ignore", "1")
 		w.sysctl("net/ipv4/conf/all/arp_announce", "2")
 		silence := []netif.Silence{{Address: netip.MustParseAddr("192.0.2.100")}}
@@ -105,7 +105,7 @@ func director(t *testing.T, mode string) *ward {
 	w.route("192.0.2.1", "eth0")
 	w.route("2001:db8::1", "eth0")
 	w.role("backup")
-	if mode == "nat" {
+	if mode == "nat" || mode == "snat" {
 		w.sysctl("net/ipv4/conf/eth0/forwarding", "1")
 		w.sysctl("net/ipv6/conf/eth0/accept_ra", "2")
 		w.sysctl("net/ipv6/conf/all/forwarding", "1")

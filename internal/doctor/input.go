@@ -57,7 +57,7 @@ func newExamination(in Input) *examination {
 	in.Host, in.Config = cmp.Or(in.Host, &facts.Host{}), cmp.Or(in.Config, &config.Config{})
 	p := &examination{Input: in, hidden: map[netip.Addr]config.Service{}, seen: map[any]bool{}}
 	for _, service := range in.Config.Services {
-		for _, real := range servers(service) {
+		for _, real := range service.RemoteServers() {
 			for _, a := range in.Host.Has(real.Address) {
 				p.duties = append(p.duties, duty{service, real, a.Interface})
 			}
@@ -65,7 +65,7 @@ func newExamination(in Input) *examination {
 	}
 	for _, d := range p.duties {
 		for _, vip := range d.service.Addresses() {
-			if !p.hides(vip) && needsVIP(d.service) && d.serves(vip) {
+			if !p.hides(vip) && d.service.ServersHaveVIP() && d.serves(vip) {
 				p.hidden[vip] = d.service
 			}
 		}
@@ -131,30 +131,19 @@ func listens(s config.Service, four bool) bool {
 // forwards reports whether this director has a service with this mode and family, in the
 // configuration or in the kernel.
 func (p *examination) forwards(mode ipvsctl.Forward, four bool) bool {
-	configured := func(s config.Service) bool { return s.Forward == mode.String() && listens(s, four) }
+	configured := func(s config.Service) bool {
+		return (s.Forward == mode.String() || s.NAT() && mode == ipvsctl.NAT) && listens(s, four)
+	}
 	loaded := func(s ipvsctl.LiveService) bool {
 		return slices.ContainsFunc(s.Dests, func(d ipvsctl.LiveDest) bool { return d.Forward == mode && d.Key.Address.Is4() == four })
 	}
 	return slices.ContainsFunc(p.served, configured) || slices.ContainsFunc(p.Host.Table, loaded)
 }
 
-// servers returns the real servers and the sorry server of a service, except for the
-// director itself.
-func servers(s config.Service) []config.Real {
-	all := slices.Clone(s.Real)
-	if s.Pool.Sorry != nil {
-		all = append(all, *s.Pool.Sorry)
-	}
-	return slices.DeleteFunc(all, config.Real.Local)
-}
-
-// needsVIP reports whether a real server of the service must have the virtual address.
-func needsVIP(s config.Service) bool { return s.Forward == "dr" && !s.Redirect || s.Forward == "tun" }
-
 // serves reports whether the real server can receive packets for a virtual address.
 func (d duty) serves(vip netip.Addr) bool {
 	s := d.service.At(netip.AddrPortFrom(vip, 0))
-	return slices.ContainsFunc(servers(s), func(r config.Real) bool { return r.Address == d.real.Address })
+	return slices.ContainsFunc(s.RemoteServers(), func(r config.Real) bool { return r.Address == d.real.Address })
 }
 
 // endpoints returns the listeners of the service whose packets the real server can receive.

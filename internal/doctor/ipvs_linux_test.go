@@ -22,7 +22,7 @@ import (
 func balancer(t *testing.T, mode string) *ward {
 	w := director(t, mode)
 	w.status = nil
-	forward := map[string]ipvsctl.Forward{"dr": ipvsctl.DR, "nat": ipvsctl.NAT, "tun": ipvsctl.TUN}[mode]
+	forward := map[string]ipvsctl.Forward{"dr": ipvsctl.DR, "nat": ipvsctl.NAT, "snat": ipvsctl.NAT, "tun": ipvsctl.TUN}[mode]
 	for _, listen := range w.cfg.Services[0].Listen {
 		for _, real := range w.cfg.Services[0].At(listen).Real {
 			w.balance(forward, listen, netip.AddrPortFrom(real.Address, listen.Port()))
@@ -148,6 +148,14 @@ func tracked(connections int) func(*ward) {
 
 func set(path, value string) func(*ward) { return func(w *ward) { w.sysctl(path, value) } }
 
+// perBucket simulates the counters of a table with so many connections for each of the 4096 buckets of Debian's kernels.
+func perBucket(n uint32) func(*ward) {
+	return func(w *ward) {
+		w.table = table(ipvsctl.DR, 80)
+		w.table[0].Dests[0].ActiveConns, w.table[0].Dests[0].InactiveConns = 4096, (n-1)*4096
+	}
+}
+
 // ipvsFaults need a kernel with IPVS and tunnels, which no other program uses.
 var ipvsFaults = []fault{
 	{"a healthy balancer", clocked(balancer), "dr", clock(0), nil, "", ""},
@@ -174,6 +182,15 @@ var ipvsFaults = []fault{
 			w.balance(ipvsctl.DR, netip.MustParseAddrPort("[2001:db8::99]:80"), netip.MustParseAddrPort("[2001:db8::11]:8080"))
 		},
 		[]string{"port-mismatch"}, "tcp [2001:db8::99]:80 forwards to port 8080 of 2001:db8::11, but dr does not change the port", "the IPVS table has tcp [2001:db8::99]:80",
+	},
+	{
+		"source NAT without connection tracking", balancer, "snat", func(*ward) {},
+		[]string{"snat-untracked"}, "connections of IPVS are not tracked, but source NAT needs that", "net.ipv4.vs.conntrack = 0",
+	},
+	{"as many connections as the buckets allow", balancer, "dr", perBucket(8), nil, "", ""},
+	{
+		"too many connections for each bucket", balancer, "dr", perBucket(9),
+		[]string{"conn-table-small"}, "the connection table of IPVS has 9 connections for each bucket", "the hash table has 4096 buckets",
 	},
 	{"room for more connections", balancer, "nat", tracked(7), nil, "", ""},
 	{

@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/linux/snat"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -17,7 +19,9 @@ var kernelKinds = []Kind{
 	{"expire-quiescent", Warning, "persistent clients stay with a real server whose weight is 0"},
 	{"conn-reuse", Warning, "a client that reuses a port is sent to its previous real server, even if that has weight 0"},
 	{"pmtu-disc", Warning, "packets that are too large for a tunnel are sent in fragments, which many networks drop, and clients do not learn to send smaller ones"},
+	{"snat-untracked", Fault, "the director does not replace the source of requests, so the replies do not return to it"},
 	{"conntrack-full", Warning, "when the table of tracked connections is full, the kernel drops new ones"},
+	{"conn-table-small", Warning, "the kernel searches a long list for each packet, which costs processor time"},
 }
 
 // Modules returns the kernel modules that the configuration needs on this host.
@@ -39,6 +43,11 @@ func (p *examination) modulesFor() []need {
 	for _, s := range p.served {
 		add("ip_vs", "module-missing", "a director with services")
 		add("ip_vs_"+s.Scheduler, "scheduler-missing", "scheduler "+s.Scheduler+" of service "+s.Name)
+		for _, module := range snat.Modules() {
+			if s.SNAT() {
+				add(module, "module-missing", "source NAT of service "+s.Name)
+			}
+		}
 		if engine := s.Attributes.PersistenceEngine; engine != "" {
 			add("ip_vs_pe_"+engine, "module-missing", "persistence_engine "+engine+" of service "+s.Name)
 		}
@@ -82,6 +91,7 @@ func (p *examination) ipvsSysctls() {
 		{"conn_reuse_mode", "conn-reuse", "a reused client port keeps its previous real server", true},
 		{"expire_quiescent_template", "expire-quiescent", "persistent clients stay with a real server of weight 0", persistent},
 		{"pmtu_disc", "pmtu-disc", "path MTU discovery is off for tunnels", p.forwards(ipvsctl.TUN, true)},
+		{"conntrack", "snat-untracked", "connections of IPVS are not tracked, but source NAT needs that", slices.ContainsFunc(p.served, config.Service.SNAT)},
 	} {
 		if v, ok := p.Host.Number("net/ipv4/vs/" + s.name); ok && v == 0 && s.matters {
 			p.found(s.id, "net.ipv4.vs."+s.name+" = 0", "sysctl -w net.ipv4.vs."+s.name+"=1", "%s", s.what)
@@ -102,4 +112,23 @@ func (p *examination) conntrack() {
 	p.found("conntrack-full", fmt.Sprintf("net.netfilter.nf_conntrack_count = %d of nf_conntrack_max = %d", count, limit),
 		fmt.Sprintf("sysctl -w net.netfilter.nf_conntrack_max=%d, or exclude the services from tracking (nft notrack)", 4*limit),
 		"the kernel tracks %d connections, %d %% of its limit", count, count*100/limit)
+}
+
+const (
+	// crowded is the number of connections for each bucket above which the table counts as too small.
+	crowded = 8
+	// mostBits is the largest value of conn_tab_bits that all kernels accept.
+	mostBits = 20
+)
+
+// buckets reports a connection table with too few buckets. The kernel sets their number when it loads ip_vs.
+func (p *examination) buckets() {
+	entries, buckets := p.Host.Table.Entries(), uint64(p.Host.Buckets)
+	if buckets == 0 || buckets >= 1<<mostBits || entries <= crowded*buckets {
+		return
+	}
+	p.found("conn-table-small", fmt.Sprintf("the real servers in the IPVS table have %d connections, and the hash table has %d buckets", entries, buckets),
+		fmt.Sprintf("echo 'options ip_vs conn_tab_bits=%d' > /etc/modprobe.d/ip_vs.conf, or ip_vs.conn_tab_bits=%[1]d on the kernel's command line if ip_vs is built in; "+
+			"then reboot one director after the other", mostBits),
+		"the connection table of IPVS has %d connections for each bucket", entries/buckets)
 }

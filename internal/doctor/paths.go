@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -15,9 +16,11 @@ import (
 var pathKinds = []Kind{
 	{"rp-filter-tunnel", Fault, "the kernel drops packets from the tunnel, because replies to the client leave by another interface"},
 	{"rp-filter-path", Fault, "the kernel drops packets of clients outside the segment, because replies to them leave by another interface"},
+	{"rp-filter-address", Warning, "the kernel drops the packets of clients to which this host has no route by that interface"},
 	{"nat-bypass", Fault, "replies reach clients with the real server's own address as their source, and clients drop them"},
 	{"reply-by-director", Fault, "the director drops these replies, because their source is one of its own addresses"},
 	{"no-way-back", Warning, "clients outside the segment get no answer from this host"},
+	{"vip-is-local", Note, "programs on this host that connect to the virtual address reach this host itself, not the director"},
 }
 
 // strict is the value of rp_filter that requires the same interface in both directions.
@@ -33,22 +36,40 @@ func (p *examination) reversePath() {
 		}
 	}
 	routes := best(p.Host.Routes, netip.IPv4Unspecified())
-	for _, name := range p.entrances() {
+	check := func(id, name string) {
 		other := slices.IndexFunc(routes, func(r netif.Route) bool { return r.Interface != name })
-		if filter, ok := p.Host.Larger(name, "rp_filter"); ok && filter == strict && other >= 0 {
-			p.found("rp-filter-path",
+		if filter, ok := p.Host.Larger(name, "rp_filter"); ok && filter == strict && other >= 0 && p.first("rp_filter", name) {
+			p.found(id,
 				fmt.Sprintf("%s; the default route leaves by %s", p.effective(name, "rp_filter"), routes[other].Interface),
 				fmt.Sprintf("sysctl -w %s=2", conf("ipv4", name, "rp_filter")),
 				"rp_filter is strict on %s, but the default route leaves by %s", name, routes[other].Interface)
 		}
 	}
+	for _, name := range p.entrances() {
+		check("rp-filter-path", name)
+	}
+	// If the default route leaves by an interface with virtual addresses, the other ones lead to inner networks.
+	if slices.ContainsFunc(routes, func(r netif.Route) bool { return slices.Contains(p.interfaces(), r.Interface) }) {
+		return
+	}
+	for _, v := range p.routers {
+		balances := slices.ContainsFunc(p.served, func(s config.Service) bool { return s.VRRP == v.Name })
+		for _, vip := range v.VIPs() {
+			if vip.Is4() && !balances {
+				check("rp-filter-address", v.InterfaceOf(vip))
+			}
+		}
+	}
 }
 
-// entrances returns the interfaces that receive IPv4 packets of clients.
+// entrances returns the interfaces that receive the IPv4 packets of the clients of services.
 func (p *examination) entrances() []string {
 	var names []string
-	if len(p.served) > 0 {
-		names = p.interfaces()
+	for _, s := range p.served {
+		router, _ := slicesx.Find(p.routers, func(v config.VRRP) bool { return v.Name == s.VRRP })
+		for _, vip := range slicesx.Filter(s.Addresses(), netip.Addr.Is4) {
+			names = slicesx.Include(names, router.InterfaceOf(vip))
+		}
 	}
 	for _, d := range p.duties {
 		if d.service.Forward == "dr" && d.real.Address.Is4() {
@@ -71,17 +92,20 @@ func (p *examination) replyPath() {
 	for _, d := range p.duties {
 		for _, at := range d.endpoints() {
 			from, four := at.Addr(), at.Addr().Is4()
-			if !needsVIP(d.service) {
+			if !d.service.ServersHaveVIP() {
 				from = d.real.Address
 			}
 			used := p.Host.Replies[from]
-			if used == nil || seen[from] {
+			if used == nil || seen[from] || d.service.SNAT() {
 				continue // a missing address is a separate finding
 			}
-			through := len(used) > 0 && !slices.ContainsFunc(used, func(r netif.Route) bool { return !slices.Contains(vips, r.Gateway) })
+			through := p.throughDirector(from)
 			evidence := fmt.Sprintf("route for replies from %s: %s", from, join(used, " and ", hop))
 			switch {
-			case d.service.Forward == "nat" && !through:
+			case d.service.Forward == "nat" && !through && !p.sourceReplaced(d):
+				if p.Segment == nil || p.Segment.Answers == nil {
+					evidence += "; it was not tested whether a rule of the director replaces the source"
+				}
 				p.found("nat-bypass", evidence, p.natRemedy(d, vips),
 					"replies of NAT service %s bypass the director", d.service.Name)
 			case d.service.Forward != "nat" && through:
@@ -98,6 +122,44 @@ func (p *examination) replyPath() {
 				continue
 			}
 			seen[from] = true
+		}
+	}
+}
+
+// throughDirector reports whether all replies from an address of this host leave through a virtual address.
+func (p *examination) throughDirector(from netip.Addr) bool {
+	used, vips := p.Host.Replies[from], p.Config.VIPs()
+	return len(used) > 0 && !slices.ContainsFunc(used, func(r netif.Route) bool { return !slices.Contains(vips, r.Gateway) })
+}
+
+// bypassed returns the services to connect to, because the NAT replies of this host do not leave through the director.
+// They return all the same if the director has a masquerade rule of its own, which only a connection can show.
+func (p *examination) bypassed() (services []netip.AddrPort) {
+	for _, d := range p.duties {
+		if at, any := p.Config.NATListener(d.real.Address); any && !p.throughDirector(d.real.Address) {
+			services = slicesx.Include(services, at)
+		}
+	}
+	return services
+}
+
+// sourceReplaced reports whether a connection has shown that the director replaces the source for this real server.
+func (p *examination) sourceReplaced(d duty) bool {
+	at, _ := p.Config.NATListener(d.real.Address)
+	return p.Segment != nil && p.Segment.Answers[at]
+}
+
+// ownVIPs reports services that this real server cannot use, because it has their address for another service.
+func (p *examination) ownVIPs() {
+	for _, vip := range p.sortedHidden() {
+		other, exists := slicesx.Find(p.Config.Services, func(s config.Service) bool {
+			serves := slices.ContainsFunc(p.duties, func(d duty) bool { return d.service.Name == s.Name })
+			return !serves && slices.Contains(s.Addresses(), vip)
+		})
+		if exists {
+			p.found("vip-is-local", fmt.Sprintf("as a server of service %s, this host has %s itself", p.hidden[vip].Name, vip),
+				fmt.Sprintf(`if this host needs %s, give that service another virtual address, or use receive = "redirect" or forward = "snat" for %s`, other.Name, p.hidden[vip].Name),
+				"this host cannot be a client of service %s at %s", other.Name, vip)
 		}
 	}
 }
@@ -124,10 +186,10 @@ func (p *examination) natRemedy(d duty, vips []netip.Addr) string {
 		return slices.ContainsFunc(p.Host.Has(d.real.Address), func(a facts.Address) bool { return a.Prefix.Contains(vip) })
 	})
 	if len(near) == 0 {
-		return "give the directors a virtual address in the network of " + d.real.Address.String() + ", and make it the default gateway of this host"
+		return "give the directors a virtual address in the network of " + d.real.Address.String() + ", and make it the default gateway of this host, or use forward = \"snat\""
 	}
 	gateway, _ := slicesx.Find(near, func(vip netip.Addr) bool { return !slices.Contains(d.service.Addresses(), vip) })
-	return fmt.Sprintf("ip%s route replace default via %s # and the same in the system's network configuration", familyFlag(d.real.Address.Is4()), cmp.Or(gateway, near[0]))
+	return fmt.Sprintf("ip%s route replace default via %s # and the same in the system's network configuration; or use forward = \"snat\"", familyFlag(d.real.Address.Is4()), cmp.Or(gateway, near[0]))
 }
 
 func hop(r netif.Route) string { return cmp.Or(r.String(), "none") }

@@ -22,7 +22,7 @@ var reachKinds = []Kind{
 
 func (p *examination) realServersInReach() {
 	for _, s := range p.served {
-		for _, real := range servers(s) {
+		for _, real := range s.RemoteServers() {
 			way, ok := p.Host.Ways[real.Address]
 			switch {
 			case !ok && p.Host.Ways != nil:
@@ -77,7 +77,7 @@ func (p *examination) listening() {
 // destination returns the address and port at which packets for a listener of the service
 // arrive on this host.
 func destination(d duty, listen netip.AddrPort) netip.AddrPort {
-	if needsVIP(d.service) {
+	if d.service.ServersHaveVIP() {
 		return listen
 	}
 	return realPort(d.real, listen)

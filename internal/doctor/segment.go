@@ -29,7 +29,7 @@ var segmentKinds = []Kind{
 // each router, within limits.
 func Look(in Input) facts.Look {
 	p := newExamination(in)
-	look := facts.Look{For: shortestLook, Packets: packets(p.tests())}
+	look := facts.Look{For: shortestLook, Packets: packets(p.tests()), Connect: p.bypassed()}
 	if len(p.Host.Firewall.Legacy) > 0 { // legacy iptables would log every traced packet at each rule
 		look.Packets = nil
 	}

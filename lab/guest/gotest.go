@@ -19,14 +19,15 @@ const required = "HALDIR_TEST_REQUIRE=root,ipvs"
 var ErrNoTests = errors.New("no test files")
 
 // TestStep builds a package's tests in dir and adds them to the guest's files, with the
-// package's testdata. It returns the step that runs them like go test, in the package's
+// package's testdata and the module's etc/examples. It returns the step that runs them like go test, in the package's
 // directory.
 func TestStep(ctx context.Context, progress Progress, files Files, pkg, dir string, flags []string) (Step, error) {
-	listed, err := run(ctx, "", "go", "list", "-f", "{{.ImportPath}} {{.Dir}}", pkg)
+	listed, err := run(ctx, "", "go", "list", "-f", "{{.ImportPath}}\n{{.Dir}}\n{{with .Module}}{{.Path}}\n{{.Dir}}{{end}}", pkg)
 	if err != nil {
 		return Step{}, err
 	}
-	path, source, _ := strings.Cut(strings.TrimSpace(listed), " ")
+	lines := append(strings.Split(strings.TrimSpace(listed), "\n"), "", "", "")
+	path, source, module, root := lines[0], lines[1], lines[2], lines[3]
 	binary := filepath.Join(dir, filepath.Base(path)+".test")
 	progress.begin("building the tests of " + path)
 	if _, err := run(ctx, "", "go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-o", binary, pkg); err != nil {
@@ -39,6 +40,9 @@ func TestStep(ctx context.Context, progress Progress, files Files, pkg, dir stri
 	files[at+"/"+filepath.Base(binary)] = binary
 	if data := filepath.Join(source, "testdata"); isDir(data) {
 		files[at+"/testdata"] = data
+	}
+	if examples := filepath.Join(root, "etc", "examples"); isDir(examples) {
+		files[sourceDir+"/"+module+"/etc/examples"] = examples
 	}
 	return Step{
 		Name: path,

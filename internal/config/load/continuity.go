@@ -67,7 +67,7 @@ func (doc *document) checkStateless(b *serviceBlock) {
 	at := b.at("stateless")
 	hashing := []string{"mh", "sh"}
 	switch {
-	case b.Service.Forward == "nat":
+	case b.NAT():
 		doc.report.add(at, problem{
 			message: "with NAT a director needs the state of a connection to forward its answers",
 			legal:   `forward = "dr" or "tun"; with NAT, [connection_sync]`,

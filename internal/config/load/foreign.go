@@ -66,7 +66,7 @@ const netmask = `a part of addresses: "192.0.2.100/24"`
 var foreignValues = map[string]string{
 	"roundrobin": "rr", "round-robin": "rr", "round_robin": "rr", "static-rr": "wrr", "weighted": "wrr", "weighted-round-robin": "wrr",
 	"leastconn": "wlc", "least_conn": "wlc", "least-conn": "wlc", "leastconnections": "wlc", "source": "sh", "ip_hash": "sh", "iphash": "sh", "maglev": "mh", "consistent": "mh",
-	"direct": "dr", "droute": "dr", "gate": "dr", "gatewaying": "dr", "dsr": "dr", "masq": "nat", "masquerade": "nat", "masquerading": "nat", "dnat": "nat", "ipip": "tun", "tunnel": "tun",
+	"direct": "dr", "droute": "dr", "gate": "dr", "gatewaying": "dr", "dsr": "dr", "masq": "nat", "masquerade": "nat", "masquerading": "nat", "dnat": "nat", "fullnat": "snat", "ipip": "tun", "tunnel": "tun",
 }
 
 // unknownKey returns the problem of an unknown key, with the right key if it can be guessed.

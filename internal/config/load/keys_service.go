@@ -35,8 +35,13 @@ var serviceKeys = newSection("[[service]]",
 	key{name: "protocol", kind: oneOf{"tcp", "udp", "sctp"}, preset: `"tcp"`, in: in(func(s *config.Service) *string { return &s.Protocol })},
 	key{name: "scheduler", kind: schedulers, preset: `"wlc"`, in: in(func(s *config.Service) *string { return &s.Scheduler }), help: "How the kernel selects a real server for a connection."},
 	key{
-		name: "forward", kind: oneOf{"dr", "tun", "nat"}, preset: `"dr"`, in: in(func(s *config.Service) *string { return &s.Forward }),
-		help: "How packets reach the real servers. dr: the real servers are on the director's network, have the virtual address too (`haldir realserver run`) and answer clients directly. tun: the same through a tunnel, so they may be anywhere; a tunnel can also carry IPv6 over IPv4 and IPv4 over IPv6. nat: the answers return through the director, which can change ports.",
+		name: "forward", kind: oneOf{"dr", "tun", "nat", "snat"}, preset: `"dr"`, in: in(func(s *config.Service) *string { return &s.Forward }),
+		help: "How packets reach the real servers. dr: the real servers are on the director's network, have the virtual address too (`haldir realserver run`) and answer clients directly. tun: the same through a tunnel, so they may be anywhere; a tunnel can also carry IPv6 over IPv4 and IPv4 over IPv6. nat: the answers return through the director, which can change ports. snat: like nat, but the director replaces the source too, so the real servers need no setup, and do not see the client's address.",
+	},
+	key{
+		name: "snat_source", kind: special(snatSourceLegal), traits: brief | late, sample: `["192.0.2.100"]`,
+		value: valueOf(func(s *config.Service) any { return sortedText(s.Sources, netip.Addr.Compare) }),
+		help:  "With snat: the address that the real servers see and reply to, one of each family. It must be a virtual address that moves with those of listen. Default: the address in listen, or with fwmark the first of its range.",
 	},
 	key{
 		name: "receive", kind: either{receiveAddress, receiveRedirect}, preset: `"address"`, traits: brief, in: in(func(s *config.Service) *bool { return &s.Redirect }),

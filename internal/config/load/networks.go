@@ -169,6 +169,8 @@ func (doc *document) warnUnreachableReals(b *serviceBlock) {
 		case !b.sound("forward") || r.Local() || doc.vipsUnknown:
 		case b.Forward == "dr" && len(networks) > 0:
 			what = doc.unreachable(r.Address, networks)
+		case b.SNAT():
+			what = b.remoteSource(r.Address, networks)
 		case b.Forward == "nat":
 			what = doc.noReturnPath(b.VRRP, r.Address, networks)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/syntax"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 const percentLegal = `a share from "1%" to "100%", or "0%" for never`
@@ -58,6 +59,18 @@ func (doc *document) checkPool(b *serviceBlock) {
 			message: fmt.Sprintf("with scheduler %s a changed weight moves clients to other servers", s),
 			legal:   list(ramping()),
 		})
+	}
+}
+
+// warnWeights warns of different weights that have no effect.
+func (doc *document) warnWeights(b *serviceBlock) {
+	instead, ignored := map[string]string{"rr": "wrr", "lc": "wlc", "dh": "lblc"}[b.Scheduler]
+	if !ignored || b.Pool.Quorum > 1 || b.Pool.Panic > 0 {
+		return
+	}
+	weighted := slicesx.Filter(b.Real, func(r config.Real) bool { return r.Weight > 0 })
+	if slices.ContainsFunc(weighted, func(r config.Real) bool { return r.Weight != weighted[0].Weight }) {
+		doc.report.warn(b.at("scheduler"), problem{message: "the real servers have different weights, which this scheduler ignores", suggestion: strconv.Quote(instead)})
 	}
 }
 

@@ -41,7 +41,7 @@ func rules() []rule {
 		services((*document).checkHeld), services((*document).warnReals), services((*document).checkMark),
 		services((*document).checkPool), services((*document).checkContinuity), services((*document).checkStateless),
 		services((*document).checkFamilies), services((*document).warnPersistence), services((*document).warnUnreachableReals),
-		services((*document).warnCheckPorts),
+		services((*document).warnCheckPorts), services((*document).checkSNAT), services((*document).warnWeights),
 	}
 }
 

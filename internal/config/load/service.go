@@ -14,11 +14,12 @@ import (
 type serviceBlock struct {
 	config.Service
 	*table
-	listen []listenField
-	real   []realField
-	unread bool       // some real server has an error
-	sorry  *realField // nil if there is none, or if it has an error
-	marked []config.Range
+	listen  []listenField
+	real    []realField
+	unread  bool       // some real server has an error
+	sorry   *realField // nil if there is none, or if it has an error
+	sources []listed[netip.Addr]
+	marked  []config.Range
 	// withoutPort is the type of a check that lacks a port but needs one; empty if there is no such check.
 	withoutPort string
 }
@@ -44,6 +45,7 @@ func (l *loader) decodeService(t *table) *serviceBlock {
 	l.decodeListeners(t, b)
 	b.Service.Attributes.SchedulerFlags = b.schedulerFlags()
 	b.checkAttributes()
+	b.decodeSNAT()
 	if b.Forward != "tun" {
 		b.Attributes.Tunnel = config.Tunnel{}
 	}
@@ -93,7 +95,7 @@ func (l *loader) finishService(b *serviceBlock) {
 		}
 	}
 	s.Redirect = s.Redirect && s.Forward == "dr"
-	if s.Stateless && s.Forward != "nat" && b.child("scheduler") == nil {
+	if s.Stateless && !s.NAT() && b.child("scheduler") == nil {
 		s.Scheduler = statelessScheduler
 	}
 	b.finishSorry(l.host, l.finishReals(b))
@@ -170,7 +172,7 @@ const (
 )
 
 // mapsPorts reports whether real servers may have a port of their own.
-func (b *serviceBlock) mapsPorts() bool { return b.Service.Forward == "nat" || b.Service.Redirect }
+func (b *serviceBlock) mapsPorts() bool { return b.NAT() || b.Service.Redirect }
 
 // inKernel returns the address and port of a real server in IPVS. For a server that redirects, IPVS
 // uses the listener's port.

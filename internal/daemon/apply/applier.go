@@ -1,5 +1,5 @@
 // Package apply brings a host to its desired state and keeps it there: virtual interfaces,
-// addresses, routes, the IPVS table, firewall marks, kernel parameters and announcements. After a
+// addresses, routes, the IPVS table, firewall marks, source NAT, kernel parameters and announcements. After a
 // crash of the node it removes what the node left behind.
 //
 // All changes are made by one goroutine, so a slow kernel delays nothing else.
@@ -45,7 +45,7 @@ type Applier struct {
 
 	wake         chan struct{}             // starts an application
 	rulesChanged chan struct{}             // nftables has changed
-	linkUp       atomic.Bool               // an interface came up, perhaps a new one without our kernel parameters
+	staleSysctls atomic.Bool               // the kernel parameters have to be compared
 	staleSync    atomic.Bool               // the synchronisation daemons have to be restarted
 	began        atomic.Pointer[time.Time] // when the current application began; nil if there is none
 
@@ -63,7 +63,7 @@ type Applier struct {
 
 	// mayExist records which kinds of our objects might exist on the host. The Applier does not
 	// read the other kinds, because the kernel may lack support for them.
-	mayExist struct{ links, routes, marks bool }
+	mayExist struct{ links, routes, marks, snat bool }
 
 	announcements announcements
 	conflicts     conflicts[netif.Address]
@@ -72,8 +72,8 @@ type Applier struct {
 	routeConflicts conflicts[string]
 	schedulers     map[string]bool // the schedulers that the kernel supports, as far as is known
 	services       *serviceRecord
-	syncs          []ipvsctl.SyncDaemon // the content of syncsPath
-	watchesRules   bool                 // see watchRules
+	syncs          []ipvsctl.SyncDaemon            // the content of syncsPath
+	watches        struct{ rules, conntrack bool } // see watch
 }
 
 // New returns an Applier that starts with the records that a previous process left in the run directory. For each
@@ -97,6 +97,10 @@ func New(host Host, runDir string, log *slog.Logger, record func(journal.Event),
 		announcements: announcements{host: host}, services: services, syncs: syncs, rulesChanged: make(chan struct{}, 1),
 	}
 	a.mayExist.links, a.mayExist.routes, a.schedulers = true, true, make(map[string]bool)
+	if len(services.current) > 0 { // a previous process may have left rules, unless the kernel has never had any
+		state, _ := host.Module("nft_nat")
+		a.mayExist.snat = state == netif.ModuleLoaded || state == netif.ModuleBuiltIn
+	}
 	return a
 }
 
@@ -114,7 +118,7 @@ func (a *Applier) Kick() { syncx.Wake(a.wake) }
 
 // LinkCameUp starts a comparison that includes the kernel parameters of the new interface.
 func (a *Applier) LinkCameUp() {
-	a.linkUp.Store(true)
+	a.staleSysctls.Store(true)
 	a.Kick()
 }
 
@@ -183,7 +187,7 @@ func (a *Applier) Run(ctx context.Context) error {
 				continue
 			}
 		case <-a.rulesChanged:
-			if a.repairMarks(ctx) != nil {
+			if a.repairRules(ctx) != nil {
 				timer.Reset(retryAfter)
 			}
 			continue
@@ -219,7 +223,7 @@ func (a *Applier) applyLatest(ctx context.Context) time.Duration {
 	}
 	a.last = w
 	a.publish(outcome)
-	a.watchRules(ctx)
+	a.watch(ctx)
 	if !outcome.ok() && !outcome.unsupported() {
 		return retryAfter
 	}
@@ -230,7 +234,7 @@ func (a *Applier) applyLatest(ctx context.Context) time.Duration {
 func (a *Applier) sweepEvery() time.Duration { return max(SweepEvery, costShare*a.table.readTook) }
 
 // apply makes the changes in the order that a takeover needs. It stops announcing lost addresses and removes them, sets
-// the IPVS table and the marks, adds new addresses and routes, brings links up, and announces the addresses. Links with
+// the IPVS table and nftables, adds new addresses and routes, brings links up, and announces the addresses. Links with
 // a virtual MAC address that are no longer desired go down first.
 //
 // An address without its IPVS service would make the kernel reset the connections of clients. The kernel would reject
@@ -244,7 +248,7 @@ func (a *Applier) apply(ctx context.Context, w Work, sweep bool) Outcome {
 	a.setLinks(ctx, w, &out)
 	change := a.removeAddresses(ctx, w, &out)
 	out.Table, out.TableErr = a.setTable(ctx, w, sweep)
-	out.MarkErr = a.setMarks(ctx, w.State.Marks)
+	a.setRules(ctx, w.State, sweep, &out)
 	a.addAddresses(ctx, w, change, &out)
 	a.setRouting(ctx, w, &out)
 	a.noteConflicts(w, &out)

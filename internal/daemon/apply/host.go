@@ -8,6 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/internal/linux/fwmark"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/linux/snat"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -40,12 +41,18 @@ type Host interface {
 	Connections(ctx context.Context, fn func(ipvsctl.Connection) bool) error
 	// SetMarks replaces our rules that mark packets, and reports whether that changed anything.
 	SetMarks(ctx context.Context, rules []fwmark.Rule) (changed bool, err error)
+	// SetSNAT replaces our rules for source NAT, and reports whether that changed anything.
+	SetSNAT(ctx context.Context, rules []snat.Rule) (changed bool, err error)
+	// TrySNAT returns an error if the kernel refuses these rules. It changes nothing, and is safe for concurrent use.
+	TrySNAT(rules []snat.Rule) error
 	// WatchRules calls the function changed once at the start, and after each change to nftables, until ctx ends. That
 	// function must not block.
 	WatchRules(ctx context.Context, changed func()) error
 	// SetSysctls replaces the set of kernel parameters that haldir keeps. It records the
 	// original values before the first change, and skips parameters of missing interfaces.
 	SetSysctls(desired []netif.Sysctl) error
+	// WatchSysctl calls the function changed after another program may have written a kernel parameter, until ctx ends.
+	WatchSysctl(ctx context.Context, path string, changed func()) error
 	// RestoreSysctls restores the original values of all kernel parameters.
 	RestoreSysctls() error
 	// Announce replaces the set of announced addresses. If the argument again is true, all announcements start over.

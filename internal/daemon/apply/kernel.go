@@ -14,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/fwmark"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/nft"
+	"github.com/haldir-lb/haldir/internal/linux/snat"
 	"github.com/haldir-lb/haldir/internal/util/retry"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/ipvsctl/ipvsnl"
@@ -77,6 +78,16 @@ func (h *Kernel) Connections(ctx context.Context, fn func(ipvsctl.Connection) bo
 
 func (h *Kernel) SetMarks(ctx context.Context, rules []fwmark.Rule) (bool, error) {
 	return fwmark.Set(ctx, rules)
+}
+
+func (h *Kernel) SetSNAT(ctx context.Context, rules []snat.Rule) (bool, error) {
+	return snat.Set(ctx, rules)
+}
+
+func (h *Kernel) TrySNAT(rules []snat.Rule) error { return snat.Try(rules) }
+
+func (h *Kernel) WatchSysctl(ctx context.Context, path string, changed func()) error {
+	return netif.WatchSysctl(ctx, path, changed)
 }
 
 func (h *Kernel) WatchRules(ctx context.Context, changed func()) error {

@@ -9,14 +9,17 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/linux/fwmark"
+	"github.com/haldir-lb/haldir/internal/linux/snat"
 )
 
-// TestMarksAreRestoredAfterAFlush: restarting a firewall flushes nftables. The repair must not wait for
+// TestRulesAreRestoredAfterAFlush: restarting a firewall flushes nftables. The repair must not wait for
 // the next sweep.
-func TestMarksAreRestoredAfterAFlush(t *testing.T) {
+func TestRulesAreRestoredAfterAFlush(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, host := crowd(1), applytest.NewHost()
 		w.State.Marks = []fwmark.Rule{{Mark: 7, Protocol: 6, FromPort: 80, ToPort: 89, Addresses: []fwmark.Span{{From: netip.MustParseAddr("192.0.2.100"), To: netip.MustParseAddr("192.0.2.100")}}}}
+		vip := netip.MustParseAddr("192.0.2.100")
+		w.State.SNAT = []snat.Rule{{Protocol: 6, From: vip, To: vip, Source: vip}}
 		a := applierOf(t, host)
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error)
@@ -24,13 +27,13 @@ func TestMarksAreRestoredAfterAFlush(t *testing.T) {
 		a.Set(w)
 		settle(time.Millisecond)
 		host.Mu.Lock()
-		host.Marks = nil
+		host.Marks, host.SNAT = nil, nil
 		host.Mu.Unlock()
 		host.Flushed <- struct{}{}
 		settle(time.Millisecond)
 		host.Mu.Lock()
-		if len(host.Marks) != 1 {
-			t.Error("after a flush packets are not marked")
+		if len(host.Marks) != 1 || len(host.SNAT) != 1 {
+			t.Errorf("after a flush the host has the rules %v and %v, want one of each kind", host.Marks, host.SNAT)
 		}
 		host.Mu.Unlock()
 		cancel()

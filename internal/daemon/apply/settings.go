@@ -3,11 +3,14 @@ package apply
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/linux/fwmark"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/util/retry"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
@@ -19,8 +22,8 @@ import (
 // recreating an interface or reloading a module. The director has already set them once, so that it can refuse a reload
 // if setting them fails.
 func (a *Applier) keepSysctls(w Work, sweep bool) error {
-	linkUp := a.linkUp.Swap(false)
-	if !linkUp && !sweep && a.applied.SysctlErr == nil && slices.Equal(w.Sysctls, a.last.Sysctls) {
+	stale := a.staleSysctls.Swap(false)
+	if !stale && !sweep && a.applied.SysctlErr == nil && slices.Equal(w.Sysctls, a.last.Sysctls) {
 		return nil
 	}
 	return a.host.SetSysctls(w.Sysctls)
@@ -63,40 +66,59 @@ func setTimeouts(ctx context.Context, runDir string, host ipvsctl.TimeoutHandle,
 	})
 }
 
-// setMarks sets the rules that mark packets. The kernel need not have nftables unless a service is
-// or was matched by firewall mark.
-func (a *Applier) setMarks(ctx context.Context, rules []fwmark.Rule) error {
-	if len(rules) == 0 && !a.mayExist.marks {
+// setRules sets our rules in nftables. The kernel need not have nftables unless there are or were such rules. Unless
+// compare is true, it does not read unchanged rules for source NAT, which would delay a takeover.
+func (a *Applier) setRules(ctx context.Context, state desired.State, compare bool, out *Outcome) {
+	out.MarkErr = setKind(ctx, a.log, "firewall marks", a.host.SetMarks, state.Marks, &a.mayExist.marks)
+	if compare || a.applied.SNATErr != nil || !reflect.DeepEqual(state.SNAT, a.last.State.SNAT) {
+		out.SNATErr = setKind(ctx, a.log, "source NAT", a.host.SetSNAT, state.SNAT, &a.mayExist.snat)
+	}
+}
+
+// setKind sets the rules of one kind, and records whether any may exist now.
+func setKind[R any](ctx context.Context, log *slog.Logger, kind string, set func(context.Context, []R) (bool, error), rules []R, mayExist *bool) error {
+	if len(rules) == 0 && !*mayExist {
 		return nil
 	}
-	changed, err := a.host.SetMarks(ctx, rules)
+	changed, err := set(ctx, rules)
 	if changed {
-		a.log.Info("firewall marks", "rules", len(rules))
+		log.Info(kind, "rules", len(rules))
 	}
-	a.mayExist.marks = err != nil || len(rules) > 0
+	*mayExist = err != nil || len(rules) > 0
 	return err
 }
 
-// watchRules starts to watch nftables as soon as we have rules there. Other programs flush all tables when they load
-// their own rules, and firewall-mark services get no packets until our rules are restored.
-func (a *Applier) watchRules(ctx context.Context) {
-	if !a.mayExist.marks || a.watchesRules {
-		return
+// watch starts to watch the settings whose repair cannot wait for a sweep, as soon as we depend on them. Other programs
+// flush all of nftables when they load their own rules. Source NAT and the reuse of ports depend on netif.IPVSConntrack.
+func (a *Applier) watch(ctx context.Context) {
+	if (a.mayExist.marks || a.mayExist.snat) && !a.watches.rules {
+		a.watches.rules = true
+		go retry.Forever(ctx, a.log, "watching nftables", func(ctx context.Context) error {
+			return a.host.WatchRules(ctx, func() { syncx.Wake(a.rulesChanged) })
+		})
 	}
-	a.watchesRules = true
-	go retry.Forever(ctx, a.log, "watching nftables", func(ctx context.Context) error {
-		return a.host.WatchRules(ctx, func() { syncx.Wake(a.rulesChanged) })
-	})
+	if len(a.last.Configured) > 0 && a.applied.SysctlErr == nil && !a.watches.conntrack {
+		a.watches.conntrack = true
+		go retry.Forever(ctx, a.log, "watching kernel parameters", func(ctx context.Context) error {
+			return a.host.WatchSysctl(ctx, netif.IPVSConntrack, func() {
+				a.staleSysctls.Store(true)
+				a.Kick()
+			})
+		})
+	}
 }
 
-// repairMarks restores the rules that mark packets, and nothing else. It publishes an outcome only if this attempt
+// repairRules restores our rules in nftables, and nothing else. It publishes an outcome only if this attempt
 // fails or the previous attempt to set the rules failed.
-func (a *Applier) repairMarks(ctx context.Context) error {
+func (a *Applier) repairRules(ctx context.Context) error {
 	bounded, cancel := context.WithTimeout(ctx, Bound)
 	defer cancel()
-	err := a.setMarks(bounded, a.last.State.Marks)
-	if out := a.applied; ctx.Err() == nil && (err != nil || out.MarkErr != nil) {
-		out.MarkErr, out.At = err, time.Now()
+	out := a.applied
+	failed := out.MarkErr != nil || out.SNATErr != nil
+	a.setRules(bounded, a.last.State, true, &out)
+	err := errors.Join(out.MarkErr, out.SNATErr)
+	if ctx.Err() == nil && (err != nil || failed) {
+		out.At = time.Now()
 		a.publish(out)
 	}
 	return err

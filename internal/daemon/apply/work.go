@@ -42,7 +42,7 @@ type Outcome struct {
 	NoSchedulers []string
 	// These errors report that a kind of object could not be read or changed at all. The
 	// results above list single objects that failed.
-	LinkErr, AddressErr, RoutingErr, TableErr, MarkErr, SyncErr, SysctlErr, TimeoutErr error
+	LinkErr, AddressErr, RoutingErr, TableErr, MarkErr, SNATErr, SyncErr, SysctlErr, TimeoutErr error
 }
 
 // lacks reports whether setting up an address, or its link, has failed.
@@ -66,6 +66,6 @@ func (o *Outcome) unsupported() bool {
 
 // Err joins all failures. It returns nil if the host is in its desired state.
 func (o *Outcome) Err() error {
-	return errors.Join(o.LinkErr, o.AddressErr, o.RoutingErr, o.TableErr, o.MarkErr, o.SyncErr, o.SysctlErr, o.TimeoutErr,
+	return errors.Join(o.LinkErr, o.AddressErr, o.RoutingErr, o.TableErr, o.MarkErr, o.SNATErr, o.SyncErr, o.SysctlErr, o.TimeoutErr,
 		o.Links.Err(), o.Addresses.Err(), o.Routing.Err(), o.Table.Err(), errors.Join(o.Sync.Failed...))
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/linux/fwmark"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/linux/snat"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -52,6 +53,8 @@ type State struct {
 	Table      ipvsctl.Table
 	// Marks lists the rules that mark the packets of firewall-mark services.
 	Marks []fwmark.Rule
+	// SNAT lists the rules that replace the source of connections.
+	SNAT []snat.Rule
 	// Untouched marks those of our services that stay as they are in the kernel, because the role of
 	// their router is not decided yet.
 	Untouched map[ipvsctl.ServiceKey]bool
@@ -134,9 +137,11 @@ func Compute(in Inputs) State {
 	d.Table = addRemoved(d.Table, in.Removed, in.Roles)
 	for i := range d.Table {
 		skipDrained(&d.Table[i])
+		fitWeights(&d.Table[i])
 	}
 	if !in.stopped() {
 		d.Table = append(d.Table, in.Probes.Paths...)
+		d.SNAT = SNATRules(in.Config)
 	}
 	for _, s := range d.Table {
 		delete(d.Untouched, s.Key)
@@ -230,10 +235,13 @@ func protocolOf(s config.Service) ipvsctl.Protocol {
 	return protocol
 }
 
-// forwardBy returns the name of the method that forwards packets to a real server.
+// forwardBy returns the name of the method by which IPVS forwards packets to a real server.
 func forwardBy(s *config.Service, real *config.Real) string {
-	if real.Local() {
+	switch {
+	case real.Local():
 		return config.Local
+	case s.NAT():
+		return "nat"
 	}
 	return s.Forward
 }

@@ -17,8 +17,8 @@ func Sysctls(cfg *config.Config) []netif.Sysctl {
 	}
 	nat4, nat6 := false, false
 	for listen, s := range config.Listeners(cfg.Services) {
-		nat4 = nat4 || s.Forward == "nat" && listen.Addr().Is4()
-		nat6 = nat6 || s.Forward == "nat" && listen.Addr().Is6()
+		nat4 = nat4 || s.NAT() && listen.Addr().Is4()
+		nat6 = nat6 || s.NAT() && listen.Addr().Is6()
 	}
 	var interfaces []string // with virtual addresses of this node
 	for _, v := range cfg.VRRP {
@@ -42,6 +42,9 @@ func Sysctls(cfg *config.Config) []netif.Sysctl {
 	// connections to it.
 	set("vs/expire_quiescent_template", "1")
 	set("vs/conn_reuse_mode", reuseMode(cfg))
+	if slices.ContainsFunc(cfg.Services, config.Service.SNAT) {
+		out = append(out, snatSysctls(cfg)...)
+	}
 	// Reject packets that do not fit into a tunnel, and report the size that fits. Otherwise they
 	// are fragmented, and many networks drop fragments.
 	if slices.ContainsFunc(cfg.Services, func(s config.Service) bool { return s.Forward == "tun" }) {
@@ -64,11 +67,22 @@ func Sysctls(cfg *config.Config) []netif.Sysctl {
 	return append(out, connectionSysctls(cfg)...)
 }
 
+// snatSysctls returns the kernel parameters for source NAT, which only sees tracked connections.
+func snatSysctls(cfg *config.Config) []netif.Sysctl {
+	out := []netif.Sysctl{{Path: netif.IPVSConntrack, Value: "1"}}
+	if cfg.Sync == nil {
+		return out
+	}
+	// A new master starts to track a connection in the middle. A master that returns still has its old entry, whose
+	// sequence numbers are out of date.
+	return append(out, netif.Sysctl{Path: "net/netfilter/nf_conntrack_tcp_loose", Value: "1"}, netif.Sysctl{Path: "net/netfilter/nf_conntrack_tcp_be_liberal", Value: "1"})
+}
+
 // reuseMode returns the value of conn_reuse_mode, which selects the connection states in which a new connection may
 // reuse a port. With dr and tun the director sees no replies, so a closed connection stays in FIN_WAIT, which needs
-// mode 3. With nat, mode 1 is enough.
+// mode 3. With nat, mode 1 is enough. netif.ApplySysctls uses 1 while connections are tracked.
 func reuseMode(cfg *config.Config) string {
-	if slices.ContainsFunc(cfg.Services, func(s config.Service) bool { return s.Forward != "nat" }) {
+	if slices.ContainsFunc(cfg.Services, func(s config.Service) bool { return !s.NAT() }) {
 		return "3"
 	}
 	return "1"

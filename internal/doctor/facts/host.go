@@ -33,6 +33,8 @@ type Host struct {
 	// Table is the IPVS table. HasIPVS is true if IPVS is available.
 	Table   ipvsctl.LiveTable
 	HasIPVS bool
+	// Buckets is the size of the hash table of IPVS connections; zero if unknown.
+	Buckets uint32
 	// SyncDaemons are the kernel's daemons that synchronise connections; nil if unknown.
 	SyncDaemons []ipvsctl.SyncDaemon
 	// Rivals are the names of other programs in this network namespace that manage virtual

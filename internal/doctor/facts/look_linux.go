@@ -19,6 +19,7 @@ import (
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
 	"github.com/haldir-lb/haldir/internal/linux/nftrace"
+	"github.com/haldir-lb/haldir/internal/linux/snat"
 	"github.com/haldir-lb/haldir/internal/util/rawip"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -59,6 +60,12 @@ func LookAround(ctx context.Context, want Look) *Segment {
 		}
 	}
 	wait.Go(func() { s.Late = lateness(ctx, want.For) })
+	for _, service := range want.Connect {
+		if s.Answers == nil {
+			s.Answers = make(map[netip.AddrPort]bool)
+		}
+		s.Answers[service] = snat.Answers(ctx, service)
+	}
 	wait.Wait()
 	finish()
 	slices.SortFunc(s.Adverts, func(a, b Advert) int { return a.Source.Compare(b.Source) })

@@ -115,6 +115,11 @@ func (h *Host) readTable(ctx context.Context) error {
 	if h.Table, err = handle.Read(ctx); err != nil {
 		return err
 	}
+	info, err := handle.Info(ctx)
+	if err != nil {
+		return err
+	}
+	h.Buckets = info.ConnTableSize
 	daemons, err := handle.SyncDaemons(ctx)
 	h.SyncDaemons = append([]ipvsctl.SyncDaemon{}, daemons...)
 	return err

@@ -19,6 +19,8 @@ type Segment struct {
 	Owners map[Question][]arp.Answer
 	// Adverts are the VRRP adverts of other routers, without repetitions.
 	Adverts []Advert
+	// Answers has the result of snat.Answers for each service in Look.Connect. It is nil if there is none.
+	Answers map[netip.AddrPort]bool
 	// Listened is how long LookAround listened for adverts.
 	Listened time.Duration
 	// Late is the longest delay in waking from many short sleeps. It shows how busy the machine is.
@@ -43,6 +45,8 @@ type Look struct {
 	Listen []string // interfaces, for VRRP adverts
 	// Packets are test packets for the firewall of this host. If there are none, the firewall is not observed.
 	Packets []nftrace.Packet
+	// Connect lists TCP services to connect to.
+	Connect []netip.AddrPort
 	// For is how long to observe, from 100 ms to a minute.
 	For time.Duration
 }

@@ -16,16 +16,18 @@ const snap = 192
 // accept captures the frame.
 var accept = bpf.RetConstant{Val: snap}
 
-// addressFilter accepts frames whose source or destination is addr. It also accepts all tunnel packets; Watch checks
+// addressFilter accepts frames whose source or destination is one of the valid addresses. It also accepts all tunnel packets; Watch checks
 // their inner addresses later.
-func addressFilter(addr netip.Addr) []bpf.Instruction {
+func addressFilter(addresses ...netip.Addr) []bpf.Instruction {
 	const ip = etherLen // where the IP header begins
 	ip4 := ifTunnel(ip+9, bpf.LoadMemShift{Off: ip}, bpf.LoadIndirect{Off: ip + udpLen, Size: 2})
 	ip6 := ifTunnel(ip+6, bpf.LoadAbsolute{Off: ip + rawip.Header6 + udpLen, Size: 2})
-	if bytes := addr.AsSlice(); addr.Is4() {
-		ip4 = slices.Concat(ip4, ifBytes(ip+12, bytes), ifBytes(ip+16, bytes))
-	} else {
-		ip6 = slices.Concat(ip6, ifBytes(ip+8, bytes), ifBytes(ip+24, bytes))
+	for _, addr := range addresses {
+		if bytes := addr.AsSlice(); addr.Is4() {
+			ip4 = slices.Concat(ip4, ifBytes(ip+12, bytes), ifBytes(ip+16, bytes))
+		} else if addr.Is6() {
+			ip6 = slices.Concat(ip6, ifBytes(ip+8, bytes), ifBytes(ip+24, bytes))
+		}
 	}
 	refuse := bpf.RetConstant{Val: 0}
 	return slices.Concat(

@@ -88,6 +88,9 @@ func flags(bits byte) string {
 type Watch struct {
 	Interfaces []string
 	Client     netip.AddrPort // port 0 matches any port
+	// Source is the address that replaces the client's with source NAT, or the zero value. Frames with that address belong
+	// to the client if they have its port, so without a port none do.
+	Source netip.Addr
 	// Ends lists the far ends of the client's connections: the target and the real servers. The real servers are
 	// included because their addresses appear in NAT packets.
 	Ends     []netip.AddrPort
@@ -100,7 +103,7 @@ func (w Watch) belongs(f Frame) bool {
 		return false
 	}
 	client := func(a netip.AddrPort) bool {
-		return a.Addr() == w.Client.Addr() && (w.Client.Port() == 0 || a.Port() == w.Client.Port())
+		return a.Addr() == w.Client.Addr() && w.Client.Port() == 0 || a == w.Client || a == netip.AddrPortFrom(w.Source, w.Client.Port())
 	}
 	return client(f.Source) && slices.Contains(w.Ends, f.Destination) || client(f.Destination) && slices.Contains(w.Ends, f.Source)
 }

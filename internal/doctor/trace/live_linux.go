@@ -24,7 +24,7 @@ import (
 func Capture(ctx context.Context, w Watch, names *doctor.Directory, ready func(), sink func(Frame) bool) error {
 	conns := make(map[*net.Interface]*packet.Conn)
 	for _, name := range w.Interfaces {
-		conn, ifi, err := tap(name, w.Client.Addr())
+		conn, ifi, err := tap(name, w.Client.Addr(), w.Source)
 		if err != nil {
 			return fmt.Errorf("capturing on %s: %w", name, err)
 		}
@@ -72,13 +72,13 @@ func named(f Frame, ifi *net.Interface, names *doctor.Directory) Frame {
 	return f
 }
 
-// tap opens a socket that captures the frames to and from an address.
-func tap(name string, client netip.Addr) (*packet.Conn, *net.Interface, error) {
+// tap opens a socket that captures the frames to and from some addresses.
+func tap(name string, addresses ...netip.Addr) (*packet.Conn, *net.Interface, error) {
 	ifi, err := net.InterfaceByName(name)
 	if err != nil {
 		return nil, nil, err
 	}
-	conn, err := rawip.Listen(ifi, packet.Raw, unix.ETH_P_ALL, addressFilter(client))
+	conn, err := rawip.Listen(ifi, packet.Raw, unix.ETH_P_ALL, addressFilter(addresses...))
 	if errors.Is(err, fs.ErrPermission) {
 		return nil, nil, fmt.Errorf("%w (needs root or the capability CAP_NET_RAW)", err)
 	}

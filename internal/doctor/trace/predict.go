@@ -152,6 +152,19 @@ func (r *route) configured() (config.Service, bool) {
 	})
 }
 
+// ReplacedSource returns the address that replaces the client's, or the zero value if the target does not use source NAT.
+func (in Input) ReplacedSource() netip.Addr {
+	to, port := in.Target.Addr(), in.Target.Port()
+	for listen, s := range config.Listeners(cmp.Or(in.Config, &config.Config{}).Services) {
+		for _, at := range s.RangesAt(listen) {
+			if s.SNAT() && s.Protocol == in.Protocol.String() && !to.Less(at.From) && !at.To.Less(to) && at.FromPort <= port && port <= at.ToPort {
+				return s.SourceFor(at.From)
+			}
+		}
+	}
+	return netip.Addr{}
+}
+
 // forwarded adds the hop to the real server, and the way back.
 func (r *route) forwarded(d ipvsctl.Dest) {
 	real := netip.AddrPortFrom(d.Key.Address, d.Key.Port)
@@ -192,6 +205,13 @@ func (r *route) forwarded(d ipvsctl.Dest) {
 		r.direct(server, hop, tunnelNeeds(d, r.Target.Addr()))
 	case ipvsctl.NAT:
 		hop.Destination = real
+		if source := r.ReplacedSource(); source.IsValid() {
+			hop.Source = netip.AddrPortFrom(source, r.Client.Port())
+			r.translated(server, real, hop)
+			r.journey.Needs = []string{"a server that listens on " + real.String(), "a route to " + source.String()}
+			r.unknown("the source port at the real server: the director keeps that of the client unless another connection has it")
+			return
+		}
 		r.translated(server, real, hop)
 		if !way.Gateway.IsValid() && r.near(way.Interface, r.Client.Addr()) {
 			r.journey.Needs = append(r.journey.Needs,
@@ -239,7 +259,7 @@ func (r *route) direct(server string, hop Hop, needs []string) {
 func (r *route) translated(server string, real netip.AddrPort, hop Hop) {
 	arrival := r.journey.Hops[0]
 	r.journey.Hops = append(r.journey.Hops, hop,
-		Hop{From: server, To: hop.From, SourceMAC: hop.DestinationMAC, DestinationMAC: hop.SourceMAC, Source: real, Destination: r.Client, Assumed: true},
+		Hop{From: server, To: hop.From, SourceMAC: hop.DestinationMAC, DestinationMAC: hop.SourceMAC, Source: real, Destination: hop.Source, Assumed: true},
 		Hop{From: hop.From, To: arrival.From, SourceMAC: arrival.DestinationMAC, DestinationMAC: arrival.SourceMAC, Source: r.Target, Destination: r.Client, Assumed: true})
 	r.journey.Needs = []string{
 		fmt.Sprintf("a server that listens on %s", real),

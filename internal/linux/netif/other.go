@@ -20,6 +20,9 @@ func KernelName(ifname string) string { return ifname }
 // Watch requires Linux.
 func Watch(context.Context, func(Event)) error { return errOtherSystem }
 
+// WatchSysctl requires Linux.
+func WatchSysctl(context.Context, string, func()) error { return errOtherSystem }
+
 // WatchRouting requires Linux.
 func WatchRouting(context.Context, func()) error { return errOtherSystem }
 

@@ -42,8 +42,8 @@ type SysctlRestore struct {
 //
 // It ignores sysctls of missing interfaces. Repeat the call when the interface exists.
 //
-// If the list contains Forwarding6, ApplySysctls also keeps Router Advertisements working on every interface. It keeps
-// an existing value that has a stronger effect than the wanted one.
+// If the list contains Forwarding6, ApplySysctls also keeps Router Advertisements working on every interface. It
+// adapts IPVSReuseMode to the host.
 //
 // ApplySysctls changes nothing if a wanted sysctl cannot be read, or if the record is damaged or cannot be written. If
 // one sysctl cannot be set, the others are still set.

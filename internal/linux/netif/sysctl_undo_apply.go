@@ -16,8 +16,8 @@ func (u undo) apply(want []Sysctl) ([]SysctlChange, error) {
 	if err != nil {
 		return nil, err
 	}
-	keepLarger := func(want []Sysctl) ([]Sysctl, error) { return u.keepLarger(record, want) }
-	for _, adapt := range []func([]Sysctl) ([]Sysctl, error){u.applicable, u.forwardAll, keepLarger, u.keepAdvertisements} {
+	adaptReuse := func(want []Sysctl) ([]Sysctl, error) { return u.adaptReuse(record, want) }
+	for _, adapt := range []func([]Sysctl) ([]Sysctl, error){u.applicable, u.forwardAll, adaptReuse, u.keepAdvertisements} {
 		if want, err = adapt(want); err != nil {
 			return nil, err
 		}
@@ -147,29 +147,46 @@ func (u undo) set(want []Sysctl) ([]SysctlChange, error) {
 	return changes, errors.Join(slicesx.Map(want, func(s Sysctl) error { return failed[s.Path] })...)
 }
 
-// gradual names a sysctl for which any value above the wanted one works too.
-const gradual = "net/ipv4/vs/conn_reuse_mode"
+// The kernel parameters of IPVS that depend on each other.
+const (
+	// IPVSConntrack is 1 if connection tracking knows the connections of IPVS.
+	IPVSConntrack = "net/ipv4/vs/conntrack"
+	// IPVSReuseMode selects the states in which a new connection from the same port is balanced again.
+	IPVSReuseMode = "net/ipv4/vs/conn_reuse_mode"
+)
 
-// keepLarger keeps the administrator's value of conn_reuse_mode (see gradual) if it is larger than the wanted value.
-func (u undo) keepLarger(record *undoRecord, want []Sysctl) ([]Sysctl, error) {
-	i := indexOf(want, gradual)
+// adaptReuse adapts the wanted IPVSReuseMode to the host. It keeps a larger value of the administrator. With
+// IPVSConntrack it uses 1: a larger value makes the kernel drop the first packet from each reused port of a DR or TUN
+// service, which the client repeats after a second.
+func (u undo) adaptReuse(record *undoRecord, want []Sysctl) ([]Sysctl, error) {
+	i := indexOf(want, IPVSReuseMode)
 	if i < 0 {
 		return want, nil
 	}
-	theirs, err := u.sys.readSysctl(gradual)
+	want = slices.Clone(want)
+	if tracked, _ := u.after(record, want, IPVSConntrack); tracked > 0 { // a kernel may lack the parameter
+		want[i].Value = "1"
+		return want, nil
+	}
+	theirs, err := u.after(record, nil, IPVSReuseMode)
+	if least, errLeast := strconv.Atoi(want[i].Value); errLeast == nil && theirs > least {
+		want[i].Value = strconv.Itoa(theirs)
+	}
+	return want, err
+}
+
+// after returns the number that a sysctl has once the list want is applied: the wanted one, or that of the administrator.
+func (u undo) after(record *undoRecord, want []Sysctl, path string) (int, error) {
+	value, err := u.sys.readSysctl(path)
 	if err != nil {
-		return nil, err
+		return 0, err
 	}
-	if e := record.find(gradual); e >= 0 && record.Entries[e].expects(theirs) {
-		theirs = record.Entries[e].Earlier
+	if i := indexOf(want, path); i >= 0 {
+		value = want[i].Value
+	} else if e := record.find(path); e >= 0 && record.Entries[e].expects(value) {
+		value = record.Entries[e].Earlier
 	}
-	now, err := strconv.Atoi(theirs)
-	least, errLeast := strconv.Atoi(want[i].Value)
-	if err == nil && errLeast == nil && now > least {
-		want = slices.Clone(want)
-		want[i].Value = theirs
-	}
-	return want, nil
+	return strconv.Atoi(value)
 }
 
 func (u undo) restore() (SysctlRestore, error) {

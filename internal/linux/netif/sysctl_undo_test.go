@@ -366,6 +366,25 @@ func TestLargerValueOfAdministratorIsKept(t *testing.T) {
 	}
 }
 
+func TestReuseModeFollowsConntrack(t *testing.T) {
+	s := newFakeSystem(map[string]string{IPVSReuseMode: "2", IPVSConntrack: "0"})
+	u := undo{s, record}
+	expect := func(when, want string, more ...Sysctl) {
+		t.Helper()
+		if _, err := u.apply(append(more, Sysctl{IPVSReuseMode, "3"})); err != nil || s.sysctls[IPVSReuseMode] != want {
+			t.Errorf("%s: the mode is %s (%v), want %s", when, s.sysctls[IPVSReuseMode], err, want)
+		}
+	}
+	expect("without tracking", "3")
+	expect("with our own tracking", "1", Sysctl{IPVSConntrack, "1"})
+	expect("after our own tracking", "3")
+	s.sysctls[IPVSConntrack] = "1"
+	expect("with the administrator's tracking", "1")
+	if _, err := u.restore(); err != nil || s.sysctls[IPVSReuseMode] != "2" || s.sysctls[IPVSConntrack] != "1" {
+		t.Errorf("restored to %v, %v, want the administrator's values", s.sysctls, err)
+	}
+}
+
 func TestOlderKernelForwardsIPv6OnAllInterfaces(t *testing.T) {
 	s := newFakeSystem(map[string]string{Forwarding6: "0", "net/ipv6/conf/all/accept_ra": "1",
 		"net/ipv6/conf/eth0/forwarding": "0", "net/ipv6/conf/eth0/accept_ra": "0", "net/ipv6/conf/eth1/forwarding": "0", "net/ipv6/conf/eth1/accept_ra": "0"})

@@ -18,6 +18,7 @@ import (
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/internal/linux/fwmark"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/linux/snat"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/ipvsctl/ipvstest"
 )
@@ -40,12 +41,14 @@ type Host struct {
 	Announcing   map[arp.Target]arp.Schedule
 	Sysctls      []netif.Sysctl
 	Marks        []fwmark.Rule
-	Flushed      chan struct{} // a test sends a value here after changing Marks, to simulate another program
+	SNAT         []snat.Rule
+	Flushed      chan struct{} // a test sends a value here after changing Marks or SNAT, to simulate another program
 	ConnTimeouts ipvsctl.Timeouts
 	Refuse       error // the error that SetSysctls returns
 	// RefuseSome returns the error with which SetSysctls fails after it has set the first parameter.
 	RefuseSome func([]netif.Sysctl) error
 	NoMarks    error // the error that SetMarks returns if it is given any rules
+	NoSNAT     error // the error that SetSNAT and TrySNAT return if they are given any rules
 	NoRoutes   error // the error with which adding any route fails
 	NoModules  map[string]bool
 	// NoAddress returns the error with which adding an address fails. If NoAddress is nil, all addresses are added.
@@ -514,4 +517,32 @@ func Meddle(t *testing.T, h *Host, ops ...ipvsctl.Op) {
 			t.Fatalf("%v: %v", ops[i], err)
 		}
 	}
+}
+
+func (h *Host) SetSNAT(_ context.Context, rules []snat.Rule) (bool, error) {
+	if err := h.TrySNAT(rules); err != nil {
+		return false, err
+	}
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	changed := !reflect.DeepEqual(h.SNAT, rules)
+	if changed {
+		h.recordLocked("%d rules for source NAT", len(rules))
+		h.SNAT = rules
+	}
+	return changed, nil
+}
+
+func (h *Host) TrySNAT(rules []snat.Rule) error {
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	if len(rules) == 0 {
+		return nil
+	}
+	return h.NoSNAT
+}
+
+func (h *Host) WatchSysctl(ctx context.Context, _ string, _ func()) error {
+	<-ctx.Done()
+	return nil
 }

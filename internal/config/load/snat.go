@@ -1,0 +1,115 @@
+package load
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+)
+
+const snatSourceLegal = `virtual addresses, at most one of each family, as in ["10.1.0.1"]`
+
+func parseSNATSource(text string) (netip.Addr, problem) {
+	addr, err := netip.ParseAddr(text)
+	switch {
+	case err != nil:
+		return addr, cmp.Or(bracketsAlone(text, snatSourceLegal), problem{"not an address" + reason(err), snatSourceLegal, withoutLength(text)})
+	case addr.IsLinkLocalUnicast():
+		return addr, problem{"the director cannot forward replies to a link-local address", snatSourceLegal, ""}
+	}
+	return addr, problem{}
+}
+
+// decodeSNAT reads the key snat_source, and checks that the other keys of the service allow source NAT.
+func (b *serviceBlock) decodeSNAT() {
+	second := func(f listed[netip.Addr], before []listed[netip.Addr]) (what problem) {
+		if slices.ContainsFunc(before, func(other listed[netip.Addr]) bool { return other.is.Is4() == f.is.Is4() }) {
+			what = problem{message: "a second source for " + family(f.is), legal: snatSourceLegal}
+		}
+		return what
+	}
+	b.sources, _ = readList(b.table, "snat_source", parsed[netip.Addr]{snatSourceLegal, parseSNATSource}, second)
+	b.Sources = meanings(b.sources)
+	switch {
+	case !b.sound("forward"):
+	case !b.SNAT() && len(b.sources) > 0:
+		b.found.add(b.at("snat_source"), problem{message: fmt.Sprintf("no effect with forward = %q", b.Forward), legal: `only with forward = "snat"`})
+	case b.SNAT() && b.Protocol == "sctp":
+		b.found.add(b.at("forward"), problem{message: "snat supports only TCP and UDP", legal: `"dr", "tun" or "nat" with protocol = "sctp"`})
+	case b.SNAT() && b.Attributes.OnePacket:
+		b.found.add(b.at("one_packet"), problem{message: "with snat the director needs the state of a flow to forward its answers", legal: "only one of one_packet and snat"})
+	}
+}
+
+// checkSNAT checks that the replies to the sources of a service reach its master.
+func (doc *document) checkSNAT(b *serviceBlock) {
+	if !b.SNAT() || doc.vipsUnknown || b.VRRP == "" {
+		return
+	}
+	through := func(c config.Check) bool { return c.ThroughVIP }
+	if slices.ContainsFunc(b.Real, func(r config.Real) bool { return slices.ContainsFunc(b.ChecksOf(r), through) }) {
+		doc.report.add(b.at("forward"), problem{message: `the replies to a check with via = "vip" would reach only the master`, legal: "checks without via: the real servers have no setup to test"})
+	}
+	for _, f := range b.sources {
+		if what := doc.unfitSource(b, f.is); what.message != "" {
+			doc.report.add(f.place, what)
+			return
+		}
+	}
+	for _, at := range b.Endpoints() {
+		source := b.SourceFor(at.Addr())
+		for _, server := range b.At(at).RemoteServers() {
+			if other := doc.givesAddress(server.Address, source); other != "" {
+				doc.report.add(b.at("forward"), problem{
+					message: fmt.Sprintf("%s has the source %s itself, as a server of service %q, so its replies would not leave it", server.Address, source, other),
+					legal:   "another virtual address as snat_source",
+				})
+				return
+			}
+		}
+	}
+}
+
+// unfitSource returns the problem of an address in snat_source, if it has one.
+func (doc *document) unfitSource(b *serviceBlock, source netip.Addr) problem {
+	legal := fmt.Sprintf("an address in addresses or also of vrrp %q", b.VRRP)
+	switch holder := doc.holders[source]; {
+	case holder == nil:
+		return problem{message: "this address does not move with the virtual router, so after a takeover the replies would not reach the master", legal: legal}
+	case holder.VRRP.Name != b.VRRP && !doc.grouped(holder.VRRP.Name, b.VRRP):
+		return problem{
+			message: fmt.Sprintf("this address belongs to vrrp %q, which may have a different master than vrrp %q", holder.VRRP.Name, b.VRRP),
+			legal:   legal + ", or a [[sync_group]] with both",
+		}
+	case !slices.ContainsFunc(b.Listen, func(at netip.AddrPort) bool { return at.Addr().Is4() == source.Is4() }):
+		return problem{message: "no effect: the service does not listen on " + family(source), legal: "only sources of the families in listen"}
+	}
+	return problem{}
+}
+
+// givesAddress returns the name of a service for which a server has a virtual address, or an empty string.
+func (doc *document) givesAddress(server, vip netip.Addr) string {
+	for _, b := range doc.services {
+		if b.ServersHaveVIP() && slices.ContainsFunc(b.Servers(), func(r config.Real) bool { return r.Address == server }) && slices.Contains(b.Addresses(), vip) {
+			return b.Name
+		}
+	}
+	return ""
+}
+
+// remoteSource returns the problem of a real server whose network is not on the interface of the source.
+func (b *serviceBlock) remoteSource(real netip.Addr, networks []HostAddress) problem {
+	near := with(networks, real)
+	for _, at := range b.Endpoints() {
+		source := b.SourceFor(at.Addr())
+		if home := with(networks, source); source.Is4() == real.Is4() && len(near) > 0 && len(home) > 0 && !slices.ContainsFunc(home, on(near[0].Interface.Name)) {
+			return problem{
+				message: fmt.Sprintf("the source %s is not in its network %s: its replies need a route to that address through the master", source, near[0].Prefix.Masked()),
+				legal:   fmt.Sprintf("snat_source with a virtual address of that network on %s", near[0].Interface.Name),
+			}
+		}
+	}
+	return problem{}
+}

@@ -1,0 +1,58 @@
+package config
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// Servers returns all servers that may get the connections of s: the real servers, and the sorry server.
+func (s Service) Servers() []Real {
+	if s.Pool.Sorry == nil {
+		return s.Real
+	}
+	return append(slices.Clip(s.Real), *s.Pool.Sorry)
+}
+
+// RemoteServers returns the Servers, except for the director itself.
+func (s Service) RemoteServers() []Real {
+	return slicesx.Filter(s.Servers(), func(r Real) bool { return !r.Local() })
+}
+
+// ServersHaveVIP reports whether the servers of s must have its virtual addresses.
+func (s Service) ServersHaveVIP() bool { return !s.NAT() && !s.Redirect }
+
+// NAT reports whether the director changes the destination of requests, so that the replies have to return through it.
+func (s Service) NAT() bool { return s.Forward == "nat" || s.SNAT() }
+
+// SNAT reports whether the director replaces the source of requests too.
+func (s Service) SNAT() bool { return s.Forward == "snat" }
+
+// SourceFor returns the address that replaces the source of requests to a virtual address, if SNAT is true.
+func (s Service) SourceFor(vip netip.Addr) netip.Addr {
+	if source, set := slicesx.Find(s.Sources, func(a netip.Addr) bool { return a.Is4() == vip.Is4() }); set {
+		return source
+	}
+	return vip
+}
+
+// RangesAt returns the addresses and ports that belong to a listener, with or without a firewall mark.
+func (s Service) RangesAt(listen netip.AddrPort) []Range {
+	if s.FWMark != 0 {
+		return s.MarkedAt(listen)
+	}
+	return []Range{{From: listen.Addr(), To: listen.Addr(), FromPort: listen.Port(), ToPort: listen.Port()}}
+}
+
+// NATListener returns an address and port of a TCP service that forwards to a server by "nat", if there is one.
+func (c *Config) NATListener(server netip.Addr) (netip.AddrPort, bool) {
+	for _, s := range c.Services {
+		for _, at := range s.Endpoints() {
+			if s.Forward == "nat" && s.Protocol == "tcp" && slices.ContainsFunc(s.At(at).Servers(), func(r Real) bool { return r.Address == server }) {
+				return at, true
+			}
+		}
+	}
+	return netip.AddrPort{}, false
+}

@@ -1,0 +1,39 @@
+package desired
+
+import (
+	"net/netip"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/linux/snat"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// SNATRules returns the rules for source NAT that a director has in every role, so that a takeover does not wait
+// for nftables. They only affect connections that IPVS forwards.
+func SNATRules(cfg *config.Config) (all []snat.Rule) {
+	for listen, s := range config.Listeners(cfg.Services) {
+		all = append(all, snatRules(s, listen)...)
+	}
+	return all
+}
+
+// snatRules returns the rules that replace the source of the connections to one listener.
+func snatRules(s *config.Service, listen netip.AddrPort) (rules []snat.Rule) {
+	if !s.SNAT() {
+		return nil
+	}
+	for _, r := range s.RangesAt(listen) {
+		rule := snat.Rule{
+			Protocol: uint8(protocolOf(*s)), From: r.From, To: r.To, Ports: snat.Ports{From: r.FromPort, To: r.ToPort}, Source: s.SourceFor(r.From),
+		}
+		for _, server := range s.At(listen).Servers() {
+			ports := rule.Ports
+			if server.Port != 0 {
+				ports = snat.Ports{From: server.Port, To: server.Port}
+			}
+			rule.ServerPorts = slicesx.Include(rule.ServerPorts, ports)
+		}
+		rules = append(rules, rule)
+	}
+	return rules
+}

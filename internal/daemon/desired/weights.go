@@ -1,0 +1,67 @@
+package desired
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/haldir-lb/haldir/ipvsctl"
+)
+
+const (
+	// shBuckets is the size of the table of the scheduler sh. The kernel fills it in rounds, in which each server gets as
+	// many buckets as its weight, and at least one. The last round ends in the middle, to the loss of the last servers.
+	shBuckets = 256
+	// shRounds is the number of rounds at which that loss is too small to move clients for it.
+	shRounds = 8
+)
+
+// fitWeights replaces the weights of a service with the scheduler sh by weights that give each server its share of the
+// table.
+func fitWeights(s *ipvsctl.Service) {
+	if s.Scheduler != "sh" || fits(s.Dests) {
+		return
+	}
+	var divisor uint32
+	for _, d := range s.Dests {
+		for rest := d.Weight; rest > 0; {
+			divisor, rest = rest, divisor%rest
+		}
+	}
+	for i := range s.Dests {
+		s.Dests[i].Weight /= divisor
+	}
+	if !fits(s.Dests) {
+		apportion(s.Dests)
+	}
+}
+
+// fits reports whether the table of sh has enough rounds with these weights, or no weights would give it more.
+func fits(dests []ipvsctl.Dest) bool {
+	round := 0
+	for _, d := range dests {
+		round += max(1, int(d.Weight))
+	}
+	return round*shRounds <= shBuckets || round == len(dests)
+}
+
+// apportion replaces the weights by numbers of buckets that fill the table in one round. Each server starts with one
+// bucket, and each further one goes to the server that is furthest below its share (the method of Sainte-Laguë). The order
+// of the servers has no effect, so all directors get the same result.
+func apportion(dests []ipvsctl.Dest) {
+	type claim struct {
+		dest   *ipvsctl.Dest
+		weight uint64
+	}
+	var claims []claim
+	for i := range dests {
+		if d := &dests[i]; d.Weight > 0 {
+			claims = append(claims, claim{d, uint64(d.Weight)})
+			d.Weight = 1
+		}
+	}
+	for range shBuckets - len(dests) {
+		slices.MaxFunc(claims, func(a, b claim) int {
+			return cmp.Or(cmp.Compare(a.weight*uint64(2*b.dest.Weight+1), b.weight*uint64(2*a.dest.Weight+1)), b.dest.Key.Compare(a.dest.Key))
+		}).dest.Weight++
+	}
+}

@@ -1,0 +1,66 @@
+package desired
+
+import (
+	"math"
+	"net/netip"
+	"slices"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/ipvsctl"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// kernelWeights returns the weights that a master loads for the configured ones.
+func kernelWeights(scheduler string, weights []uint32) []uint32 {
+	cfg := configtest.Pair("lvs1")
+	s := &cfg.Services[0]
+	s.Scheduler, s.Checks, s.Real = scheduler, nil, nil
+	for i, w := range weights {
+		s.Real = append(s.Real, config.Real{Address: netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)}), Weight: w})
+	}
+	state := Compute(Inputs{Config: cfg, Roles: map[string]Role{"edge": {State: vrrp.Master, Decided: true}}})
+	return slicesx.Map(state.Table[0].Dests, func(d ipvsctl.Dest) uint32 { return d.Weight })
+}
+
+func TestWeightsOfShChangeOnlyIfNecessary(t *testing.T) {
+	for _, c := range []struct {
+		scheduler        string
+		configured, want []uint32
+	}{
+		{"sh", []uint32{100, 100, 100, 100}, []uint32{1, 1, 1, 1}},
+		{"sh", []uint32{100, 0, 300}, []uint32{1, 0, 3}},
+		{"sh", []uint32{10, 20}, []uint32{10, 20}},
+		{"sh", []uint32{65535, 1}, []uint32{255, 1}},
+		{"sh", make([]uint32, 40), make([]uint32, 40)},
+		{"wrr", []uint32{100, 300}, []uint32{100, 300}},
+	} {
+		if got := kernelWeights(c.scheduler, c.configured); !slices.Equal(got, c.want) {
+			t.Errorf("%s with %v: the kernel gets %v, want %v", c.scheduler, c.configured, got, c.want)
+		}
+	}
+}
+
+func TestShGivesEachServerItsShare(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		weights := rapid.SliceOfN(rapid.Uint32Range(1, maxWeight), 1, 12).Draw(t, "weights")
+		loaded, buckets, sum := kernelWeights("sh", weights), make([]float64, len(weights)), 0.0
+		for filled, i := 0, 0; filled < 256; i = (i + 1) % len(loaded) { // as the kernel fills its table
+			n := min(int(loaded[i]), 256-filled)
+			buckets[i], filled = buckets[i]+float64(n), filled+n
+		}
+		for _, w := range weights {
+			sum += float64(w)
+		}
+		for i, w := range weights {
+			// Each other server may take one bucket more than its share.
+			if share := 256 * float64(w) / sum; buckets[i] == 0 || math.Abs(buckets[i]-share) > share/8+float64(len(weights)) {
+				t.Fatalf("loaded as %v: server %d gets %v buckets, want %.1f", loaded, i, buckets[i], share)
+			}
+		}
+	})
+}

@@ -1,0 +1,196 @@
+package snat
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/binaryutil"
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/linux/nft"
+)
+
+// family holds the parts of rules that depend on the address family.
+type family struct {
+	table nftables.TableFamily
+	// destination and length give the place of the destination address in the IP header.
+	destination, length uint32
+}
+
+var families = []family{{nftables.TableFamilyIPv4, 16, 4}, {nftables.TableFamilyIPv6, 24, 16}}
+
+// chain is one of our chains with its rules.
+type chain struct {
+	nftables.Chain
+	rules [][]expr.Any
+}
+
+// Set replaces all our rules in one transaction, or removes the tables if there are no rules. It reports whether it
+// changed anything. Open connections keep their source as long as their family has any rule.
+func Set(ctx context.Context, rules []Rule) (changed bool, err error) {
+	conn, err := nft.New()
+	if err != nil {
+		return false, explain(err)
+	}
+	for _, f := range families {
+		chains := f.chains(rules)
+		same, err := nft.Read(ctx, func(conn *nftables.Conn) (bool, error) { return f.has(conn, chains) })
+		switch {
+		case same && err == nil, nft.Unsupported(err) && len(chains) == 0:
+			continue
+		case err != nil:
+			return false, fmt.Errorf("reading the rules for source NAT: %w", explain(err))
+		}
+		table := &nftables.Table{Family: f.table, Name: TableName}
+		nft.Remove(conn, table)
+		add(conn, table, chains)
+		changed = true
+	}
+	if !changed {
+		return false, nil
+	}
+	if err := conn.Flush(); err != nil {
+		return false, fmt.Errorf("setting the rules for source NAT: %w", explain(err))
+	}
+	return true, nil
+}
+
+// Try returns an error if the kernel refuses the rules. It adds and removes them in one transaction, so they never take
+// effect. The kernel may load modules.
+func Try(rules []Rule) error {
+	conn, err := nft.New()
+	if err != nil {
+		return explain(err)
+	}
+	for _, f := range families {
+		if chains := f.chains(rules); len(chains) > 0 {
+			table := &nftables.Table{Family: f.table, Name: TableName + "-trial"}
+			add(conn, table, chains)
+			conn.DelTable(table)
+		}
+	}
+	return explain(conn.Flush())
+}
+
+// explain adds the cause if the kernel lacks a feature. It reports a missing expression or type of chain as ENOENT.
+func explain(err error) error {
+	if number, is := errors.AsType[unix.Errno](err); is {
+		err = number // the kernel repeats it for each rule
+	}
+	if !nft.Unsupported(err) && !errors.Is(err, unix.ENOENT) {
+		return err
+	}
+	return fmt.Errorf("this kernel lacks nftables, or its NAT or connection tracking (remedy: modprobe -a nft_ct nft_nat nft_chain_nat; for a container, on its host): %w", err)
+}
+
+func add(conn *nftables.Conn, table *nftables.Table, chains []chain) {
+	for _, c := range chains {
+		c.Table = conn.AddTable(table)
+		conn.AddChain(&c.Chain)
+		for _, rule := range c.rules {
+			conn.AddRule(&nftables.Rule{Table: table, Chain: &c.Chain, Exprs: rule})
+		}
+	}
+}
+
+// has reports whether our table contains exactly the rules of these chains. Without chains, the table must not exist.
+func (f family) has(conn *nftables.Conn, chains []chain) (bool, error) {
+	if len(chains) == 0 {
+		tables, err := conn.ListTablesOfFamily(f.table)
+		return !slices.ContainsFunc(tables, func(t *nftables.Table) bool { return t.Name == TableName }), err
+	}
+	for _, c := range chains {
+		live, err := nft.Rules(nft.Chain{Family: f.table, Table: TableName, Name: c.Name})
+		if err != nil || !slices.EqualFunc(c.rules, live, nft.Same) {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// chains returns the chains for the rules of this family, or nil if there are no such rules.
+func (f family) chains(rules []Rule) []chain {
+	// The first chain that translates a connection decides, so this one precedes the usual masquerading.
+	sources := chain{Chain: nftables.Chain{
+		Name: "sources", Type: nftables.ChainTypeNAT, Hooknum: nftables.ChainHookPostrouting, Priority: nftables.ChainPriorityRef(*nftables.ChainPriorityNATSource - 1),
+	}}
+	// IPVS takes the packets of clients before this chain.
+	strays := chain{Chain: nftables.Chain{
+		Name: "strays", Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookInput, Priority: nftables.ChainPriorityRef(*nftables.ChainPriorityNATSource + 1),
+	}}
+	type server struct {
+		source netip.Addr
+		ports  Ports
+	}
+	guarded := make(map[server]bool)
+	for _, r := range rules {
+		if r.Source.BitLen() != 8*int(f.length) {
+			continue
+		}
+		sources.rules = append(sources.rules, f.translate(r))
+		for _, ports := range r.ServerPorts {
+			if s := (server{r.Source, ports}); r.Protocol == unix.IPPROTO_TCP && !guarded[s] {
+				guarded[s] = true
+				strays.rules = append(strays.rules, f.dropStrays(r, ports))
+			}
+		}
+	}
+	if len(sources.rules) == 0 {
+		return nil
+	}
+	return []chain{sources, strays}
+}
+
+// translate returns the rule: l4proto P, ct original daddr FROM-TO, ct original proto-dst PORTS, daddr != FROM-TO,
+// counter, snat to SOURCE. A packet that still has its first destination was not forwarded by IPVS.
+func (f family) translate(r Rule) []expr.Any {
+	return []expr.Any{
+		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, nft.Equals([]byte{r.Protocol}),
+		&expr.Ct{Key: expr.CtKeyDST, Register: 1}, compare(expr.CmpOpEq, r.From.AsSlice(), r.To.AsSlice()),
+		&expr.Ct{Key: expr.CtKeyPROTODST, Register: 1}, r.Ports.match(),
+		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: f.destination, Len: f.length},
+		compare(expr.CmpOpNeq, r.From.AsSlice(), r.To.AsSlice()),
+		&expr.Counter{},
+		&expr.Immediate{Register: 1, Data: r.Source.AsSlice()},
+		&expr.NAT{Type: expr.NATTypeSourceNAT, Family: uint32(f.table), RegAddrMin: 1, RegAddrMax: 1},
+	}
+}
+
+// dropStrays returns the rule: daddr SOURCE, tcp sport PORTS, tcp flags ack, ct state new or invalid, counter, drop.
+// After a takeover, connection tracking learns a connection from the next packet of its client. If the real server sends
+// first, this host would answer with a reset, which ends the connection.
+func (f family) dropStrays(r Rule, ports Ports) []expr.Any {
+	const ack = 0x10
+	anyOf := func(bits []byte) []expr.Any {
+		none := make([]byte, len(bits))
+		return []expr.Any{
+			&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: uint32(len(bits)), Mask: bits, Xor: none},
+			&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: none},
+		}
+	}
+	return slices.Concat(nft.MatchBytes(expr.PayloadBaseNetworkHeader, f.destination, r.Source.AsSlice()),
+		[]expr.Any{
+			&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, nft.Equals([]byte{unix.IPPROTO_TCP}),
+			&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 0, Len: 2}, ports.match(),
+			&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 13, Len: 1},
+		}, anyOf([]byte{ack}),
+		[]expr.Any{&expr.Ct{Key: expr.CtKeySTATE, Register: 1}}, anyOf(binaryutil.NativeEndian.PutUint32(expr.CtStateBitNEW|expr.CtStateBitINVALID)),
+		[]expr.Any{&expr.Counter{}, &expr.Verdict{Kind: expr.VerdictDrop}})
+}
+
+func (p Ports) match() expr.Any {
+	return compare(expr.CmpOpEq, binaryutil.BigEndian.PutUint16(p.From), binaryutil.BigEndian.PutUint16(p.To))
+}
+
+// compare compares register 1 with an inclusive range.
+func compare(op expr.CmpOp, from, to []byte) expr.Any {
+	if slices.Equal(from, to) {
+		return &expr.Cmp{Op: op, Register: 1, Data: from}
+	}
+	return &expr.Range{Op: op, Register: 1, FromData: from, ToData: to}
+}

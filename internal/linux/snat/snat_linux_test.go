@@ -1,0 +1,74 @@
+package snat
+
+import (
+	"net/netip"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
+
+var addr = netip.MustParseAddr
+
+var both = []Rule{
+	{Protocol: unix.IPPROTO_TCP, From: addr("192.0.2.100"), To: addr("192.0.2.100"), Ports: Ports{80, 80}, Source: addr("10.1.0.1"), ServerPorts: []Ports{{8080, 8080}}},
+	{Protocol: unix.IPPROTO_UDP, From: addr("2001:db8::100"), To: addr("2001:db8::10f"), Ports: Ports{53, 59}, Source: addr("2001:db8::100"), ServerPorts: []Ports{{53, 59}}},
+}
+
+// TestRulesAreKeptAndRemoved reads the rules with nft. The stories of the lab send packets through them.
+func TestRulesAreKeptAndRemoved(t *testing.T) {
+	testenv.Root(t)
+	program := testenv.Program(t, "firewall", "nft")
+	nft := func(command string) string {
+		t.Helper()
+		out, err := exec.Command(program, "-s", command).CombinedOutput()
+		if err != nil {
+			t.Fatalf("nft %s: %v: %s", command, err, out)
+		}
+		return string(out)
+	}
+	set := func(when string, want bool, rules ...Rule) {
+		t.Helper()
+		if changed, err := Set(t.Context(), rules); changed != want || err != nil {
+			t.Fatalf("%s: changed %v, %v; want %v", when, changed, err, want)
+		}
+	}
+	if err := Try(both); err != nil {
+		testenv.Lacks(t, "ipvs", err) // the guest has NAT too
+	}
+	nft("add table ip foreign")
+	before := nft("list ruleset")
+	if strings.Contains(before, "haldir") {
+		t.Errorf("Try has left rules:\n%s", before)
+	}
+	set("without rules", false)
+	set("at first", true, both...)
+	listed := nft("list ruleset")
+	for _, want := range []string{
+		"192.0.2.100 ct original proto-dst 80 ip daddr != 192.0.2.100 counter snat to 10.1.0.1",
+		"2001:db8::100-2001:db8::10f ct original proto-dst 53-59 ip6 daddr != 2001:db8::100-2001:db8::10f counter snat to 2001:db8::100",
+		"ip daddr 10.1.0.1 tcp sport 8080 tcp flags ack ct state invalid,new counter drop",
+	} {
+		if !strings.Contains(listed, want) {
+			t.Errorf("no rule has %q:\n%s", want, listed)
+		}
+	}
+	set("again", false, both...)
+	for _, damage := range []string{
+		"delete table ip6 haldir-snat", "flush chain ip haldir-snat strays", "insert rule ip haldir-snat sources limit rate 1/second accept",
+	} {
+		nft(damage)
+		set("after "+damage, true, both...)
+		set("after the repair", false, both...)
+	}
+	set("at the end", true)
+	if after := nft("list ruleset"); after != before {
+		t.Errorf("the rules at the end:\n%s", after)
+	}
+}

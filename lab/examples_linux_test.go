@@ -1,0 +1,70 @@
+package lab
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"strings"
+	"testing"
+)
+
+// example builds a lab for a packaged example, whose real servers answer at port 8080. Only the names of the nodes and
+// the interval differ from the file, because the guest is slow.
+func example(t *testing.T, name string) *pair {
+	c := newCluster(t, DefaultSpec(ForwardSNAT), Options{Haldir: haldirBinary(t)})
+	p := &pair{Cluster: c, t: t, d1: c.Node("d1"), d2: c.Node("d2")}
+	text, err := os.ReadFile("../etc/examples/" + name + ".toml")
+	p.must(err)
+	p.must(os.WriteFile(c.ConfigPath, []byte(strings.NewReplacer("lvs1 ", "d1 ", "lvs2 ", "d2 ", `"100ms"`, `"500ms"`).Replace(string(text))), 0o644))
+	for _, n := range c.Nodes(KindReal) {
+		answer(t, n, 8080)
+	}
+	return p
+}
+
+// servesExample waits until a director is the only master, and a node gets an answer from the example's service.
+func (p *pair) servesExample(master, client *Node) {
+	p.t.Helper()
+	p.state(master, "master")
+	p.holds(master)
+	p.await(client.Name+" to get an answer through "+master.Name, func(context.Context) error {
+		_, err := p.request(client, netip.AddrPort{}, netip.AddrPortFrom(p.Spec.VIP(), 80))
+		return err
+	})
+}
+
+func TestExampleOfSourceNAT(t *testing.T) {
+	p := example(t, "snat-pair")
+	p.must(errors.Join(p.d1.StartDirector(), p.d2.StartDirector()))
+	p.servesExample(p.d1, p.Node(Router)) // which is in the network of the real servers
+	p.must(p.d1.StopDirector(bound(t, patience)))
+	p.servesExample(p.d2, p.Node(Client))
+}
+
+func TestExampleOfNATSurvivesTheLossOfTheInnerLink(t *testing.T) {
+	p := example(t, "nat-pair")
+	hub := p.Node(Switch)
+	ip := func(n *Node, args string) { p.ran(n, append([]string{"ip"}, strings.Fields(args)...)...) }
+	ip(hub, "link add inner up type bridge")
+	for name, number := range map[string]int{"d1": 2, "d2": 3, "rs1": 11, "rs2": 12} {
+		n := p.Node(name)
+		p.must(cable(n.ns, "eth1", hub.ns, name+"-inner", nil))
+		p.must(addAddress(n.ns, "eth1", netip.MustParsePrefix(fmt.Sprintf("10.1.0.%d/24", number))))
+		ip(hub, "link set "+name+"-inner master inner")
+		if n.Kind == KindReal {
+			p.must(n.Cut())
+			ip(n, "route replace default via 10.1.0.1")
+		}
+	}
+	p.must(errors.Join(p.d1.StartDirector(), p.d2.StartDirector()))
+	client := p.Node(Client)
+	p.servesExample(p.d1, client)
+	ip(hub, "link set d1-inner down")
+	p.servesExample(p.d2, client)
+	ip(hub, "link set d1-inner up")
+	p.servesExample(p.d1, client)
+	ip(hub, "link set d1-inner nomaster") // the carrier stays
+	p.servesExample(p.d2, client)
+}

@@ -1,0 +1,161 @@
+package lab
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/linux/snat"
+)
+
+// talkPort is the port of the service for long connections, on the virtual addresses and on the real server.
+const talkPort = 8200
+
+// talk is a long connection, with both of its ends.
+type talk struct{ client, server net.Conn }
+
+// TestSourceNATKeepsConnectionsAndIsRepaired follows long connections of both families through a handover, its return
+// and a crash. In between, another program removes what source NAT needs.
+func TestSourceNATKeepsConnectionsAndIsRepaired(t *testing.T) {
+	spec := dual(ForwardSNAT)
+	spec.Services, spec.Client.UDP, spec.Client.TCP = spec.Services[:1], 20, 0
+	// With load = "always", a master that hands over keeps the entries of its connection tracking.
+	spec.Lab.Extra = connectionSync + fmt.Sprintf(`
+[[service]]
+name = "talk"
+listen = ["192.0.2.100:%d", "[2001:db8:0:1::100]:%[1]d"]
+forward = "snat"
+load = "always"
+real = [{ address = "192.0.2.11" }, { address = "2001:db8:0:1::11" }]
+`, talkPort)
+	c := newCluster(t, spec, Options{Haldir: haldirBinary(t)})
+	p := &pair{Cluster: c, t: t, d1: c.Node("d1"), d2: c.Node("d2")}
+	p.must(c.StartServers(bound(t, patience)))
+	p.must(p.d1.StartDirector())
+	p.state(p.d1, "master")
+	p.must(p.d2.StartDirector())
+	p.state(p.d2, "backup")
+	p.holds(p.d1)
+
+	p.ran(p.d1, "nft", "flush ruleset")
+	p.must(p.d1.ns.sysctl([2]string{netif.IPVSConntrack, "0"}))
+	p.replaces(p.d1, true)
+
+	talks := p.talks(15)
+	p.await("d2 to learn the connections", func(ctx context.Context) error {
+		status, err := p.d2.Status(ctx)
+		if err == nil && (status.Sync.Connections == nil || status.Sync.Connections.Learned < len(talks)) {
+			err = fmt.Errorf("it has %+v", status.Sync.Connections)
+		}
+		return err
+	})
+	maintenance := func(state string) {
+		_, err := p.d1.Haldir(bound(t, patience), "maintenance", state, "--run-dir", p.d1.RunDir())
+		p.must(err)
+	}
+	p.must(c.AwaitWell(bound(t, patience)))
+	maintenance("on")
+	p.holds(p.d2)
+	p.converse("after a handover", talks, 1)
+	p.converse("with much data", talks[:1], 1<<20) // more than the window that d1 knows
+
+	maintenance("off")
+	p.holds(p.d1)
+	p.converse("after the return", talks, 1)
+
+	p.must(p.d1.Crash())
+	p.state(p.d2, "master")
+	p.converse("after a crash", talks, 1)
+	p.must(p.d2.StopDirector(bound(t, patience)))
+	p.replaces(p.d2, false)
+}
+
+// ran runs a program on a node and returns its output.
+func (p *pair) ran(n *Node, args ...string) string {
+	p.t.Helper()
+	out, err := run(bound(p.t, patience), n.ns, args...)
+	p.must(err)
+	return out
+}
+
+// replaces waits until a node has our tables of both families and tracks the connections of IPVS, or has none of that.
+func (p *pair) replaces(n *Node, want bool) {
+	p.t.Helper()
+	p.await(fmt.Sprintf("source NAT on %s to be %v", n.Name, want), func(context.Context) error {
+		tables, tracks := strings.Count(p.ran(n, "nft", "list tables"), snat.TableName), readSysctl(p.t, n, netif.IPVSConntrack)
+		if want && tables == 2 && tracks == "1" || !want && tables == 0 && tracks == "0" {
+			return nil
+		}
+		return fmt.Errorf("it has %d tables, and conntrack = %s", tables, tracks)
+	})
+}
+
+// talks opens count connections from the client to rs1 in each family, and checks their source at the server.
+func (p *pair) talks(count int) (all []talk) {
+	p.t.Helper()
+	var listener net.Listener
+	p.must(p.Node("rs1").Do(func() (err error) {
+		listener, err = net.Listen("tcp", fmt.Sprint(":", talkPort))
+		return err
+	}))
+	defer func() { _ = listener.Close() }()
+	for _, vip := range p.Spec.VIPs() {
+		for range count {
+			var one talk
+			p.must(p.Node(Client).Do(func() (err error) {
+				if one.client, err = net.DialTimeout("tcp", netip.AddrPortFrom(vip, talkPort).String(), patience); err == nil {
+					one.server, err = listener.Accept()
+				}
+				return err
+			}))
+			p.t.Cleanup(func() { _ = errors.Join(one.client.Close(), one.server.Close()) })
+			if from := one.server.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap(); from != vip {
+				p.t.Fatalf("the server sees %s, want %s", from, vip)
+			}
+			all = append(all, one)
+		}
+	}
+	p.converse("at first", all, 1)
+	return all
+}
+
+// converse sends size bytes in both directions of each connection. The servers send first, which a new master cannot
+// forward before it has seen a packet of the client.
+func (p *pair) converse(when string, talks []talk, size int) {
+	p.t.Helper()
+	for _, one := range talks {
+		done := make(chan error, 2)
+		for _, conn := range []net.Conn{one.server, one.client} {
+			p.must(conn.SetDeadline(time.Now().Add(patience)))
+			go func() {
+				_, err := io.CopyN(io.Discard, conn, int64(size))
+				done <- err
+			}()
+			if _, err := conn.Write(make([]byte, size)); err != nil {
+				p.t.Fatalf("%s, the connection of %s: %v", when, one.client.LocalAddr(), err)
+			}
+		}
+		if err := errors.Join(<-done, <-done); err != nil {
+			p.t.Fatalf("%s, the connection of %s: %v", when, one.client.LocalAddr(), err)
+		}
+	}
+}
+
+// answersEverybody connects from the network of the real servers, from one of them, and from both directors.
+func (p *pair) answersEverybody() {
+	p.t.Helper()
+	for _, vip := range p.Spec.VIPs() {
+		for _, name := range []string{Router, "rs1", "rs1", "d1", "d2"} { // one connection of rs1 may be balanced to itself
+			if _, err := p.request(p.Node(name), netip.AddrPort{}, netip.AddrPortFrom(vip, servicePort)); err != nil {
+				p.t.Errorf("from %s to %s: %v", name, vip, err)
+			}
+		}
+	}
+}
