@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
@@ -31,6 +32,7 @@ type cloud struct {
 	owner  string
 	next   string // the owner after a running reassignment
 	polls  int    // requests until that ends
+	stale  string // the owner that DescribeNetworkInterfaces still reports; empty if its answers are current
 	errors []int  // statuses of the next responses
 	calls  []string
 }
@@ -65,6 +67,10 @@ const (
 func (c *cloud) aws(w http.ResponseWriter, r *http.Request) {
 	c.Lock()
 	defer c.Unlock()
+	if path, found := strings.CutPrefix(r.URL.Path, "/latest/"); found {
+		c.metadata(w, r, path)
+		return
+	}
 	refuse := func(status int, code, message string) {
 		w.WriteHeader(status)
 		fmt.Fprintf(w, "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<Response><Errors><Error><Code>%s</Code><Message>%s</Message></Error></Errors><RequestID>ea966190</RequestID></Response>", code, message)
@@ -86,7 +92,7 @@ func (c *cloud) aws(w http.ResponseWriter, r *http.Request) {
 		refuse(http.StatusBadRequest, "InvalidParameterValue", "Version")
 	case action == "DescribeNetworkInterfaces":
 		id, second := form.Get("NetworkInterfaceId.1"), ""
-		if c.look() == id {
+		if cmp.Or(c.stale, c.look()) == id {
 			second = "\n<item><privateIpAddress>192.0.2.100</privateIpAddress><primary>false</primary></item>"
 		}
 		fmt.Fprintf(w, `<DescribeNetworkInterfacesResponse %s><requestId>fc45294c</requestId><networkInterfaceSet><item><networkInterfaceId>%s</networkInterfaceId>
@@ -97,6 +103,25 @@ func (c *cloud) aws(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintf(w, `<AssignPrivateIpAddressesResponse %s><requestId>59dbff89</requestId><return>true</return></AssignPrivateIpAddressesResponse>`, xmlns)
 	default:
 		refuse(http.StatusBadRequest, "InvalidAction", string(body))
+	}
+}
+
+// metadata answers like version 2 of the instance metadata service on the server with eni-2.
+func (c *cloud) metadata(w http.ResponseWriter, r *http.Request, path string) {
+	const session, macs = "AQAEAFTNrA4eEGx0AQgJ1arIq_Cc-t4tWt3fB0Hd8RKhXlKc5ccvhQ==", "meta-data/network/interfaces/macs/"
+	switch {
+	case path == "api/token" && r.Method == http.MethodPut && r.Header.Get("X-aws-ec2-metadata-token-ttl-seconds") != "":
+		fmt.Fprint(w, session)
+	case r.Header.Get("X-aws-ec2-metadata-token") != session:
+		w.WriteHeader(http.StatusUnauthorized)
+	case path == macs:
+		fmt.Fprint(w, "0e:49:61:0f:c3:11/")
+	case path != macs+"0e:49:61:0f:c3:11/local-ipv4s":
+		w.WriteHeader(http.StatusNotFound)
+	case c.look() == "eni-2":
+		fmt.Fprint(w, "192.0.2.1\n192.0.2.100")
+	default:
+		fmt.Fprint(w, "192.0.2.1")
 	}
 }
 
@@ -146,7 +171,7 @@ func (c *cloud) hetzner(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	refuse := func(status int, code, message string) {
 		w.WriteHeader(status)
-		fmt.Fprintf(w, "{\n  \"error\": {\n    \"code\": %q,\n    \"message\": %q,\n    \"details\": null\n  }\n}", code, message)
+		fmt.Fprintf(w, "{\n  \"error\": {\n    \"message\": %q,\n    \"code\": %q,\n    \"details\": null\n  }\n}", message, code)
 	}
 	var request struct{ Server json.Number }
 	if r.Method == http.MethodPost && (json.NewDecoder(r.Body).Decode(&request) != nil || r.Header.Get("Content-Type") != "application/json") {
@@ -159,8 +184,8 @@ func (c *cloud) hetzner(w http.ResponseWriter, r *http.Request) {
 		refuse(http.StatusUnauthorized, "unauthorized", "unable to authenticate")
 	case status == http.StatusTooManyRequests:
 		refuse(status, "rate_limit_exceeded", "limit of 3600 requests per hour reached")
-	case status == http.StatusLocked:
-		refuse(status, "locked", "floating IP is locked")
+	case status == http.StatusLocked, r.Method == http.MethodPost && c.polls > 0:
+		refuse(http.StatusLocked, "locked", "floating IP is locked")
 	case r.Method == http.MethodPost && r.URL.Path == "/v1/floating_ips/4711/actions/assign" && c.owner != request.Server.String():
 		c.move(request.Server.String())
 		w.WriteHeader(http.StatusCreated)
@@ -183,7 +208,7 @@ func (c *cloud) hetzner(w http.ResponseWriter, r *http.Request) {
 // settingsOf returns the file for a program, with the servers of both nodes.
 func settingsOf(program, endpoint string) string {
 	if program == "aws-address" {
-		return fmt.Sprintf("endpoint = %q\nregion = \"eu-central-1\"\naccess_key = %q # of the user haldir\nsecret_key = %q\nlvs1 = \"eni-1\"\nlvs2 = \"eni-2\"\n", endpoint+"/", awsKey, awsSecret)
+		return fmt.Sprintf("endpoint = %q\nmetadata = %q\nregion = \"eu-central-1\"\naccess_key = %q # of the user haldir\nsecret_key = %q\nlvs1 = \"eni-1\"\nlvs2 = \"eni-2\"\n", endpoint+"/", endpoint, awsKey, awsSecret)
 	}
 	return fmt.Sprintf("endpoint = %q\ntoken = %q\n\nlvs1 = 42\nlvs2 = 43\n\"192.0.2.100\" = 4711\n", endpoint+"/v1", token)
 }
@@ -200,15 +225,16 @@ func TestCloudProgramsTakeAddresses(t *testing.T) {
 		errors         []int
 		reasons        []string
 		change, secret string
+		changes        int // of all takes: AWS gets one each time
 	}{
 		"aws-address": {
 			(*cloud).aws, "eni-1", "eni-2", []int{503}, []string{"503 RequestLimitExceeded: Request limit exceeded.\n"},
-			"AssignPrivateIpAddresses", awsSecret,
+			"AssignPrivateIpAddresses", awsSecret, 3,
 		},
 		"hetzner-address": {
 			(*cloud).hetzner, "42", "43", []int{429, 423},
 			[]string{"429 rate_limit_exceeded: limit of 3600 requests per hour reached\n", "423 locked: floating IP is locked\n"},
-			"POST /v1/floating_ips/4711/actions/assign", token,
+			"POST /v1/floating_ips/4711/actions/assign", token, 1,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -256,11 +282,36 @@ func TestCloudProgramsTakeAddresses(t *testing.T) {
 			if owner != test.second {
 				t.Errorf("the address belongs to %s, want %s", owner, test.second)
 			}
-			if changes := slices.DeleteFunc(calls, func(call string) bool { return call != test.change }); len(changes) != 1 {
-				t.Errorf("%d requests to move the address, want one", len(changes))
+			if changes := slices.DeleteFunc(calls, func(call string) bool { return call != test.change }); len(changes) != test.changes {
+				t.Errorf("%d requests to move the address, want %d", len(changes), test.changes)
 			}
 
+			// The other node has just taken the address, and the API does not show that yet.
 			text := settingsOf(name, server.URL)
+			takesBack := func(stale string) {
+				t.Helper()
+				c.mu.Lock()
+				c.stale = stale
+				if c.move(test.first); name == "aws-address" {
+					c.owner = test.first
+				}
+				c.mu.Unlock()
+				run("take", 0, "")
+				c.mu.Lock()
+				defer c.mu.Unlock()
+				if c.owner != test.second || c.polls > 0 {
+					t.Errorf("after take the address belongs to %s, and moves for %d more requests", c.owner, c.polls)
+				}
+			}
+			takesBack(test.second)
+			if name == "aws-address" {
+				withoutMetadata := strings.Replace(text, `metadata = "`+server.URL, `metadata = "`+server.URL+"/latest/off", 1)
+				testenv.Must(t, os.WriteFile(file, []byte(withoutMetadata), 0o600))
+				takesBack("")
+			}
+
+			testenv.Must(t, os.WriteFile(file, []byte(text+"lvs2 = 44\n"), 0o600))
+			run("take", 2, file+" has several lines lvs2 = ...\n")
 			testenv.Must(t, os.WriteFile(file, []byte(strings.Replace(text, test.secret, "wrong", 1)), 0o600))
 			run("take", 2, map[string]string{
 				"aws-address":     "403 SignatureDoesNotMatch: the request signature we calculated does not match the signature you provided\n",
@@ -271,5 +322,23 @@ func TestCloudProgramsTakeAddresses(t *testing.T) {
 			testenv.Must(t, os.Chmod(file, 0o640))
 			run("take", 2, "other users may read "+file+" (remedy: chmod 600 "+file+")\n")
 		})
+	}
+}
+
+// An old curl only warns of an unknown option on its standard input, and would send the secret key as a password.
+func TestAWSProgramSendsNothingThatItCannotSign(t *testing.T) {
+	dir := t.TempDir()
+	const oldCurl = `#!/bin/sh
+case "$*" in *--aws-sigv4*) echo "curl: option --aws-sigv4: is unknown" >&2; exit 2 ;; esac
+echo "sent a request" >&2; exit 1`
+	testenv.Must(t, os.WriteFile(filepath.Join(dir, "curl"), []byte(oldCurl), 0o700))
+	file := filepath.Join(dir, "cloud.toml")
+	testenv.Must(t, os.WriteFile(file, []byte(settingsOf("aws-address", "http://127.0.0.1:1")), 0o600))
+	for addresses, want := range map[string]string{"192.0.2.100": "curl: option --aws-sigv4", "192.0.2.100 2001:db8::100": "only IPv4 addresses"} {
+		cmd := exec.Command(testenv.Path(t, "etc/cloud/aws-address"), "take", file)
+		cmd.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "HALDIR_NODE=lvs2", "HALDIR_ADDRESSES=" + addresses}
+		if out, err := cmd.CombinedOutput(); err == nil || !strings.HasPrefix(string(out), want) {
+			t.Errorf("%s: %v, %q, want %q", addresses, err, out, want)
+		}
 	}
 }

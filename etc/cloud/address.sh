@@ -1,9 +1,9 @@
 # Read by the programs in this folder, which move addresses by the API of a cloud. See docs/clouds.md.
 #
 # Each program defines two functions for the addresses in HALDIR_ADDRESSES: here succeeds if the cloud sends them all to
-# this node, and assign makes the cloud do that. Its variable reason is the pattern of an error's code and text.
+# this node, and take makes the cloud do that. Its variables code and message are the patterns of an error's parts.
 
-action=$1 file=$2
+action=$1 file=$2 options=
 
 # fail ends the program. haldir shows the first line of standard error as the reason.
 fail() {
@@ -18,32 +18,27 @@ setting() {
 	quote="[\"']\{0,1\}"
 	value=$(sed -n "s|^[[:space:]]*$quote$key$quote[[:space:]]*=[[:space:]]*$quote\([A-Za-z0-9/+=._:-]\{1,\}\)$quote[[:space:]]*\(#.*\)\{0,1\}\$|\1|p" "$file")
 	[ -n "$value${2-}" ] || fail "$file has no line $1 = ..., or its value is not valid"
+	[ "$(printf '%s\n' "$value" | wc -l)" -eq 1 ] || fail "$file has several lines $1 = ..."
 	printf '%s\n' "${value:-$2}"
 }
 
 # request sends a request with the curl options in login and in its arguments, and stores the response in answer. curl
-# reads the options from standard input, because every user can see a command line.
+# reads the options from standard input, because every user can see a command line. The variable options is for the command
+# line: there curl refuses an unknown option, but on standard input it would send the request without it.
 request() {
-	answer=$(printf '%s\n' "$login" "$@" | curl -q -sS --max-time 8 -w '\n%{http_code}' -K -) || exit 2
+	answer=$(printf '%s\n' "$login" "$@" | curl -q -sS $options --max-time 8 -w '\n%{http_code}' -K -) || exit 2
 	status=${answer##*
 }
 	answer=$(printf '%s\n' "${answer%
 *}" | tr -d '\r\n')
 	case $status in
 	2??) ;;
-	*) fail "$status $(printf '%s\n' "$answer" | sed -n "s|.*$reason.*|\1: \2|p")" ;;
+	*) fail "$status $(part "$code"): $(part "$message")" ;;
 	esac
 }
 
-main() {
-	if [ "$action" = here ]; then
-		here
-		exit
-	fi
-	here && exit
-	assign
-	until here; do sleep 1; done
-}
+# part prints the part of the answer that the group of a pattern matches.
+part() { printf '%s\n' "$answer" | sed -n "s|.*$1.*|\1|p"; }
 
 case "$# $action" in
 "2 take" | "2 here") ;;
