@@ -237,9 +237,9 @@ func (s *network) runHAProxy(node, config string) func() {
 	return end
 }
 
-// apiServer answers GET /livez as kube-apiserver does, which accepts no plain HTTP.
+// apiServer answers GET /readyz as kube-apiserver does, which accepts no plain HTTP.
 func (s *network) apiServer(node string) func() {
-	server := s.server(node, 6443, "/livez")
+	server := s.server(node, 6443, "/readyz")
 	server.StartTLS() // its certificate is for example.com
 	s.write("ca.crt", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
 	return server.Close

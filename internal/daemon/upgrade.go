@@ -31,6 +31,11 @@ func JudgeUpgrade(before, after api.Status) UpgradeReport {
 			continue
 		}
 		is, _ := slicesx.Find(after.Routers, func(v api.RouterStatus) bool { return v.Name == was.Name })
+		// A backup whose tracker was already down, such as the replica of a database, has lost nothing.
+		hindered := slices.ContainsFunc(was.Trackers, func(t api.TrackerStatus) bool { return t.State == "down" && t.Weight == 0 })
+		if hindered && was.State == vrrp.Backup.String() && is.State == vrrp.Init.String() {
+			continue
+		}
 		// Only a master has something to lose. It does not matter if a backup has started again.
 		if is.State != was.State || is.State == vrrp.Master.String() && !is.Since.Equal(was.Since) {
 			r.Changed = append(r.Changed, fmt.Sprintf("%s was %s and is %s (%s)", was.Name, was.State, is.State, is.Reason))

@@ -41,6 +41,13 @@ func TestUpgradeIsJudgedByRolesAndCounters(t *testing.T) {
 	if r := JudgeUpgrade(maintained("1", since), maintained("2", since.Add(1))); len(r.Changed) > 0 {
 		t.Errorf("in maintenance, changed: %q", r.Changed)
 	}
+	for tracker, changes := range map[string]int{"down": 0, "up": 1} {
+		backup := status("1", since)
+		backup.Routers[0].State, backup.Routers[0].Trackers = "backup", []api.TrackerStatus{{State: tracker}}
+		if r := JudgeUpgrade(backup, maintained("2", since)); len(r.Changed) != changes {
+			t.Errorf("a backup whose tracker was %s has left the election, changed: %q", tracker, r.Changed)
+		}
+	}
 	starting := status("1", since)
 	starting.Routers[0].State = "unknown"
 	if r := JudgeUpgrade(starting, status("2", since)); len(r.Changed) > 0 {

@@ -104,7 +104,15 @@ func renderTracker(b *strings.Builder, t api.TrackerStatus, now time.Time, p Pai
 	if t.Effect != "" {
 		notes = phrase.IfSet(", %s", notes)
 	}
-	fmt.Fprintf(b, "  %-22s %s%s\n", t.Name, p.health(t.State, fmt.Sprintf("%-7s", t.State)), phrase.IfSet(" %s", p.middle(t.Effect)+p.faint(notes)))
+	fmt.Fprintf(b, "  %-22s %s%s\n", t.Name, paintTracker(t, fmt.Sprintf("%-7s", t.State), p), phrase.IfSet(" %s", p.middle(t.Effect)+p.faint(notes)))
+}
+
+// paintTracker colours a text by the state of a tracker. On a healthy replica it has no colour.
+func paintTracker(t api.TrackerStatus, text string, p Paint) string {
+	if t.Follows {
+		return text
+	}
+	return p.health(t.State, text)
 }
 
 // trackerProblem returns the result of the last check if that explains a problem.

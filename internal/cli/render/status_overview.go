@@ -11,6 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // cell is one field of a table.
@@ -64,7 +65,7 @@ func Overview(s api.Status, p Paint) string {
 			units = append(units, []cell{{u.Name, p.head}, {r.Name, nil}, {cmp.Or(u.State, "unknown"), paintUnit(u, r, p)}})
 		}
 		for _, t := range r.Trackers {
-			colour := func(text string) string { return p.health(t.State, text) }
+			colour := func(text string) string { return paintTracker(t, text, p) }
 			trackers = append(trackers, []cell{{t.Name, p.head}, {r.Name, nil}, {t.State, colour}, {elapsed(t.Since, s.At), nil}, {trackerProblem(t), nil}})
 		}
 	}
@@ -96,10 +97,10 @@ func Overview(s api.Status, p Paint) string {
 
 func routerRow(r api.RouterStatus, now time.Time, p Paint) []cell {
 	colour := p.bad
-	switch r.State {
-	case "master":
+	switch {
+	case r.State == "master":
 		colour = p.good
-	case "backup":
+	case r.State == "backup", r.Reason == string(vrrp.ReasonNotLeader):
 		colour = nil
 	}
 	priority := fmt.Sprint(r.Priority)

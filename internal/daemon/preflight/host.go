@@ -1,6 +1,7 @@
 package preflight
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,7 +29,10 @@ func Director(ctx context.Context, cfg *config.Config) (wrong, warnings config.D
 	if len(wrong) > 0 {
 		return wrong, nil
 	}
-	unitProblem := func(unit string) string { return systemd.Systemd{Run: script.RunSafe}.Problem(ctx, unit) }
+	manager := systemd.Systemd{Run: script.RunSafe}
+	unitProblem := func(unit string, listed []string) string {
+		return cmp.Or(manager.Problem(ctx, unit), manager.Survivors(ctx, unit, listed))
+	}
 	return nil, slices.Concat(doubts, warnSegment(ctx, cfg), unfitUnits(cfg, unitProblem))
 }
 
@@ -96,10 +100,10 @@ func lacksTunnels(cfg *config.Config, supports func(ipvsctl.Tunnel) (bool, error
 }
 
 // unfitUnits returns a warning for each unit that cannot follow its virtual router on this host.
-func unfitUnits(cfg *config.Config, problem func(unit string) string) (found config.Diagnostics) {
+func unfitUnits(cfg *config.Config, problem func(unit string, listed []string) string) (found config.Diagnostics) {
 	for _, v := range cfg.VRRP {
 		for i, unit := range v.Units {
-			if what := problem(unit); v.Priority != 0 && what != "" {
+			if what := problem(unit, v.Units); v.Priority != 0 && what != "" {
 				found = append(found, config.Diagnostic{File: cfg.Files[0], Path: fmt.Sprintf("vrrp %q units[%d]", v.Name, i), Value: strconv.Quote(unit), Message: what})
 			}
 		}

@@ -17,7 +17,7 @@ func TestCheckNamesUnfitUnits(t *testing.T) {
 		{Name: "edge", Priority: 100, Units: []string{"good.service", "boot.service"}},
 		{Name: "elsewhere", Units: []string{"boot.service"}},
 	}}
-	found := unfitUnits(cfg, func(unit string) string { return strings.TrimPrefix(unit, "good.service") })
+	found := unfitUnits(cfg, func(unit string, _ []string) string { return strings.TrimPrefix(unit, "good.service") })
 	if len(found) != 1 || found[0].Error() != `haldir.toml: vrrp "edge" units[1] = "boot.service": boot.service` {
 		t.Errorf("found %v, want only boot.service of the router that this node runs", found)
 	}

@@ -68,7 +68,7 @@ func tryTrackers(ctx context.Context, cfg *config.Config, wanted func(config.Tra
 		}
 		u := uses[t.ID]
 		effect := desired.TrackerStates{}.Factor(cfg, u.router, u.Tracker)
-		effect.Status = track.Down
+		effect.Status, effect.Follows = track.Down, r.Reason == healthcheck.ReasonNotLeader
 		failed = append(failed, failedTracker{u.router.Name, u.Name(), describeFailure(u.Tracker, r, servers), effect})
 	})
 	slices.SortFunc(failed, func(a, b failedTracker) int {
@@ -203,7 +203,9 @@ func Trackers(ctx context.Context, cfg *config.Config, withPrograms bool) (warni
 		err = fmt.Errorf("listing the servers of this host: %w", err)
 	}
 	for _, f := range tryTrackers(ctx, cfg, func(t config.Tracker) bool { return withPrograms || t.Check.Type != "exec" }, servers) {
-		warnings = append(warnings, cfg.AboutVRRP(f.router, f.text, ""))
+		if !f.effect.Follows {
+			warnings = append(warnings, cfg.AboutVRRP(f.router, f.text, ""))
+		}
 	}
 	return append(warnings, proposeTrackers(cfg, servers)...), err
 }
@@ -223,6 +225,9 @@ func NewTrackers(ctx context.Context, cfg *config.Config, status api.Status) []s
 	var lines []string
 	moves := make(map[string]string) // by block
 	for _, f := range tryTrackers(ctx, cfg, func(t config.Tracker) bool { return !known[t.Target()] && !known[t.Name()] }, servers) {
+		if f.effect.Follows && !master[f.router] {
+			continue
+		}
 		lines = append(lines, f.text)
 		switch {
 		case f.effect.Fails():
