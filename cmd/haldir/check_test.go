@@ -54,3 +54,13 @@ func TestCheckFileBeforeItIsInstalled(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckNamesServiceThatTheMasterCannotTest(t *testing.T) {
+	for forward, named := range map[string]bool{"dr": true, "tun": true, "snat": false} {
+		text := router + "[[service]]\nname = \"web\"\nlisten = [\"192.0.2.100:80\"]\nforward = \"" + forward + "\"\nreal = [{ address = \"192.0.2.11\" }]\n"
+		status, out, errs := haldir("check", "-c", write(t, text), "--node", "lvs1")
+		if status != exitDone || strings.Contains(out, `Test service "web" from a client: with `+forward) != named {
+			t.Errorf("%s: exit status %d, %s%s", forward, status, out, errs)
+		}
+	}
+}

@@ -69,7 +69,7 @@ With --forward, show only that mode.`,
 			return shown
 		},
 	}
-	cmd.Flags().StringVar(&forward, "forward", "", "show only this mode: none (no balancing), dr, tun or nat")
+	cmd.Flags().StringVar(&forward, "forward", "", "show only this mode: none (no balancing), dr, tun, nat or snat")
 	cmd.Flags().DurationVar(&interval, "interval", interval, "VRRP advertisement interval")
 	cmd.Flags().StringVar(&page, "html", "", "write the report to this file as a web page")
 	return cmd

@@ -14,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon"
 	"github.com/haldir-lb/haldir/internal/linux/privilege"
+	"github.com/haldir-lb/haldir/internal/linux/snat"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/realserver"
@@ -31,7 +32,8 @@ func newRealserver(out output) *cobra.Command {
 		Use:   "realserver",
 		Short: "Set up this host as a real server, verify that, or undo it",
 		Long: `Set up this host as a real server for every configured service that lists one of its
-addresses. For DR, put the virtual address on lo and set the ARP parameters that hide
+addresses, also as its sorry server. Source NAT needs nothing.
+For DR, put the virtual address on lo and set the ARP parameters that hide
 it, or redirect its packets to a different port. For TUN, create a tunnel with the
 address on it.
 For NAT, ignore ICMP redirects, and verify that replies leave through the director.`,
@@ -86,14 +88,24 @@ func realserverCluster(cfg *config.Config) realserver.Cluster {
 		out := realserver.Service{Name: service.Name, Protocol: service.Protocol, Forward: service.Forward, Listen: listen,
 			Redirect: service.Redirect, Tunnel: realserver.Tunnel(service.Attributes.Tunnel)}
 		out.VIPs = slicesx.Filter(service.Addresses(), func(vip netip.Addr) bool { return vip.Is4() == listen.Addr().Is4() })
-		out.Real = slicesx.Map(service.Real, func(r config.Real) netip.AddrPort { return netip.AddrPortFrom(r.Address, r.Port) })
+		out.Real = slicesx.Map(service.Servers(), func(r config.Real) netip.AddrPort { return netip.AddrPortFrom(r.Address, r.Port) })
 		cluster.Services = append(cluster.Services, out)
 	}
 	return cluster
 }
 
 func (c *realserverCommand) runner() *realserver.Runner {
-	return &realserver.Runner{StateDir: c.runDir, Kernel: realserver.HostKernel(), Log: daemon.NewLogger(c.stderr, "realserver")}
+	return &realserver.Runner{StateDir: c.runDir, Kernel: realserver.HostKernel(), Log: daemon.NewLogger(c.stderr, "realserver"), SourceReplaced: c.sourceReplaced}
+}
+
+// sourceReplaced implements realserver.Runner.SourceReplaced by connections to a service of the server.
+func (c *realserverCommand) sourceReplaced(ctx context.Context, server netip.Addr) bool {
+	cfg, err := c.config.Load()
+	if err != nil {
+		return false
+	}
+	service, exists := cfg.NATListener(server)
+	return exists && snat.Answers(ctx, service)
 }
 
 func (c *realserverCommand) apply(ctx context.Context) error {

@@ -146,7 +146,7 @@ func connectionsOf(ctx context.Context, in trace.Input) ([]ipvsctl.Connection, e
 
 // traceLive prints the client's frames as they are captured.
 func (c *traceCommand) traceLive(ctx context.Context, in trace.Input, journey trace.Journey) error {
-	w := trace.Watch{Client: in.Client, Ends: []netip.AddrPort{in.Target}, Protocol: uint8(in.Protocol)}
+	w := trace.Watch{Client: in.Client, Source: in.ReplacedSource(), Ends: []netip.AddrPort{in.Target}, Protocol: uint8(in.Protocol)}
 	if journey.Choice != nil {
 		for _, candidate := range journey.Choice.Candidates {
 			w.Ends = append(w.Ends, candidate.Real)

@@ -12,13 +12,8 @@ func RealServers(cfg *config.Config) (list []netip.Addr) {
 		return nil
 	}
 	for _, service := range cfg.Services {
-		for _, real := range service.Real {
-			if !real.Local() {
-				list = append(list, real.Address)
-			}
-		}
-		if sorry := service.Pool.Sorry; sorry != nil && !sorry.Local() {
-			list = append(list, sorry.Address)
+		for _, real := range service.RemoteServers() {
+			list = append(list, real.Address)
 		}
 	}
 	return list

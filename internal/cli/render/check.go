@@ -72,6 +72,9 @@ func PrintCheck(w io.Writer, cfg *config.Config, elections []simulate.Outcome) {
 		printPriorityRanges(w, p)
 		fmt.Fprintf(w, "  %s\n", normalMaster(p))
 	}
+	if s, exists := slicesx.Find(cfg.Services, func(s config.Service) bool { return !s.NAT() && len(s.RemoteServers()) > 0 }); exists {
+		fmt.Fprintf(w, "\nTest service %q from a client: with %s, a request from the master itself gets no answer.\n", s.Name, s.Forward)
+	}
 }
 
 // normalMaster describes which node is master while all nodes are up.
