@@ -56,3 +56,19 @@ func TestAddressOnLoopbackCausesWarning(t *testing.T) {
 		}
 	}
 }
+
+func TestNATPairThatCannotNoticeTheLossOfItsInnerNetworkCausesWarning(t *testing.T) {
+	for keys, want := range map[string]bool{
+		``:                                    true,
+		`track = [{ check = { port = 22 } }]`: true,
+		`track = [{ interface = "eth1" }]`:    false,
+		`also = ["172.31.0.1/24 dev eth1"]`:   false,
+	} {
+		text := "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\naddresses = [\"192.0.2.100/24\"]\n" + keys +
+			"\n[[service]]\nname = \"web\"\nlisten = [\"192.0.2.100:80\"]\nforward = \"nat\"\n[[service.real]]\naddress = \"172.31.0.11\"\n"
+		c := load(t, write(t, "inner.toml", text), testHost())
+		if got := strings.Contains(c.Warnings.Error(), "a master that loses that network stays master"); got != want {
+			t.Errorf("%s: warned %v, want %v: %v", keys, got, want, c.Warnings)
+		}
+	}
+}

@@ -172,7 +172,7 @@ func (doc *document) warnUnreachableReals(b *serviceBlock) {
 		case b.SNAT():
 			what = b.remoteSource(r.Address, networks)
 		case b.Forward == "nat":
-			what = doc.noReturnPath(b.VRRP, r.Address, networks)
+			what = cmp.Or(doc.noReturnPath(b.VRRP, r.Address, networks), doc.unwatchedNetwork(b.VRRP, r.Address, networks))
 		}
 		if what.message != "" {
 			doc.report.warn(r.place, what)
@@ -223,6 +223,29 @@ func (doc *document) noReturnPath(router string, real netip.Addr, networks []Hos
 		}
 	}
 	return problem{}
+}
+
+// unwatchedNetwork returns the problem of a pair that would not notice that its master has lost the way to a real
+// server. It notices that if an address of the virtual router is in that network, or by a tracker.
+func (doc *document) unwatchedNetwork(router string, real netip.Addr, networks []HostAddress) problem {
+	watches := func(t config.Tracker) bool { return !t.OfServer() }
+	known := false
+	for _, b := range doc.vrrp {
+		if b.VRRP.Name != router && !doc.grouped(b.VRRP.Name, router) {
+			continue
+		}
+		if len(b.Priorities.ByNode) == 1 || b.gateway(real, with(networks, real)) || slices.ContainsFunc(doc.config.Trackers(b.VRRP), watches) {
+			return problem{}
+		}
+		known = true
+	}
+	if !known {
+		return problem{}
+	}
+	return problem{
+		message: fmt.Sprintf("no address or tracker of vrrp %q is in its network: a master that loses that network stays master", router),
+		legal:   `an address of that network with "dev", or track = [{ interface = "eth1" }] with the interface towards the real servers`,
+	}
 }
 
 // gateway reports whether a block has an address that a host can use as its gateway, because it is
