@@ -37,6 +37,9 @@ func Look(in Input) facts.Look {
 		for _, prefix := range v.Addresses {
 			if name, ok := p.segmentOf(v, prefix.Addr()); ok {
 				look.Ask = append(look.Ask, facts.Question{Interface: name, Address: prefix.Addr()})
+				if own, found := p.ownQuestion(name, prefix.Addr()); found {
+					look.Own = slicesx.Include(look.Own, own)
+				}
 			}
 		}
 		if link, ok := p.Host.Link(v.Interface); !ok || !link.Up || link.Loopback || slices.Contains(look.Listen, v.Interface) {
@@ -52,6 +55,12 @@ const (
 	shortestLook = time.Second
 	longestLook  = 5 * time.Second
 )
+
+// ownQuestion returns the question for an address of this host that is in the segment of a virtual address.
+func (p *examination) ownQuestion(ifname string, vip netip.Addr) (q facts.Question, found bool) {
+	own := p.own(ifname, vip).Addr()
+	return facts.Question{Interface: ifname, Address: own}, own.IsValid() && !slices.Contains(p.Config.VIPs(), own)
+}
 
 // segmentOf returns the interface of this host in the segment of an address.
 func (p *examination) segmentOf(v config.VRRP, addr netip.Addr) (string, bool) {
@@ -95,6 +104,12 @@ func (p *examination) segment() {
 // owners examines the stations that answered for a virtual address.
 func (p *examination) owners(ifname string, vip netip.Addr, directory *Directory) {
 	all := p.Segment.Owners[facts.Question{Interface: ifname, Address: vip}]
+	own, _ := p.ownQuestion(ifname, vip)
+	for _, proxy := range p.Segment.Owners[own] {
+		if !proxy.Own && slices.ContainsFunc(all, func(a arp.Answer) bool { return slices.Equal(a.MAC, proxy.MAC) }) {
+			return // the answers show nothing about the hosts
+		}
+	}
 	stations := slicesx.Filter(all, func(a arp.Answer) bool { return !a.Own })
 	here := len(stations) < len(all) || slices.ContainsFunc(p.Host.Has(vip), func(a facts.Address) bool { return p.answersOn(ifname, a) })
 	var who []string

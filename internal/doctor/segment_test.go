@@ -154,10 +154,35 @@ func TestARealServerThatIsADirectorMayAnswer(t *testing.T) {
 	}
 }
 
+// The network of some clouds answers every ARP request itself.
+func TestStationThatAnswersForThisHostIsNoDuplicate(t *testing.T) {
+	cloud := net.HardwareAddr{0x12, 0x34, 0x56, 0x78, 0x9a, 0xbc}
+	in := Input{Host: onSegment(holdsVIP), Config: cluster("dr"), Status: status("master"), Segment: answered(cloud)}
+	if got := ids(Examine(in)); len(got) != 1 || got[0] != "duplicate-vip" {
+		t.Errorf("findings with a second station = %v", got)
+	}
+	in.Segment.Owners[Look(in).Own[0]] = []arp.Answer{{MAC: cloud}}
+	if got := ids(Examine(in)); len(got) > 0 {
+		t.Errorf("findings in a cloud = %v, want none", got)
+	}
+}
+
+// Clients reach an address on a dummy interface by routes.
+func TestInterfaceWithoutARPByNatureIsNotSilent(t *testing.T) {
+	for kind, want := range map[string]int{"device": 1, "dummy": 0} {
+		host := onSegment(func(h *facts.Host) { h.Links[0].NoARP, h.Links[0].Type = true, kind })
+		if got := ids(Examine(Input{Host: host, Config: cluster("dr"), Status: status("backup")})); len(got) != want {
+			t.Errorf("findings for a %s = %v, want %d", kind, got, want)
+		}
+	}
+}
+
 func TestLookUsesInterfacesOfTheRouters(t *testing.T) {
 	cfg := cluster("dr")
 	cfg.VRRP[0].Interval = 2 * time.Second
 	want := facts.Look{Ask: []facts.Question{{Interface: "eth0", Address: vip}}, Listen: []string{"eth0"}, For: 4 * time.Second}
+	own := netip.MustParseAddr("192.0.2.2")
+	want.Own = []facts.Question{{Interface: "eth0", Address: own}}
 	got := Look(Input{Host: onSegment(func(*facts.Host) {}), Config: cfg})
 	if d := cmp.Diff(want, got, cmpopts.EquateComparable(netip.Addr{})); d != "" {
 		t.Errorf("look (-want +got):\n%s", d)
@@ -167,7 +192,7 @@ func TestLookUsesInterfacesOfTheRouters(t *testing.T) {
 		h.Links[0].Name, h.Addresses[0].Interface = "lan", "lan"
 	})
 	cfg.VRRP[0].Priority = 0
-	want = facts.Look{Ask: []facts.Question{{Interface: "lan", Address: vip}}, For: time.Second}
+	want = facts.Look{Ask: []facts.Question{{Interface: "lan", Address: vip}}, Own: []facts.Question{{Interface: "lan", Address: own}}, For: time.Second}
 	if d := cmp.Diff(want, Look(Input{Host: other, Config: cfg}), cmpopts.EquateComparable(netip.Addr{})); d != "" {
 		t.Errorf("look of another host (-want +got):\n%s", d)
 	}

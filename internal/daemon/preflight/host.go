@@ -115,9 +115,9 @@ func unfitUnits(cfg *config.Config, problem func(unit string, listed []string) s
 const listenFor = 3 * time.Second
 
 // warnSegment listens for VRRP adverts. It warns if unrelated virtual routers use a router_id of this node, or if this
-// node's firewall drops packets between the directors.
+// node's firewall drops packets between the directors. It also warns if clients would be stopped on this host.
 func warnSegment(ctx context.Context, cfg *config.Config) config.Diagnostics {
-	in := doctor.Input{Config: &config.Config{VRRP: cfg.VRRP}, Host: facts.Read(ctx, facts.Wants{})}
+	in := doctor.Input{Config: cfg, Host: facts.Read(ctx, facts.Wants{})}
 	look := facts.Look{For: listenFor, Packets: doctor.Look(in).Packets}
 	for _, v := range cfg.VRRP {
 		if v.Priority != 0 && !slices.Contains(look.Listen, v.Interface) {
@@ -130,7 +130,7 @@ func warnSegment(ctx context.Context, cfg *config.Config) config.Diagnostics {
 	in.Segment = facts.LookAround(ctx, look)
 	found := usedRouterIDs(cfg, in.Segment.Adverts)
 	for _, f := range doctor.Examine(in) {
-		if f.ID == "firewall-vrrp" || f.ID == "firewall-peers" {
+		if slices.Contains([]string{"firewall-vrrp", "firewall-peers", "firewall-service", "not-listening", "not-listening-yet"}, f.ID) {
 			found = append(found, config.Diagnostic{File: cfg.Files[0], Message: fmt.Sprintf("%s (remedy: %s)", f.Title, f.Remedy)})
 		}
 	}

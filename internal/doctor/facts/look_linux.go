@@ -37,7 +37,7 @@ func LookAround(ctx context.Context, want Look) *Segment {
 	}
 	finish := s.observeFirewall(ctx, want.Packets)
 	var wait sync.WaitGroup
-	for _, q := range want.Ask {
+	for _, q := range slices.Concat(want.Ask, want.Own) {
 		wait.Go(func() {
 			answers, err := arp.Probe(ctx, q.Interface, q.Address, want.For)
 			mu.Lock()

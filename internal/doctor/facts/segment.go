@@ -41,7 +41,10 @@ type Question struct {
 
 // Look selects the observations of LookAround.
 type Look struct {
-	Ask    []Question
+	Ask []Question
+	// Own has an address that only this host has, for each interface and family in Ask. A station that answers for it
+	// answers in the name of other hosts, as the network of some clouds does.
+	Own    []Question
 	Listen []string // interfaces, for VRRP adverts
 	// Packets are test packets for the firewall of this host. If there are none, the firewall is not observed.
 	Packets []nftrace.Packet
