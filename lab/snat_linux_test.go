@@ -132,12 +132,15 @@ func (p *pair) converse(when string, talks []talk, size int) {
 	p.t.Helper()
 	for _, one := range talks {
 		done := make(chan error, 2)
-		for _, conn := range []net.Conn{one.server, one.client} {
+		ends := []net.Conn{one.server, one.client}
+		for _, conn := range ends {
 			p.must(conn.SetDeadline(time.Now().Add(patience)))
 			go func() {
 				_, err := io.CopyN(io.Discard, conn, int64(size))
 				done <- err
 			}()
+		}
+		for _, conn := range ends {
 			if _, err := conn.Write(make([]byte, size)); err != nil {
 				p.t.Fatalf("%s, the connection of %s: %v", when, one.client.LocalAddr(), err)
 			}

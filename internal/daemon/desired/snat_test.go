@@ -1,0 +1,41 @@
+package desired
+
+import (
+	"net/netip"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/linux/snat"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+func TestSourceNATHasItsRulesUntilTheNodeStops(t *testing.T) {
+	cfg, inner := configtest.DualStack("lvs1"), netip.MustParseAddr("10.1.0.1")
+	s := &cfg.Services[0]
+	s.Forward, s.Sources = "snat", []netip.Addr{inner}
+	s.Real[0].Port, s.Pool.Sorry = 8080, &config.Real{Address: netip.MustParseAddr("192.0.2.9")}
+	web, four, six := snat.Ports{From: 80, To: 80}, s.Listen[0].Addr(), s.Listen[1].Addr()
+	rules := []snat.Rule{
+		{Protocol: 6, From: four, To: four, Ports: web, Source: inner, ServerPorts: []snat.Ports{{From: 8080, To: 8080}, web}},
+		{Protocol: 6, From: six, To: six, Ports: web, Source: six, ServerPorts: []snat.Ports{web}},
+	}
+	for _, c := range []struct {
+		role Role
+		want []snat.Rule
+	}{
+		{Role{State: vrrp.Master, Decided: true}, rules},
+		{Role{State: vrrp.Backup, Decided: true}, rules},
+		{Role{Reason: vrrp.ReasonShutdown, Decided: true}, nil},
+	} {
+		if got := Compute(Inputs{Config: cfg, Roles: map[string]Role{"edge": c.role, configtest.DualName: c.role}}).SNAT; !reflect.DeepEqual(got, c.want) {
+			t.Errorf("as %v: the rules are %v, want %v", c.role.State, got, c.want)
+		}
+	}
+	if got := Sysctls(cfg); !slices.Contains(got, netif.Sysctl{Path: netif.IPVSConntrack, Value: "1"}) {
+		t.Errorf("the kernel parameters %v lack the tracking of connections", got)
+	}
+}
