@@ -30,10 +30,14 @@ func Director(ctx context.Context, cfg *config.Config) (wrong, warnings config.D
 		return wrong, nil
 	}
 	manager := systemd.Systemd{Run: script.RunSafe}
+	wrong, more := LacksSNAT(cfg, trySNAT)
+	if len(wrong) > 0 {
+		return wrong, nil
+	}
 	unitProblem := func(unit string, listed []string) string {
 		return cmp.Or(manager.Problem(ctx, unit), manager.Survivors(ctx, unit, listed))
 	}
-	return nil, slices.Concat(doubts, warnSegment(ctx, cfg), unfitUnits(cfg, unitProblem))
+	return nil, slices.Concat(doubts, more, warnSegment(ctx, cfg), unfitUnits(cfg, unitProblem))
 }
 
 // lacksIPVS returns an error for each feature that the configured services need and this kernel lacks: IPVS itself, the
@@ -114,8 +118,9 @@ func unfitUnits(cfg *config.Config, problem func(unit string, listed []string) s
 // listenFor is how long haldir check --director listens for other virtual routers. Their usual interval is a second.
 const listenFor = 3 * time.Second
 
-// warnSegment listens for VRRP adverts. It warns if unrelated virtual routers use a router_id of this node, or if this
-// node's firewall drops packets between the directors. It also warns if clients would be stopped on this host.
+// warnSegment listens for VRRP adverts. It warns if unrelated virtual routers use a router_id of this node, if this
+// node's firewall drops packets between the directors, or if an interface is a port of a bridge. It also
+// warns if clients would be stopped on this host.
 func warnSegment(ctx context.Context, cfg *config.Config) config.Diagnostics {
 	in := doctor.Input{Config: cfg, Host: facts.Read(ctx, facts.Wants{})}
 	look := facts.Look{For: listenFor, Packets: doctor.Look(in).Packets}
@@ -130,7 +135,7 @@ func warnSegment(ctx context.Context, cfg *config.Config) config.Diagnostics {
 	in.Segment = facts.LookAround(ctx, look)
 	found := usedRouterIDs(cfg, in.Segment.Adverts)
 	for _, f := range doctor.Examine(in) {
-		if slices.Contains([]string{"firewall-vrrp", "firewall-peers", "firewall-service", "not-listening", "not-listening-yet"}, f.ID) {
+		if slices.Contains([]string{"interface-is-port", "firewall-vrrp", "firewall-peers", "firewall-service", "not-listening", "not-listening-yet"}, f.ID) {
 			found = append(found, config.Diagnostic{File: cfg.Files[0], Message: fmt.Sprintf("%s (remedy: %s)", f.Title, f.Remedy)})
 		}
 	}

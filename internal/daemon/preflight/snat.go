@@ -1,0 +1,44 @@
+package preflight
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/linux/snat"
+)
+
+// LacksSNAT returns an error if a service has source NAT, and the function try shows that the kernel refuses its rules.
+// Without the privilege to try them, it returns a doubt instead.
+func LacksSNAT(cfg *config.Config, try func([]snat.Rule) error) (wrong, doubts config.Diagnostics) {
+	i := slices.IndexFunc(cfg.Services, config.Service.SNAT)
+	if i < 0 {
+		return nil, nil
+	}
+	err := try(desired.SNATRules(cfg))
+	if err == nil {
+		return nil, nil
+	}
+	found := config.Diagnostic{Path: fmt.Sprintf("service %q forward", cfg.Services[i].Name), Value: `"snat"`, Message: err.Error()}
+	if len(cfg.Files) > 0 {
+		found.File = cfg.Files[0]
+	}
+	if errors.Is(err, fs.ErrPermission) {
+		found.Message = "cannot tell whether this kernel supports source NAT: " + found.Message
+		return nil, config.Diagnostics{found}
+	}
+	return config.Diagnostics{found}, nil
+}
+
+// trySNAT tries rules for source NAT on this kernel. If ip_vs is loaded, it must support connection tracking too.
+func trySNAT(rules []snat.Rule) error {
+	_, errLoaded := netif.ReadSysctl(netif.IPVSReuseMode)
+	if _, err := netif.ReadSysctl(netif.IPVSConntrack); errLoaded == nil && errors.Is(err, fs.ErrNotExist) {
+		return errors.New("the IPVS of this kernel lacks connection tracking (remedy: a kernel with CONFIG_IP_VS_NFCT)")
+	}
+	return snat.Try(rules)
+}
