@@ -23,12 +23,39 @@ import (
 const DefaultDir = "/var/lib/haldir"
 
 // Save replaces a file with v as JSON. It creates the folder if it is missing.
-func Save(path string, v any) error {
-	return Write(path, func(w io.Writer) error {
+func Save(path string, v any) error { return Write(path, encode(v)) }
+
+func encode(v any) func(io.Writer) error {
+	return func(w io.Writer) error {
 		encoder := json.NewEncoder(w)
 		encoder.SetIndent("", "\t")
 		return encoder.Encode(v)
-	})
+	}
+}
+
+// Staged is the next content of a file, which is on the disk but not in its place yet.
+type Staged struct{ path string }
+
+// Stage is the first half of Save. After it, only the failure of a disk can keep Commit from replacing the file.
+func Stage(path string, v any) (Staged, error) {
+	err := os.MkdirAll(filepath.Dir(path), 0o755)
+	if err == nil {
+		err = stage(path, func(f *os.File) error { return encode(v)(f) })
+	}
+	return Staged{path}, writing(path, err)
+}
+
+// Commit replaces the file.
+func (s Staged) Commit() error { return writing(s.path, commit(s.path)) }
+
+// Discard leaves the file as it is.
+func (s Staged) Discard() error { return os.Remove(unfinished(s.path)) }
+
+func writing(path string, err error) error {
+	if err != nil {
+		return fmt.Errorf("writing %s: %w", path, err)
+	}
+	return nil
 }
 
 // Write replaces a file with the output of fn. It creates the folder if it is missing.
@@ -37,10 +64,7 @@ func Write(path string, fn func(io.Writer) error) error {
 	if err == nil {
 		err = replace(path, func(f *os.File) error { return fn(f) })
 	}
-	if err != nil {
-		return fmt.Errorf("writing %s: %w", path, err)
-	}
-	return nil
+	return writing(path, err)
 }
 
 // Replace replaces a file with data. Its mode is 0600, because it may contain a password.
@@ -64,6 +88,13 @@ func Update(path string, data []byte) error {
 }
 
 func replace(path string, fn func(*os.File) error) error {
+	if err := stage(path, fn); err != nil {
+		return err
+	}
+	return commit(path)
+}
+
+func stage(path string, fn func(*os.File) error) error {
 	next := unfinished(path)
 	// A file left by a crash may have a different mode, and opening a pipe could block.
 	if err := os.Remove(next); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -77,9 +108,15 @@ func replace(path string, fn func(*os.File) error) error {
 	if err == nil {
 		err = f.Sync()
 	}
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(next, path)
+	if err = errors.Join(err, f.Close()); err != nil {
+		return errors.Join(err, os.Remove(next))
 	}
+	return nil
+}
+
+func commit(path string) error {
+	next := unfinished(path)
+	err := os.Rename(next, path)
 	if errors.Is(err, syscall.EISDIR) || errors.Is(err, syscall.EEXIST) { // a folder is in its place
 		if _, err = SetAside(path); err == nil {
 			err = os.Rename(next, path)

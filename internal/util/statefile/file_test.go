@@ -1,0 +1,118 @@
+package statefile
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/util/problems"
+)
+
+var unsaved = problems.Kind{Before: "not saved: "}
+
+// watched returns a folder whose writes are listed, and wait for the function before.
+func watched(t *testing.T, open func(string, *problems.Set) *Folder, before func() error) (f *Folder, writes *[]string) {
+	f, writes = open(t.TempDir(), problems.NewSet(slog.New(slog.DiscardHandler))), new([]string)
+	f.Write = func(path string, value any) error {
+		*writes = append(*writes, fmt.Sprint(filepath.Base(path), " ", value))
+		if err := before(); err != nil {
+			return err
+		}
+		return saveOrRemove(path, value)
+	}
+	return f, writes
+}
+
+func TestFileIsWrittenOnlyIfItsValueChanges(t *testing.T) {
+	folder, writes := watched(t, RunFolder, func() error { return nil })
+	f := NewFile[[]int](folder, "a", unsaved)
+	f.Set([]int{1})
+	f.Set([]int{1})
+	next := NewFile[[]int](folder, "a", unsaved)
+	if got := next.Load("lost"); !slices.Equal(got, []int{1}) {
+		t.Errorf("the next process reads %v, want [1]", got)
+	}
+	next.Set([]int{1})
+	next.Set([]int{})
+	next.Set(nil)
+	if _, err := os.Stat(f.Path()); !errors.Is(err, fs.ErrNotExist) || !slices.Equal(*writes, []string{"a [1]", "a <nil>"}) {
+		t.Errorf("writes %q, and the file: %v; want one write and one removal", *writes, err)
+	}
+}
+
+func TestFailedWriteIsAProblemUntilItIsRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		failure := errors.New("disk full")
+		folder, writes := watched(t, StateFolder, func() error { return failure })
+		f := NewFile[int](folder, "a", unsaved)
+		f.Set(1)
+		if err := f.Wait(t.Context()); !errors.Is(err, failure) || !slices.Equal(folder.problems.List(), []string{"not saved: disk full"}) {
+			t.Errorf("Wait = %v, and the problems are %q", err, folder.problems.List())
+		}
+		f.Set(1) // too early
+		time.Sleep(time.Second)
+		failure = nil
+		f.Set(1)
+		if err := f.Wait(t.Context()); err != nil || len(*writes) != 2 || folder.problems.List() != nil {
+			t.Errorf("Wait = %v after %q, and the problems are %q; want a second write that ends the problem", err, *writes, folder.problems.List())
+		}
+	})
+}
+
+func TestStuckDiskGetsTheLatestValuesInTheirOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := make(chan struct{})
+		folder, writes := watched(t, StateFolder, func() error { <-disk; return nil })
+		a, b := NewFile[int](folder, "a", unsaved), NewFile[int](folder, "b", unsaved)
+		a.Set(1)
+		synctest.Wait()
+		b.Set(1)
+		a.Set(2)
+		b.Set(2)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := b.Wait(ctx); !errors.Is(err, ErrStuck) {
+			t.Errorf("Wait = %v, want %v", err, ErrStuck)
+		}
+		close(disk)
+		if err, want := folder.Wait(t.Context()), []string{"a 1", "a 2", "b 2"}; err != nil || !slices.Equal(*writes, want) {
+			t.Errorf("writes %q, %v, want %q", *writes, err, want)
+		}
+	})
+}
+
+func TestDamagedFileIsSetAsideAndReported(t *testing.T) {
+	folder, _ := watched(t, RunFolder, nil)
+	f := NewFile[int](folder, "a", unsaved)
+	if err := Replace(f.Path(), []byte("{")); err != nil {
+		t.Fatal(err)
+	}
+	got := f.Load("the number is lost")
+	list := folder.problems.List()
+	if want := "the file is kept as " + f.Path() + ".damaged: the number is lost"; got != 0 || len(list) != 1 || !strings.HasSuffix(list[0], want) {
+		t.Errorf("Load = %d, and the problems are %q, want one that ends with %q", got, list, want)
+	}
+}
+
+func TestStagedFileTakesEffectOnlyAtItsCommit(t *testing.T) {
+	path, got := filepath.Join(t.TempDir(), "new folder", "a"), 0
+	first, err := Stage(path, 1)
+	if err := errors.Join(err, Load(path, &got)); err != nil || got != 0 {
+		t.Fatalf("before the commit the file has %d, %v", got, err)
+	}
+	committed := first.Commit()
+	second, err := Stage(path, 2)
+	err = errors.Join(committed, err, second.Discard(), Load(path, &got))
+	if left, _ := os.ReadDir(filepath.Dir(path)); err != nil || got != 1 || len(left) != 1 {
+		t.Errorf("the file has %d, %v, and its folder %v; want only the committed value", got, err, left)
+	}
+}

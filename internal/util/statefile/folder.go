@@ -1,0 +1,157 @@
+package statefile
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/util/problems"
+)
+
+// stuckTimeout is how long a read may take once the disk has not answered.
+const stuckTimeout = 50 * time.Millisecond
+
+// Folder holds state files, and reports their problems. It is safe for concurrent use.
+type Folder struct {
+	// Write replaces a file with a value as JSON, or removes the file if the value is nil. Tests replace it.
+	Write func(path string, value any) error
+
+	path     string
+	slow     bool
+	problems *problems.Set
+
+	mu      sync.Mutex // guards the following, and the fields of all files
+	stuck   bool       // the disk has not answered a read
+	queue   []*entry   // the files whose latest value is not written yet, in the order of their last change
+	writing *entry
+	written chan struct{} // closed and replaced after each write
+}
+
+// entry is the part of a File that does not depend on its type.
+type entry struct {
+	name    string
+	unsaved problems.Kind
+	next    any // the value to write
+	err     error
+	ended   time.Time // of the last write
+	took    time.Duration
+}
+
+// RunFolder returns a folder in memory, such as /run/haldir. A file in it is written before File.Set returns.
+func RunFolder(path string, p *problems.Set) *Folder {
+	return &Folder{Write: saveOrRemove, path: path, problems: p, written: make(chan struct{})}
+}
+
+// StateFolder returns a folder on a disk that may be slow or stuck. One goroutine writes its files in the background, in the order in
+// which they were set.
+func StateFolder(path string, p *problems.Set) *Folder {
+	f := RunFolder(path, p)
+	f.slow = true
+	return f
+}
+
+func saveOrRemove(path string, value any) error {
+	if value == nil {
+		return Remove(path)
+	}
+	return Save(path, value)
+}
+
+// Path returns the path of a file in the folder.
+func (f *Folder) Path(name string) string { return filepath.Join(f.path, name) }
+
+// Timeout returns how long a read may take. It is short once the disk has not answered, so that a start does not wait for each file.
+func (f *Folder) Timeout() time.Duration {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.stuck {
+		return stuckTimeout
+	}
+	return ReadBound
+}
+
+// NoteRead records the result of a read for Timeout.
+func (f *Folder) NoteRead(err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.stuck = f.stuck || errors.Is(err, ErrStuck)
+}
+
+// SetAsideDamaged renames a damaged file, so that the process can run without it, and reports the consequence as a problem. It
+// returns whether err was about a damaged file.
+func (f *Folder) SetAsideDamaged(consequence string, err error) bool {
+	damaged, ok := errors.AsType[*Damaged](err)
+	if !ok {
+		return false
+	}
+	if f.NoteRead(err); !errors.Is(err, ErrStuck) {
+		err = damaged.SetAside()
+	}
+	f.problems.Set(problems.Kind{Log: "ignoring an unreadable state file: " + consequence, Level: slog.LevelError, After: ": " + consequence}, err)
+	return true
+}
+
+// Wait waits until all files are written. It returns ErrStuck if ctx ends first.
+func (f *Folder) Wait(ctx context.Context) error {
+	return f.await(ctx, func() bool { return f.writing == nil && len(f.queue) == 0 })
+}
+
+func (f *Folder) await(ctx context.Context, done func() bool) error {
+	for {
+		f.mu.Lock()
+		over, written := done(), f.written
+		f.mu.Unlock()
+		if over {
+			return nil
+		}
+		select {
+		case <-written:
+		case <-ctx.Done():
+			return ErrStuck
+		}
+	}
+}
+
+// save queues the next value of a file. The caller must not hold the mutex.
+func (f *Folder) save(e *entry, value any) {
+	f.mu.Lock()
+	idle := f.writing == nil && len(f.queue) == 0
+	e.next = value
+	f.queue = append(slices.DeleteFunc(f.queue, func(queued *entry) bool { return queued == e }), e)
+	f.mu.Unlock()
+	switch {
+	case !idle:
+	case f.slow:
+		go f.work()
+	default:
+		f.work()
+	}
+}
+
+// work writes files until none is queued.
+func (f *Folder) work() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for len(f.queue) > 0 {
+		e := f.queue[0]
+		value := e.next
+		f.writing, f.queue, e.next = e, f.queue[1:], nil
+		f.mu.Unlock()
+
+		began := time.Now()
+		err := f.Write(f.Path(e.name), value)
+		f.problems.Set(e.unsaved, err)
+
+		f.mu.Lock()
+		f.writing, e.err, e.ended, e.took = nil, err, time.Now(), time.Since(began)
+		close(f.written)
+		f.written = make(chan struct{})
+	}
+}
+
+// pending reports whether the latest value of a file is not written yet. The caller holds the mutex.
+func (f *Folder) pending(e *entry) bool { return f.writing == e || slices.Contains(f.queue, e) }
