@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -16,7 +17,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/daemon/partner"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -32,12 +33,12 @@ type signingPair struct {
 
 var addressOf = map[string]string{"lvs1": "192.0.2.1", "lvs2": "192.0.2.2"}
 
-func startSigning(t *testing.T) *signingPair { return startSigningWith(t, func(*node) {}) }
+func startSigning(t *testing.T) *signingPair { return startSigningWith(t, func(*testNode) {}) }
 
 // startSigningWith starts a pair after it has called prepare for each node.
-func startSigningWith(t *testing.T, prepare func(*node)) *signingPair {
+func startSigningWith(t *testing.T, prepare func(*testNode)) *signingPair {
 	segment := &applytest.Segment{}
-	p := &signingPair{pairOfNodes: startPairWith(t, func(n *node) {
+	p := &signingPair{pairOfNodes: startPairWith(t, func(n *testNode) {
 		n.host.Segment = segment
 		prepare(n)
 		file := n.keys
@@ -71,7 +72,7 @@ func (p *signingPair) reload(mode vrrp.HMACMode) (errs string) {
 			next.VRRP[0].Priorities = config.Priorities{}
 		}
 		n.file(next, nil)
-		result, err := n.director.Reload(p.Context())
+		result, err := n.director.backend.Reload(p.Context())
 		if err != nil {
 			p.Fatal(err)
 		}
@@ -95,7 +96,7 @@ func (p *signingPair) enforce() {
 func (p *signingPair) check(when string) {
 	p.Helper()
 	for name, n := range p.nodes {
-		s, err := n.director.Status(p.Context())
+		s, err := n.director.backend.Status(p.Context())
 		if err != nil {
 			p.Fatal(err)
 		}
@@ -136,15 +137,15 @@ func TestAdvertsAreSignedWithTheKeyFile(t *testing.T) {
 			t.Errorf("adverts have %d octets, and %d before", signed, unsigned)
 		}
 		p.lines.setKeys("192.0.2.1")
-		settle(2 * shareEvery)
+		settle(2 * partner.ExchangeInterval)
 		p.check("without the file")
-		if s, err := p.nodes["lvs1"].director.Status(t.Context()); err != nil || !strings.Contains(strings.Join(s.Problems, "\n"), "there is no key") {
+		if s, err := p.nodes["lvs1"].director.backend.Status(t.Context()); err != nil || !strings.Contains(strings.Join(s.Problems, "\n"), "there is no key") {
 			t.Errorf("the problems of a node that cannot start again: %q, %v", s.Problems, err)
 		}
 		p.lines.mu.Lock()
 		p.lines.wrong = errors.New("other users can read it")
 		p.lines.mu.Unlock()
-		settle(2 * shareEvery)
+		settle(2 * partner.ExchangeInterval)
 		if got := p.nodes["lvs1"].problems(); !strings.Contains(got, "the next start of haldir will be refused: other users can read it") {
 			t.Errorf("the problems of a node whose file is readable: %q", got)
 		}
@@ -178,7 +179,7 @@ func TestKeysAreReplacedWithoutAnInterruption(t *testing.T) {
 				p.enforce()
 				for _, s := range steps {
 					p.lines.setKeys(addressOf[s.node], s.keys...)
-					settle(4 * shareEvery)
+					settle(4 * partner.ExchangeInterval)
 					p.check(fmt.Sprintf("%s, closed: %v: %s", name, closed, s.node))
 				}
 			})
@@ -190,7 +191,7 @@ func TestKeysAreReplacedWithoutAnInterruption(t *testing.T) {
 func (p *signingPair) signs(node string) (key secret.Text) {
 	p.Helper()
 	d := p.nodes[node].director
-	if err := d.do(p.Context(), func() { key = secret.Text(d.advertKeys.used[0].Secret) }); err != nil {
+	if err := d.do(p.Context(), func() { key = secret.Text(d.cluster.Keys()[0].Secret) }); err != nil {
 		p.Fatal(err)
 	}
 	return key
@@ -208,7 +209,7 @@ func TestKeyOnlyForAdvertsIsReplacedWithoutAnInterruption(t *testing.T) {
 				p.lines.setKeys(address, append(slices.Clone(pair), oldLine)...)
 			}
 			p.enforce()
-			settle(2 * shareEvery)
+			settle(2 * partner.ExchangeInterval)
 			for _, node := range []string{"lvs1", "lvs2"} {
 				p.lines.setKeys(addressOf[node], append(slices.Clone(pair), newLine)...)
 				settle(time.Minute)
@@ -231,7 +232,7 @@ func TestKeyIsReplacedWhileTheOtherNodeIsAway(t *testing.T) {
 			p.lines.setKeys(address, oldKey)
 		}
 		p.enforce()
-		settle(2 * shareEvery)
+		settle(2 * partner.ExchangeInterval)
 		p.kill("lvs2")
 		settle(time.Minute)
 		p.lines.setKeys("192.0.2.1", newKey)
@@ -262,7 +263,7 @@ func TestNodeIsInstalledDuringTheReplacement(t *testing.T) {
 		p.lines.setKeys("192.0.2.2", newKey)
 		p.start("lvs2")
 		settle(time.Minute)
-		s, err := two.director.Status(t.Context())
+		s, err := two.director.backend.Status(t.Context())
 		if err != nil || s.Routers[0].Transitions["master"] != 0 || p.signs("lvs1") != newKey.Secret {
 			t.Errorf("lvs2 has entered %v, %v, and lvs1 signs with the new key: %v", s.Routers[0].Transitions, err, p.signs("lvs1") == newKey.Secret)
 		}
@@ -297,53 +298,22 @@ func TestKeyIsReplacedOnAPairWithKeepalived(t *testing.T) {
 		go func() { ended <- keepalived.Run(ctx) }()
 		defer func() { end(); <-ended }()
 		keepalived.Set([]vrrp.RouterConfig{router}, nil)
-		settle(election + 2*shareEvery)
+		settle(election + 2*partner.ExchangeInterval)
 		if p.signs("lvs1") != next.Secret {
 			t.Error("lvs1 signs with the previous key, although keepalived uses the new one")
 		}
 	})
 }
 
-// The previous key signs until every other director has shown the new one. It is accepted as long as another director
-// may still sign with it.
-func TestCompareFindsNodesWithoutTheNewKey(t *testing.T) {
-	old, next := []vrrp.HMACKey{{ID: 1, Secret: []byte(oldKey.Secret)}}, []vrrp.HMACKey{{ID: 1, Secret: []byte(newKey.Secret)}}
-	shows := func(node string, file, signs []string) peer.Peer {
-		return peer.Peer{Message: peer.Message{Node: node, Keys: file, Signs: signs[0]}}
-	}
-	pair := []string{"lvs2"}
-	has, had := proofs(next, "lvs2"), proofs(old, "lvs2")
-	for name, c := range map[string]struct {
-		nodes []string
-		peers []peer.Peer
-		want  string // lacking, ready, behind
-	}{
-		"no other director":                      {nil, nil, "[] false false"},
-		"it was never heard":                     {pair, nil, "[lvs2] false true"},
-		"it has the key":                         {pair, []peer.Peer{shows("lvs2", has, has)}, "[] true false"},
-		"it still signs with the previous key":   {pair, []peer.Peer{shows("lvs2", has, had)}, "[] true true"},
-		"it lacks the key":                       {pair, []peer.Peer{shows("lvs2", had, had)}, "[lvs2] false true"},
-		"it repeats what lvs1 has shown":         {pair, []peer.Peer{shows("lvs2", proofs(next, "lvs1"), had)}, "[lvs2] false true"},
-		"another station says that it lacks it":  {pair, []peer.Peer{shows("lvs2", has, has), shows("lvs2", had, had)}, "[] true false"},
-		"a third director has not shown the key": {[]string{"lvs2", "lvs3"}, []peer.Peer{shows("lvs2", has, has)}, "[lvs3] false true"},
-	} {
-		keys := advertKeys{used: old, file: next}
-		lacking, ready, behind := keys.compare(c.nodes, c.peers)
-		if got := fmt.Sprint(lacking, ready, behind); got != c.want {
-			t.Errorf("%s: lacking, ready and behind are %s, want %s", name, got, c.want)
-		}
-	}
-}
-
 // Until the new key is on both nodes, they understand each other after any restart. The status says what is left to do.
 func TestReplacedKeySurvivesRestarts(t *testing.T) {
-	for name, restart := range map[string]func(*signingPair, *node){
-		"the director dies": func(_ *signingPair, n *node) {
+	for name, restart := range map[string]func(*signingPair, *testNode){
+		"the director dies": func(_ *signingPair, n *testNode) {
 			n.killDirector()
 			_ = n.endDirector()
 			n.startDirector()
 		},
-		"the node dies": func(p *signingPair, _ *node) {
+		"the node dies": func(p *signingPair, _ *testNode) {
 			p.kill("lvs1")
 			settle(2 * election)
 			p.start("lvs1")
@@ -360,7 +330,7 @@ func TestReplacedKeySurvivesRestarts(t *testing.T) {
 				settle(2 * time.Minute)
 				p.lines.setKeys("192.0.2.1", newKey)
 				if noticed {
-					settle(2 * shareEvery)
+					settle(2 * partner.ExchangeInterval)
 				}
 				one, two := p.nodes["lvs1"], p.nodes["lvs2"]
 				restart(p, one)
@@ -371,7 +341,7 @@ func TestReplacedKeySurvivesRestarts(t *testing.T) {
 						t.Fatalf("%s: two masters", when)
 					}
 				}
-				settle(2 * shareEvery)
+				settle(2 * partner.ExchangeInterval)
 				if got := one.problems(); !strings.Contains(got, "copy pair.key to lvs2") {
 					t.Errorf("%s: problems %q", when, got)
 				}
@@ -379,12 +349,12 @@ func TestReplacedKeySurvivesRestarts(t *testing.T) {
 					t.Errorf("%s: problems of the other node: %q", when, got)
 				}
 				p.lines.setKeys("192.0.2.2", newKey)
-				settle(3 * shareEvery)
+				settle(3 * partner.ExchangeInterval)
 				if got := one.problems(); strings.Contains(got, "pair.key") {
 					t.Errorf("%s: problems with the same key: %q", when, got)
 				}
 				for _, n := range p.nodes {
-					if s, err := n.director.Status(t.Context()); err != nil || len(s.Routers[0].Dropped) > 0 {
+					if s, err := n.director.backend.Status(t.Context()); err != nil || len(s.Routers[0].Dropped) > 0 {
 						t.Errorf("%s: dropped %v, %v", when, s.Routers[0].Dropped, err)
 					}
 				}
@@ -396,7 +366,7 @@ func TestReplacedKeySurvivesRestarts(t *testing.T) {
 // A credential changes only with a restart, and its keys are never saved. So it has both keys during a replacement.
 func TestKeyInACredentialIsReplacedWithoutACopyOnTheDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := startSigningWith(t, func(n *node) { n.credential = true })
+		p := startSigningWith(t, func(n *testNode) { n.credential = true })
 		defer p.end()
 		for _, address := range addressOf {
 			p.lines.setKeys(address, oldKey)
@@ -415,12 +385,12 @@ func TestKeyInACredentialIsReplacedWithoutACopyOnTheDisk(t *testing.T) {
 			p.lines.setKeys(addressOf[step.node], step.keys...)
 			settle(2 * election)
 			p.start(step.node)
-			settle(3 * shareEvery)
+			settle(3 * partner.ExchangeInterval)
 			for name, n := range p.nodes {
 				if dropped := p.status(name).Routers[0].Dropped; len(dropped) > 0 || p.signs(name) != step.signs.Secret {
 					t.Errorf("step %d: %s has dropped %v, and signs with key %d: %v", i, name, dropped, step.signs.ID, p.signs(name) == step.signs.Secret)
 				}
-				if text, err := os.ReadFile(advertKeysPath(n.state)); err != nil || strings.Contains(string(text), "secret") {
+				if text, err := os.ReadFile(filepath.Join(n.state, "advert-keys.json")); err != nil || strings.Contains(string(text), "secret") {
 					t.Errorf("step %d: %s has saved %s, %v", i, name, text, err)
 				}
 			}
@@ -450,11 +420,11 @@ func TestKeyIsCopiedLate(t *testing.T) {
 			}
 		}
 		p.lines.setKeys("192.0.2.2", newKey)
-		settle(2*keepReplaced + shareEvery)
+		settle(2*keepReplaced + partner.ExchangeInterval)
 		p.check("with the same key")
 		for name, n := range p.nodes {
 			accepted := 0
-			if err := n.director.do(t.Context(), func() { accepted = len(n.director.advertKeys.used) }); err != nil || accepted != 1 || p.signs(name) != newKey.Secret {
+			if err := n.director.do(t.Context(), func() { accepted = len(n.director.cluster.Keys()) }); err != nil || accepted != 1 || p.signs(name) != newKey.Secret {
 				t.Errorf("%s accepts %d keys, and signs with the new one: %v; %v", name, accepted, p.signs(name) == newKey.Secret, err)
 			}
 			if got := n.problems(); strings.Contains(got, "pair.key") {
@@ -476,41 +446,14 @@ func TestDifferentKeysAreNamed(t *testing.T) {
 			"lvs1": "if 192.0.2.2 is lvs2, give both nodes the same pair.key; otherwise stop haldir there",
 			"lvs2": "if 192.0.2.1 is lvs1, give both nodes the same pair.key; otherwise stop haldir there",
 		} {
-			if s, err := p.nodes[name].director.Status(t.Context()); err != nil || s.Pair.State != "two masters" || s.Pair.Remedy != want {
+			if s, err := p.nodes[name].director.backend.Status(t.Context()); err != nil || s.Pair.State != "two masters" || s.Pair.Remedy != want {
 				t.Errorf("%s: %s, remedy %q, %v; want %q", name, s.Pair.Text, s.Pair.Remedy, err, want)
 			}
 		}
 		p.lines.setKeys("192.0.2.2", oldKey)
-		settle(2 * shareEvery)
+		settle(2 * partner.ExchangeInterval)
 		if one, two := p.nodes["lvs1"].stateOf("edge"), p.nodes["lvs2"].stateOf("edge"); one != vrrp.Master || two != vrrp.Backup {
 			t.Errorf("with the same key lvs1 is %v, and lvs2 %v", one, two)
 		}
 	})
-}
-
-// The previous key signs until the other directors are ready. It is accepted for a while after that, and longer if a
-// director may still sign with it.
-func TestReplacedKeyExpires(t *testing.T) {
-	old, next := []vrrp.HMACKey{{ID: 1, Secret: []byte("old")}}, []vrrp.HMACKey{{ID: 1, Secret: []byte("new")}}
-	now := time.Now()
-	keys := advertKeys{used: old, file: old}
-	keys.read(next, now)
-	for _, step := range []struct {
-		after         time.Duration
-		ready, behind bool
-		used          string
-	}{
-		{0, false, true, "old new"}, {24 * time.Hour, false, true, "old new"}, {time.Second, true, true, "new old"},
-		{24 * time.Hour, true, true, "new old"}, {time.Second, true, false, "new"}, {time.Second, false, true, "new"},
-	} {
-		now = now.Add(step.after)
-		keys.renew(step.ready, step.behind, now)
-		var used []string
-		for _, k := range keys.used {
-			used = append(used, string(k.Secret))
-		}
-		if got := strings.Join(used, " "); got != step.used {
-			t.Errorf("ready: %v, behind: %v: the keys are %s, want %s", step.ready, step.behind, got, step.used)
-		}
-	}
 }

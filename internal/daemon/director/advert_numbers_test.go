@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/partner"
 	"github.com/haldir-lb/haldir/vrrp"
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
@@ -35,7 +36,7 @@ func TestNewNodeLearnsTheNumbersOfOtherDirectors(t *testing.T) {
 		two := p.nodes["lvs2"]
 		two.state, two.runDir, two.restarted = t.TempDir(), t.TempDir(), false
 		p.start("lvs2")
-		settle(election + 2*shareEvery)
+		settle(election + 2*partner.ExchangeInterval)
 		p.kill("lvs1")
 		p.kill("lvs2")
 		two.restarted = false

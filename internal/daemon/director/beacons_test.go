@@ -3,12 +3,14 @@ package director
 import (
 	"fmt"
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/daemon/splitbrain"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
@@ -26,7 +28,7 @@ func (l *memoryLink) hearBeacon(from string, b peer.Beacon) {
 }
 
 // loneMaster returns lvs1 as master. It has not heard another director.
-func loneMaster(t *testing.T) (*node, *memoryLink) {
+func loneMaster(t *testing.T) (*testNode, *memoryLink) {
 	n, link := single(t), &memoryLink{}
 	n.peers = link
 	n.start()
@@ -72,7 +74,7 @@ func TestMasterAnnouncesItsAddressesAgainWhenBeaconsStop(t *testing.T) {
 		n, link := loneMaster(t)
 		defer n.end()
 		n.host.Did()
-		every := max(splitBrainQueryEvery, n.config.VRRP[0].Interval)
+		every := max(urgentInterval, n.config.VRRP[0].Interval)
 		beacons := func(count, routers int) {
 			for range count {
 				link.hearBeacon("192.0.2.2", peer.Beacon{Node: "lvs2", Routers: routers})
@@ -119,7 +121,7 @@ func TestBeaconsOfASilentDirectorShowASplitBrain(t *testing.T) {
 		}{{"192.0.2.99", 1, false}, {"192.0.2.2", 0, false}, {"192.0.2.2", 1, true}} {
 			link.hearBeacon(test.from, peer.Beacon{Node: "lvs2", Routers: test.routers})
 			settle(time.Millisecond)
-			status, err := n.director.Status(t.Context())
+			status, err := n.director.backend.Status(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -137,15 +139,15 @@ func TestForgedBeaconsLeaveRoomForAKnownDirector(t *testing.T) {
 		defer n.end()
 		link.hear(t, peer.Message{Node: "lvs2", Run: "x", Seq: 1, Routers: []peer.Router{{Name: "edge", State: "backup"}}})
 		settle(time.Minute)
-		for i := range 3 * maxMasters {
+		for i := range 3 * maxSenders {
 			link.hearBeacon(fmt.Sprint("198.51.100.", i+1), peer.Beacon{Node: fmt.Sprint("forged", i)})
 		}
 		link.hearBeacon("192.0.2.2", peer.Beacon{Node: "lvs2", Routers: 1})
 		settle(time.Millisecond)
-		if receivers := slices.Compact(slices.Sorted(slices.Values(link.takeBeacons()))); len(receivers) != maxMasters+1 {
-			t.Errorf("beacons %q, want them for lvs2 and %d others", receivers, maxMasters)
+		if receivers := slices.Compact(slices.Sorted(slices.Values(link.takeBeacons()))); len(receivers) != maxSenders+1 {
+			t.Errorf("beacons %q, want them for lvs2 and %d others", receivers, maxSenders)
 		}
-		status, err := n.director.Status(t.Context())
+		status, err := n.director.backend.Status(t.Context())
 		if err != nil || status.Routers[0].SplitBrain == nil {
 			t.Errorf("verdict %+v, error %v; want a split brain with lvs2", status.Pair, err)
 		}
@@ -157,9 +159,9 @@ func TestDirectorThatIsNoLongerConfiguredGetsNoBeacons(t *testing.T) {
 		n, link := single(t), &memoryLink{}
 		defer n.end()
 		n.peers = link
-		if err := statefile.Save(directorsPath(n.state), map[string]location{
-			"lvs2":    {"eth0", netip.MustParseAddr("192.0.2.2")},
-			"removed": {"eth0", netip.MustParseAddr("192.0.2.3")},
+		if err := statefile.Save(filepath.Join(n.state, "directors.json"), map[string]splitbrain.Location{
+			"lvs2":    {Interface: "eth0", Address: netip.MustParseAddr("192.0.2.2")},
+			"removed": {Interface: "eth0", Address: netip.MustParseAddr("192.0.2.3")},
 		}); err != nil {
 			t.Fatal(err)
 		}

@@ -5,21 +5,19 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/reload"
 	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/vrrp"
 )
-
-// nowhere discards the messages that it sends.
-type nowhere struct{ peer.Link }
-
-func (nowhere) Send([]peer.Path, [][]byte)                 {}
-func (nowhere) SendBeacon(peer.Beacon, string, netip.Addr) {}
 
 // BenchmarkIdleSecond measures the messages that a master of a thousand virtual routers exchanges with the other director
 // in a second without changes.
@@ -39,35 +37,31 @@ func BenchmarkIdleSecond(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		d := stopped(b, c, Options{Peers: nowhere{}})
+		d := stopped(b, c, Options{Peers: &memoryLink{}})
+		testenv.Must(b, os.WriteFile(d.files.run.Path(reload.InForceFile), nil, 0o600)) // otherwise each tick restores it
 		for _, v := range c.VRRP {
 			d.roles.of[v.Name] = desired.Role{State: state, Master: netip.MustParseAddr("192.0.2.1"), Since: time.Now().Add(-time.Hour), Decided: true}
-			d.otherMasterOf(v.Name)
+			d.splitBrain.Adopt(v.Name, d.roles.of[v.Name], v.Interval)
 		}
 		directors[node] = d
 	}
 	d, other := directors["lvs1"], directors["lvs2"]
 	now := time.Now()
-	d.pair.since = now.Add(-time.Hour)
+	d.cluster.since = now.Add(-time.Hour)
 	// The other director repeats its message each second.
-	other.sendToPeers(now)
-	hear := func() {
-		for _, page := range other.peers.datagrams {
-			d.handleDatagram(now, peer.Datagram{From: netip.MustParseAddr("192.0.2.2"), Interface: "eth0", Payload: page})
-		}
-	}
-	hear()
 	second := func() {
 		now = now.Add(time.Second)
-		other.sendToPeers(now)
-		hear()
-		d.exchange(now)
-		d.watchPair(now)
+		tell(other, now)
+		for _, page := range other.Peers.(*memoryLink).sent {
+			d.handleDatagram(peer.Datagram{From: netip.MustParseAddr("192.0.2.2"), Interface: "eth0", Payload: page}, now)
+		}
+		d.tick(now)
+		d.reconcile(now)
 	}
 	for range 10 {
 		second()
 	}
-	if d.pair.reported == "" {
+	if events, _ := d.journal.After(0, time.Time{}); !slices.ContainsFunc(events, func(e journal.Event) bool { return e.Kind == journal.KindPair }) {
 		b.Fatal("the pair was not judged")
 	}
 	b.ReportAllocs()

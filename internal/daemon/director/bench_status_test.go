@@ -39,7 +39,7 @@ func BenchmarkStatus(b *testing.B) {
 			}
 			for b.Loop() {
 				began := time.Now()
-				s, err := n.director.Status(b.Context())
+				s, err := n.director.backend.Status(b.Context())
 				if err != nil {
 					b.Fatal(err)
 				}

@@ -66,7 +66,7 @@ func BenchmarkReload(b *testing.B) {
 				time.Sleep(10 * time.Millisecond)
 			}
 			n.director.Load = load
-			if _, err := n.director.Reload(b.Context()); err != nil {
+			if _, err := n.director.backend.Reload(b.Context()); err != nil {
 				b.Fatal(err)
 			}
 			weight := 10
@@ -82,7 +82,7 @@ func BenchmarkReload(b *testing.B) {
 				runtime.GC()
 				b.StartTimer()
 				began := time.Now()
-				result, err := n.director.Reload(context.Background())
+				result, err := n.director.backend.Reload(context.Background())
 				if err != nil || len(result.Changes) != 1 {
 					b.Fatal(result, err)
 				}

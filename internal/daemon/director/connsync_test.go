@@ -23,8 +23,8 @@ var syncStops = []string{
 	"stopping the master sync daemon on eth1 with id 51", "stopping the backup sync daemon on eth1 with id 51",
 }
 
-func synced(t *testing.T) *node {
-	n := alone(t, func(n *node) { n.config = configtest.ConnectionSync("lvs1") })
+func synced(t *testing.T) *testNode {
+	n := alone(t, func(n *testNode) { n.config = configtest.ConnectionSync("lvs1") })
 	settle(time.Second)
 	wantCalls(t, n.host, "at the start", syncStarts...)
 	settle(2 * election)
@@ -35,8 +35,8 @@ func TestSyncRunsFromStartToStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := synced(t)
 		defer n.end()
-		status, err := n.director.Status(t.Context())
-		if s := status.Sync; s != nil && (s.Backlog == nil || *s.Backlog != api.SyncBacklog{Unread: uint64(n.director.config.Sync.Port), Lost: 3}) {
+		status, err := n.director.backend.Status(t.Context())
+		if s := status.Sync; s != nil && (s.Backlog == nil || *s.Backlog != api.SyncBacklog{Unread: uint64(n.director.index.Config.Sync.Port), Lost: 3}) {
 			t.Errorf("backlog %+v, want that of the port", s.Backlog)
 		}
 		if s := status.Sync; err != nil || s == nil || s.Sends == nil || !*s.Sends || s.Listens == nil || !*s.Listens {
@@ -111,8 +111,8 @@ func TestSyncRestartsWithItsInterface(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := synced(t)
 		defer n.end()
-		n.director.event(netif.Event{Kind: netif.LinkUp, Link: link("eth1")})
-		n.director.event(netif.Event{Kind: netif.Synced})
+		n.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link("eth1")})
+		n.director.watchKernel(netif.Event{Kind: netif.Synced})
 		settle(time.Second)
 		for what, events := range map[string][]netif.EventKind{
 			"the interface was made anew":       {netif.LinkGone, netif.LinkNew, netif.LinkUp},
@@ -120,7 +120,7 @@ func TestSyncRestartsWithItsInterface(t *testing.T) {
 		} {
 			n.host.Did()
 			for _, kind := range events {
-				n.director.event(netif.Event{Kind: kind, Link: link("eth1")})
+				n.director.watchKernel(netif.Event{Kind: kind, Link: link("eth1")})
 			}
 			settle(time.Second)
 			wantCalls(t, n.host, what, slices.Concat(syncStops, syncStarts)...)
@@ -130,7 +130,7 @@ func TestSyncRestartsWithItsInterface(t *testing.T) {
 
 func TestAForeignSyncDaemonIsLeftAndShown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *node) {
+		n := alone(t, func(n *testNode) {
 			n.config = configtest.ConnectionSync("lvs1")
 			if err := n.host.FakeSync.StartSync(t.Context(), ipvsctl.SyncDaemon{Role: ipvsctl.SyncMaster, Interface: "eth1", ID: 7}); err != nil {
 				t.Fatal(err)
@@ -138,7 +138,7 @@ func TestAForeignSyncDaemonIsLeftAndShown(t *testing.T) {
 		})
 		defer n.end()
 		settle(2 * election)
-		status, err := n.director.Status(t.Context())
+		status, err := n.director.backend.Status(t.Context())
 		if err != nil || !strings.Contains(strings.Join(status.Problems, "\n"), "another program has started the master sync daemon on eth1 with id 7") {
 			t.Errorf("problems = %q, %v, want the foreign daemon", status.Problems, err)
 		}

@@ -36,7 +36,7 @@ func TestDamagedFilesStopNoNode(t *testing.T) {
 					n.start()
 					time.Sleep(10 * time.Second)
 					synctest.Wait()
-					status, err := n.director.Status(t.Context())
+					status, err := n.director.backend.Status(t.Context())
 					if err != nil || status.Routers[0].State != vrrp.Master.String() {
 						t.Fatalf("routers %+v, %v, want a master", status.Routers, err)
 					}
@@ -61,7 +61,7 @@ func TestUnsavedCleanupPlanIsAProblem(t *testing.T) {
 		n.start()
 		says := func() bool {
 			settle(2 * time.Second)
-			status, err := n.director.Status(t.Context())
+			status, err := n.director.backend.Status(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -36,7 +36,7 @@ func TestDeafInterfaceCausesOneWarning(t *testing.T) {
 			d := New(Options{Host: deafHost{err: test.err}, Log: slog.New(slog.NewTextHandler(&log, nil))})
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			d.listenOn(ctx, "eth0")
+			d.listeners.claims.listen(ctx, "eth0")
 			if got := bytes.Count(log.Bytes(), []byte("\n")); got != test.want {
 				t.Errorf("%v: %d lines of log in a minute, want %d:\n%s", test.err, got, test.want, &log)
 			}

@@ -1,14 +1,14 @@
-// Package director keeps the host in its desired state, which depends on the configuration, the VRRP
-// roles, the health of the real servers and the requests of operators. Package desired computes that
-// state, package apply applies it, and package status reports it.
+// Package director keeps the host in its desired state, which depends on the configuration, the VRRP roles, the health of the real
+// servers and the requests of operators. It neither sends adverts nor runs checks: the speaker and the checker do. So nothing that the
+// director waits for can delay an advert.
 //
-// The director process neither sends adverts nor runs checks: the speaker and the checker do. So nothing
-// that the director waits for can delay an advert. One goroutine, loop, owns its state,
-// which is grouped by subject: roles, health, links, tracking and so on.
+// One goroutine, the loop, owns the director's state. Handlers only record facts, and each turn of the loop ends with reconcile, which
+// refreshes all outputs. Roles, health, links and tracking feed one another within one computation, so they are in this package. Every
+// other subject has a package that cannot see the director: state machines that reconcile advances, and procedures that wait outside
+// the loop.
 package director
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,32 +16,25 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"path/filepath"
-	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
-	"github.com/haldir-lb/haldir/arp"
-	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
-	"github.com/haldir-lb/haldir/internal/daemon/checker"
-	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/notify"
-	"github.com/haldir-lb/haldir/internal/daemon/speaker"
-	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/daemon/handover"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/override"
+	"github.com/haldir-lb/haldir/internal/daemon/partner"
+	"github.com/haldir-lb/haldir/internal/daemon/reload"
+	"github.com/haldir-lb/haldir/internal/daemon/resource"
+	"github.com/haldir-lb/haldir/internal/daemon/splitbrain"
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
-	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/supervisor"
-	"github.com/haldir-lb/haldir/internal/util/retry"
-	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/script"
 	"github.com/haldir-lb/haldir/internal/util/secret"
-	"github.com/haldir-lb/haldir/ipvsctl"
+	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // Options configures a Director.
@@ -87,6 +80,8 @@ type Options struct {
 	RunProgram func(context.Context, script.Command) (script.Result, error)
 	// DropRefusals is nft.DropRefusals outside tests.
 	DropRefusals func([]netip.Addr) error
+	// Drivers adds kinds of resources to the addresses of a cloud and systemd units.
+	Drivers []resource.Driver
 	// Post delivers JSON to a URL; notify.Post outside tests.
 	Post func(ctx context.Context, url string, body []byte) error
 	// HowToOpen returns a command that opens the firewall; firewall.HowToOpen outside tests.
@@ -99,122 +94,61 @@ type Options struct {
 	Log              *slog.Logger
 }
 
-// Director is the director process. Its fields belong to the loop unless their comment names
-// another owner.
+// flushTimeout is how long the journal and the state files may take to be written at the end.
+const flushTimeout = 2 * time.Second
+
+// Director is the director process. Its fields belong to the loop, unless their type is safe for concurrent use.
 type Director struct {
 	Options
-	applier *apply.Applier
+	eventLoop
+	journal *journal.Journal
+	files   files
 
-	config *config.Config
-	loaded time.Time
-	probes *desired.Probes // of config
-	cached *index          // of config; use index()
+	// The inputs of the desired state and of the priorities.
+	index       *node.Index      // with the running configuration
+	maintenance *api.Maintenance // nil if this node may be master
+	roles       roles
+	health      health
+	links       links
+	tracking    tracking
+	drains      drains
+	stop        stop
+	children    supervisor.Children
 
-	// The inputs of the desired state.
-	roles    roles
-	health   health
-	links    links
-	tracking tracking
-	lacks    lacks
-	orders   orders
-	drains   drains
-	served   served
+	// The state machines.
+	cluster    peers
+	splitBrain *splitbrain.Detector
+	resources  resources
+	orders     *override.Book
+	hooks      hooks
 
-	desired    desired.State // the latest one, as passed to the applier
-	generation uint64        // of desired
-	due        schedule
+	// The procedures, and the requests that start them.
+	handover *handover.Procedures
+	reloader *reload.Reloader
+	pair     *partner.Pair
+	backend  backend
 
-	reloads    chan struct{} // full during a reload
-	operations chan struct{} // full during an operator's request
-	lastReload *api.ReloadResult
-	rollback   rollback
-	reread     string          // the stamp of the files that rereadFiles has read last
-	rereading  bool            // rereadFiles is reading the files now
-	unsaved    retry.LastError // why the running configuration is not saved
-
-	maintenance        *api.Maintenance // nil if this node may be master
-	maintenanceProblem string           // why the maintenance mode is unknown
-	cleanupProblem     retry.LastError  // why the cleanup plan is not saved
-	lost               []string         // the consequences of damaged files
-	stuck              bool             // the disk of the state directory did not respond
-
-	peers      *peers
-	sharing    sharing
-	pair       pairWatch
-	splitBrain splitBrain
-	beacons    beacons
-	movers     map[string]*mover   // by the name of the block
-	units      map[string]*unitSet // by the name of the block
-	taken      map[string]taken    // as saved, by the name of the block
-	refusals   refusals
-	counting   counting
-	firewall   ownFirewall
-
-	journal       *journal.Journal
-	web           webServer
-	socket        string // the path of the API's socket
-	readers       string // the last group that was given access to the API socket, or empty
-	notifications notifications
-
-	children        supervisor.Children
-	requests        requests
-	advertKeys      advertKeys
-	advertNumbers   advertNumbers
-	lastConfigureID uint64 // the ID of the status request sent after the speaker was last configured
-	speakerLost     error  // set once the link to the speaker is closed
-
-	claims    chan arp.Claim                      // other stations' claims on our addresses
-	listening map[string]bool                     // the interfaces on which claims are received
-	vips      atomic.Pointer[map[netip.Addr]bool] // the addresses whose claims matter; read by the listeners
-
-	commands   chan func()     // to run on the loop
-	background context.Context // of all goroutines that Run starts
-	parts      sync.WaitGroup  // of these goroutines
-
-	stopping   bool
-	handedOver bool // the speaker has handed over and stopped
-	finished   bool // the connection synchronisation may stop as well
+	// The outputs, besides those of the state machines.
+	host      host
+	speaker   speakerLink
+	checker   checkerLink
+	listeners listeners
 }
 
 // New returns a director that does nothing until Run.
 func New(o Options) *Director {
-	d := &Director{
-		Options: o,
-
-		roles:      roles{of: make(map[string]desired.Role), claims: make(map[netip.Addr]status.Claim), changed: make(chan struct{})},
-		health:     health{verdicts: make(map[string]healthcheck.Verdict), risen: make(map[string]time.Time)},
-		links:      links{up: make(map[string]bool), exist: make(map[string]bool), events: make(chan netif.Event, batchLimit)},
-		tracking:   tracking{numbers: make(map[string]int)},
-		lacks:      make(lacks),
-		served:     served{active: make(map[ipvsctl.ServiceKey]uint32), seen: make(map[ipvsctl.ServiceKey]bool)},
-		splitBrain: splitBrain{others: make(map[string]*otherMaster)},
-		peers:      newPeers(),
-		beacons:    beacons{from: make(map[string]beaconSender)},
-		firewall:   ownFirewall{},
-		requests:   requests{speaker: make(map[uint64]chan speaker.State), checker: make(map[uint64]chan checker.History)},
-
-		journal:       journal.New(journal.Path(o.StateDir)),
-		web:           webServer{end: func() {}},
-		notifications: notifications{latest: make(map[notify.Subject]notify.State)},
-
-		reloads:    make(chan struct{}, 1),
-		operations: make(chan struct{}, 1),
-		commands:   make(chan func()),
-		claims:     make(chan arp.Claim, 64),
-		listening:  make(map[string]bool),
-	}
-	d.roles.index, d.roles.units = d.index, func(block string) bool { return d.units[block] != nil && !d.units[block].stopped() }
-	d.drains.wake = make(chan struct{}, 1)
-	d.sharing = sharing{
-		wake: make(chan struct{}, 1), close: func() {}, different: make(map[string]otherConfig),
-		exchanges: rounds[[]api.Partnership]{run: d.exchangeOnce, start: d.parts.Go},
-	}
-	d.orders.saves = rounds[error]{run: d.saveAll, start: d.parts.Go}
-	d.refusals.changes = rounds[error]{run: d.applyRefusals, start: d.parts.Go}
-	d.peers.book.Expects = func(node string, from netip.Addr) bool {
-		return slices.Contains(d.index().nodes, node) || status.Proven(d.config, d.peers.masters, from)
-	}
-	d.peers.unproven.Expects = d.peers.book.Expects
+	d := &Director{Options: o, journal: journal.New(journal.Path(o.StateDir)), health: newHealth(), links: newLinks(), tracking: newTracking(), drains: newDrains()}
+	d.eventLoop.init(d.record, o.Log)
+	d.files = newFiles(o.RunDir, o.StateDir, d.env.Problems)
+	d.resources.init(o, d.env)
+	d.speaker.blocked = make(map[string]vrrp.Blocked)
+	d.roles = newRoles(d.resources.Set)
+	d.handover = handover.New(handoverNode{d}, o.Host, d.files.state, d.env)
+	d.reloader = reload.New(reloadNode{d}, reload.Options{
+		Path: o.Path, Load: o.Load, LoadTexts: o.LoadTexts, Memory: o.Memory, Reloading: o.Reloading, Ready: o.Ready, RunFolder: d.files.run,
+	}, d.env)
+	d.backend = backend{d.handover, d}
+	d.listeners.init(d)
 	return d
 }
 
@@ -222,58 +156,47 @@ func New(o Options) *Director {
 // removes the addresses and restores the original settings of the host. Each signal on the channel reload reloads the
 // configuration.
 func (d *Director) Run(ctx context.Context, orphaned <-chan struct{}, reload <-chan os.Signal) error {
-	if err := d.prepare(); err != nil {
-		return err
+	defer d.end() // only after the handover, which begins at the end of ctx
+	if err := os.MkdirAll(d.RunDir, 0o755); err != nil {
+		return fmt.Errorf("making the run directory: %w", err)
 	}
-	d.clearSocketPath()
-	listener, err := d.Listen(d.socketOf(d.config))
+	c, err := d.reloader.First(d.Restarted)
 	if err != nil {
 		return err
 	}
-	d.socket = listener.Addr().String()
-	d.shareSocket("")
+	d.prepare(c)
+	listener, err := d.listeners.socket.open(c)
+	if err != nil {
+		return err
+	}
 	d.journal.Start()
-	defer d.journal.Close(flushBound)
-	d.openNotifier()
-	// The goroutines have to run until the handover has ended, which is after the end of ctx.
-	background, end := context.WithCancel(context.WithoutCancel(ctx))
-	defer end()
-	d.background = background
+	defer d.journal.Close(flushTimeout)
+	background := d.env.Background
 	parts := []func() error{
-		func() error { return d.Host.Run(background, d.event) },
-		func() error { return api.Serve(background, listener, d, d.Log) },
-		func() error { return d.applier.Run(background) },
+		func() error { return d.Host.Run(background, d.watchKernel) },
+		func() error { return api.Serve(background, listener, d.backend, d.Log) },
+		func() error { return d.host.applier.Run(background) },
 	}
 	if d.Peers != nil {
-		parts = append(parts, func() error { return d.Peers.Run(background, d.peers.receive) })
+		parts = append(parts, func() error { return d.Peers.Run(background, d.cluster.enqueue) })
 	}
 	ended := make(chan error, len(parts))
 	for _, part := range parts {
 		d.parts.Go(func() { ended <- part() })
 	}
+	d.listeners.web.serve(c.API.Listen)
 
-	d.serveWeb(d.config.API.Listen)
-	saving, stopSaving := context.WithCancel(background)
-	var saver sync.WaitGroup
-	err = d.begin(ctx)
-	if err == nil {
-		d.parts.Go(func() { d.countDraining(background) })
-		saver.Go(func() { d.saveHealth(saving) })
-		d.parts.Go(func() { d.countConnections(background) })
-		if d.Streams != nil {
-			d.parts.Go(func() { d.share(background) })
-		}
+	if err = d.begin(ctx); err == nil {
 		d.Ready()
 		d.receive(ctx, orphaned, reload)
 		err = d.loop(ended)
 	}
-	d.closeNotifier()
-	stopSaving()
-	saver.Wait()
+	d.hooks.close(d.index.Config, d.stop.begun)
 	if err == nil {
-		d.saveHealthAtStop() // before the API closes, because haldir cleanup takes that for the end of this process
+		d.files.health.Replace(d.healthCache(time.Now()))
 	}
-	end()
+	d.files.flush(d.Log) // before the API closes, because haldir cleanup takes that for the end of this process
+	d.end()
 	d.parts.Wait()
 	close(ended)
 	for late := range ended {
@@ -285,48 +208,48 @@ func (d *Director) Run(ctx context.Context, orphaned <-chan struct{}, reload <-c
 	return d.restoreHost()
 }
 
-// prepare loads the configuration and the orders of operators.
-func (d *Director) prepare() error {
-	if err := os.MkdirAll(d.RunDir, 0o755); err != nil {
-		return fmt.Errorf("making the run directory: %w", err)
-	}
-	d.applier = apply.New(d.Host, d.RunDir, d.Log, d.happened, func(consequence string, err error) { d.setAsideDamaged(consequence, err) })
-	var err error
-	if d.config, err = d.loadFirst(); err != nil {
-		return err
-	}
-	d.loaded = time.Now()
-	d.loadMaintenance()
-	d.setAsideDamaged("drains, weights and other orders for real servers are forgotten", loadState(d, d.overridesPath(), &d.orders.overrides))
-	for i := range d.orders.overrides { // earlier releases saved the reasons as they were typed
-		d.orders.overrides[i].Reason = safetext.Line(d.orders.overrides[i].Reason, api.MaxReason)
-	}
-	d.setAsideDamaged("a director that was away may bring back revoked orders", loadState(d, d.recordsPath(), &d.orders.records))
-	d.orders.set(d.orders.overrides) // a crash may have left a revoked order in both files
-	d.setAsideDamaged("a director that was away may keep its old configuration", loadState(d, d.confirmedPath(), &d.sharing.confirmed))
-	d.setAsideDamaged("directors get no beacons until they were heard", loadState(d, directorsPath(d.StateDir), &d.beacons.known))
-	return nil
+// prepare creates the parts that need the first configuration, or what a previous process has saved.
+func (d *Director) prepare(c *config.Config) {
+	f := &d.files
+	d.host.applier = apply.New(d.Host, d.RunDir, d.Log, d.record, func(consequence string, err error) { f.run.SetAsideDamaged(consequence, err) })
+	x := node.NewIndex(c)
+	d.cluster.init(x, d.Log)
+	d.configure(x, time.Now())
+	d.maintenance = d.handover.LoadMaintenance()
+	d.orders = override.NewBook(
+		f.overrides.Load("drains, weights and other orders for real servers are forgotten"),
+		f.records.Load("a director that was away may bring back revoked orders"), d.Log)
+	d.pair = partner.New(partnerNode{d}, partner.Options{
+		Streams: d.Streams, Keys: d.Keys, Reloader: d.reloader, Maintenance: d.handover.Maintenance,
+		Shared: []partner.Shared{sharedNumbers{d}}, StateFolder: f.state,
+	}, d.env)
+	d.splitBrain = splitbrain.New(f.directors.Load("directors get no beacons until they were heard"), d.Log)
+	d.hooks.open(d.Options, f.run, d.record)
 }
 
-// shareSocket gives the configured group access to the API socket, if that group differs from the previous one.
-func (d *Director) shareSocket(before string) {
-	group := d.config.API.Group
-	if group == before {
-		return
-	}
-	if err := api.Share(d.socketOf(d.config), group); err != nil {
-		d.Log.Error("cannot share the API socket; only root can read the status", "group", group, "error", err)
-	}
-	d.readers = cmp.Or(group, d.readers)
+// configure records a new configuration.
+func (d *Director) configure(x *node.Index, now time.Time) {
+	d.index, d.roles.index, d.tracking.loaded = x, x, now
+	d.cluster.Configure(x)
+	d.resources.Configure(x.Config, now)
+	d.tracking.lacks.tryAgain(x.Config)
+	d.touch()
 }
 
-// Readers implements api.Backend. It returns the last group even after the group was removed from the
-// configuration, because its members may still be connected.
-func (d *Director) Readers(ctx context.Context) (string, error) {
-	return fetch(ctx, d, func() string { return d.readers })
+// view returns the state of this node for the state machines and the procedures.
+func (d *Director) view(now time.Time) node.View {
+	v := d.roles.view()
+	v.Now, v.Changed, v.Stopping, v.Maintenance = now, d.changed, d.stop.begun, d.maintenance
+	v.Priorities, v.Pools = d.tracking.priorities, d.host.desired.Pools
+	v.Heard, v.Peers = d.cluster.Peers(now)
+	v.Masters = d.cluster.Masters()
+	return v
 }
 
-// socketOf returns the path of the API's socket according to a configuration.
-func (d *Director) socketOf(c *config.Config) string {
-	return cmp.Or(c.API.Socket, filepath.Join(d.RunDir, api.SocketName))
+// record adds an event to the journal. It never blocks, and is safe for concurrent use.
+func (d *Director) record(e journal.Event) {
+	if e.At.IsZero() {
+		e.At = time.Now()
+	}
+	d.journal.Add(e)
 }

@@ -28,7 +28,7 @@ const (
 )
 
 // alone starts lvs1 without a peer. prepare can change the node before.
-func alone(t *testing.T, prepare func(*node)) *node {
+func alone(t *testing.T, prepare func(*testNode)) *testNode {
 	n := single(t)
 	if prepare != nil {
 		prepare(n)
@@ -74,7 +74,7 @@ func TestTakeoverOrder(t *testing.T) {
 // Without the service, the gateway would forward the replies of NAT real servers to clients with the wrong source address.
 func TestAGatewayComesAfterTheServices(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *node) {
+		n := alone(t, func(n *testNode) {
 			n.config.VRRP[0].Also = []config.ExtraAddress{{Prefix: netip.MustParsePrefix("10.0.0.1/24")}}
 			n.config.Services[0].Checks = nil
 			n.config.Services[0].Real = n.config.Services[0].Real[:1]
@@ -90,7 +90,7 @@ func TestAGatewayComesAfterTheServices(t *testing.T) {
 
 func TestColdStartTakesResidualAddressesAwayFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *node) {
+		n := alone(t, func(n *testNode) {
 			n.host.Present = []netif.PresentAddress{
 				{Address: configtest.VIP, Ours: true},
 				{Address: netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.1/24")}},
@@ -107,7 +107,7 @@ func TestColdStartTakesResidualAddressesAwayFirst(t *testing.T) {
 
 func TestColdStartAdoptsTheTable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *node) {
+		n := alone(t, func(n *testNode) {
 			live := ipvsctl.Table{{Key: configtest.WebKey, Scheduler: "wlc", Dests: []ipvsctl.Dest{
 				{Key: ipvsctl.DestKey{Address: netip.MustParseAddr("192.0.2.11"), Port: 80}, Forward: ipvsctl.DR, Weight: 1},
 			}}}
@@ -155,7 +155,7 @@ func TestBackupTakesStaleServicesOut(t *testing.T) {
 }
 
 // running returns lvs1 as master with one server in the pool.
-func running(t *testing.T) *node {
+func running(t *testing.T) *testNode {
 	n := alone(t, nil)
 	settle(time.Second)
 	n.judge(configtest.Web1, healthcheck.Up)
@@ -164,7 +164,7 @@ func running(t *testing.T) *node {
 	return n
 }
 
-func (n *node) role() (vrrp.State, time.Time) {
+func (n *testNode) role() (vrrp.State, time.Time) {
 	var role desired.Role
 	if err := n.director.do(context.Background(), func() { role = n.director.roles.of["edge"] }); err != nil {
 		n.t.Fatal(err)
@@ -199,7 +199,7 @@ func TestRestartedDirectorKeepsRunningConfiguration(t *testing.T) {
 		if state, _ := n.role(); state != vrrp.Master || !n.holds() {
 			t.Errorf("state %v, address held %v, want master with its address", state, n.holds())
 		}
-		if result, err := n.director.Reload(t.Context()); err != nil || result.Applied {
+		if result, err := n.director.backend.Reload(t.Context()); err != nil || result.Applied {
 			t.Errorf("reload of the wrong file: %+v, %v, want it refused", result, err)
 		}
 	})
@@ -301,7 +301,7 @@ func TestOnlyFailedServerLeavesPool(t *testing.T) {
 func TestPlannedStopIsMakeBeforeBreak(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, one, two := twins(t)
-		for _, n := range []*node{one, two} {
+		for _, n := range []*testNode{one, two} {
 			n.start()
 			defer n.end()
 		}
@@ -329,9 +329,9 @@ func TestPlannedStopIsMakeBeforeBreak(t *testing.T) {
 	})
 }
 
-func (n *node) holds() bool { return n.has(configtest.VIP.Prefix) }
+func (n *testNode) holds() bool { return n.has(configtest.VIP.Prefix) }
 
-func (n *node) has(vip netip.Prefix) bool {
+func (n *testNode) has(vip netip.Prefix) bool {
 	all, _ := n.host.Addresses(context.Background())
 	return slices.ContainsFunc(all, func(p netif.PresentAddress) bool { return p.Prefix == vip })
 }
@@ -346,7 +346,7 @@ func TestReloadAppliesOnlyTheDifference(t *testing.T) {
 		next := configtest.Pair("lvs1")
 		next.Services[0].Real[0].Weight = 5
 		n.file(next, nil)
-		result, err := n.director.Reload(t.Context())
+		result, err := n.director.backend.Reload(t.Context())
 		if err != nil || !result.Applied {
 			t.Fatalf("reload: %+v, %v, want it applied", result, err)
 		}
@@ -371,15 +371,15 @@ func TestRefusedReloadChangesNothing(t *testing.T) {
 		{File: "haldir.toml", Line: 3, Column: 1, Path: "vrrp.edge", Message: "one"},
 		{File: "haldir.toml", Line: 9, Column: 1, Path: "vrrp.edge", Message: "two"},
 	}
-	for name, refuse := range map[string]func(*node){
-		"file": func(n *node) { n.file(nil, wrong) },
-		"sysctl": func(n *node) {
+	for name, refuse := range map[string]func(*testNode){
+		"file": func(n *testNode) { n.file(nil, wrong) },
+		"sysctl": func(n *testNode) {
 			n.host.Refuse = applytest.ErrTest
 			c := configtest.Pair("lvs1")
 			c.Services[0].Forward = "nat"
 			n.file(c, nil)
 		},
-		"socket": func(n *node) {
+		"socket": func(n *testNode) {
 			c := configtest.Pair("lvs1")
 			c.API.Socket = "/elsewhere"
 			n.file(c, nil)
@@ -389,9 +389,9 @@ func TestRefusedReloadChangesNothing(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := running(t)
 				defer n.end()
-				before := n.director.config
+				before := n.director.index.Config
 				refuse(n)
-				result, err := n.director.Reload(t.Context())
+				result, err := n.director.backend.Reload(t.Context())
 				if err != nil || result.Applied || len(result.Errors) == 0 {
 					t.Errorf("reload: %+v, %v, want it refused with reasons", result, err)
 				}
@@ -400,7 +400,7 @@ func TestRefusedReloadChangesNothing(t *testing.T) {
 				}
 				settle(20 * time.Second)
 				wantCalls(t, n.host, "after a refused reload")
-				if n.director.config != before {
+				if n.director.index.Config != before {
 					t.Error("the configuration was replaced")
 				}
 			})
@@ -415,7 +415,7 @@ func TestRemovedRouterHandsOverBeforeItsAddressGoes(t *testing.T) {
 		next := configtest.Pair("lvs1")
 		next.VRRP, next.Services = nil, nil
 		n.file(next, nil)
-		if result, err := n.director.Reload(t.Context()); err != nil || !result.Applied {
+		if result, err := n.director.backend.Reload(t.Context()); err != nil || !result.Applied {
 			t.Fatalf("reload: %+v, %v, want it applied", result, err)
 		}
 		settle(500 * time.Millisecond)
@@ -452,14 +452,14 @@ func TestRemovedServiceGoesAfterACrashToo(t *testing.T) {
 func TestForeignServiceIsLeftAlone(t *testing.T) {
 	foreign := ipvsctl.ServiceKey{Protocol: ipvsctl.UDP, Address: netip.MustParseAddr("192.0.2.200"), Port: 53}
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *node) {
+		n := alone(t, func(n *testNode) {
 			if _, err := setTable(n.host, ipvsctl.Table{{Key: foreign, Scheduler: "rr"}}); err != nil {
 				t.Fatal(err)
 			}
 		})
 		defer n.end()
 		settle(election)
-		status, err := n.director.Status(t.Context())
+		status, err := n.director.backend.Status(t.Context())
 		if err != nil || !slices.Equal(status.Foreign, []string{foreign.String()}) {
 			t.Errorf("foreign services %v, %v, want %v", status.Foreign, err, foreign)
 		}

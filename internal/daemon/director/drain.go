@@ -2,14 +2,13 @@ package director
 
 import (
 	"context"
+	"log/slog"
 	"maps"
-	"path/filepath"
 	"slices"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/util/retry"
+	"github.com/haldir-lb/haldir/internal/util/problems"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -22,94 +21,62 @@ type drains struct {
 	// count.
 	services []ipvsctl.ServiceKey
 	wake     chan struct{}
+	served   served
 }
 
-// drainEvery is how often the connections of draining servers are counted.
-const drainEvery = 500 * time.Millisecond
+func newDrains() drains {
+	return drains{wake: make(chan struct{}, 1), served: served{active: make(map[ipvsctl.ServiceKey]uint32), seen: make(map[ipvsctl.ServiceKey]bool)}}
+}
+
+// drainInterval is how often the connections of draining servers are counted.
+const drainInterval = 500 * time.Millisecond
+
+var uncounted = problems.Kind{Log: "cannot count the connections of draining servers", Level: slog.LevelWarn, Quiet: true}
 
 // countDraining counts the connections of draining servers, if there are any. It reads the kernel,
 // so it must not run on the loop.
 func (d *Director) countDraining(ctx context.Context) {
-	var last retry.LastError
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-d.drains.wake:
 		}
-		_ = syncx.Sleep(ctx, drainEvery)
-		keys, _ := fetch(ctx, d, func() []ipvsctl.ServiceKey { return d.drains.services })
-		if len(keys) == 0 {
+		_ = syncx.Sleep(ctx, drainInterval)
+		var keys []ipvsctl.ServiceKey
+		if d.do(ctx, func() { keys = d.drains.services }) != nil || len(keys) == 0 {
 			continue
 		}
 		syncx.Wake(d.drains.wake)
-		live, err := d.readServices(ctx, keys)
-		if err != nil && last.Record(err) {
-			d.Log.Warn("cannot count the connections of draining servers", "error", err)
-		}
-		// Call handleCounts even after a read error, because a drain also ends at its deadline.
-		_ = d.do(ctx, func() { d.handleCounts(desired.KernelReading{Live: live, OK: err == nil}, time.Now()) })
-	}
-}
-
-// countConnectionsOf starts to count the connections on which the desired state depends.
-func (d *Director) countConnectionsOf(pools map[ipvsctl.ServiceKey]desired.Pool) {
-	d.drains.services = append(d.drainingServices(), d.served.update(pools)...)
-	if len(d.drains.services) > 0 {
-		syncx.Wake(d.drains.wake)
-	}
-}
-
-// handleCounts ends the drains that are over.
-func (d *Director) handleCounts(r desired.KernelReading, now time.Time) {
-	next, changed := d.orders.overrides.EndDrains(d.config, r, d.roles.of, now)
-	for i, o := range next {
-		if o != d.orders.overrides[i] {
-			d.Log.Info("drained", "service", o.Service, "real", o.Real, "connections_left", o.Left, "took", now.Sub(o.At).Round(time.Millisecond))
-		}
-	}
-	if changed {
-		d.orders.overrides = next
-		d.saveSoon()
-	}
-	removed := slicesx.Filter(d.drains.removed, func(p desired.RemovedDest) bool { return !r.OK || !p.Drained(r.Live) })
-	over := len(removed) < len(d.drains.removed)
-	if over {
-		d.setRemoved(removed)
-	}
-	late := slices.ContainsFunc(removed, func(p desired.RemovedDest) bool { return !now.Before(p.Until) })
-	if changed || over || late || r.OK && d.served.count(r.Live) {
-		d.update()
-	}
-}
-
-// setRemoved replaces the list of draining servers that are no longer in the configuration. It saves the list,
-// so that their drains continue after a crash of the director process.
-func (d *Director) setRemoved(removed []desired.RemovedDest) {
-	before := len(d.drains.removed)
-	d.drains.removed = removed
-	if before == 0 && len(removed) == 0 {
-		return
-	}
-	if err := saveOrRemove(d.removedPath(), len(removed) > 0, removed); err != nil {
-		d.Log.Error("cannot save which removed servers still drain", "error", err)
-	}
-}
-
-func (d *Director) removedPath() string { return filepath.Join(d.RunDir, "leaving.json") }
-
-// drainingServices returns the services with draining servers.
-func (d *Director) drainingServices() []ipvsctl.ServiceKey {
-	keys := slicesx.Map(d.drains.removed, func(p desired.RemovedDest) ipvsctl.ServiceKey { return p.Service.Key })
-	for _, o := range d.orders.overrides {
-		if o.What == api.OverrideDrain && o.Ended.IsZero() {
-			if s, _, err := desired.FindReal(d.config, o.Service, o.Real); err == nil {
-				keys = append(keys, desired.ServiceKeys(s)...)
+		live, err := readServices(ctx, d.Host, keys)
+		d.env.Problems.Set(uncounted, err)
+		_ = d.do(ctx, func() { // even after an error, because a drain also ends at its deadline
+			r, v := desired.KernelReading{Live: live, OK: err == nil}, d.view(time.Now())
+			d.orders.EndDrains(v, r)
+			if d.drains.count(r, v.Now) {
+				d.touch()
 			}
-		}
+		})
 	}
-	slices.SortFunc(keys, ipvsctl.ServiceKey.Compare)
-	return slices.Compact(keys)
+}
+
+// watch starts to count the connections on which the desired state depends. The argument ordered lists the services in which an operator
+// drains a server.
+func (s *drains) watch(ordered []ipvsctl.ServiceKey, pools map[ipvsctl.ServiceKey]desired.Pool) {
+	removed := slicesx.Map(s.removed, func(p desired.RemovedDest) ipvsctl.ServiceKey { return p.Service.Key })
+	s.services = slices.Concat(ordered, removed, s.served.update(pools))
+	slices.SortFunc(s.services, ipvsctl.ServiceKey.Compare)
+	if s.services = slices.Compact(s.services); len(s.services) > 0 {
+		syncx.Wake(s.wake)
+	}
+}
+
+// count forgets the removed servers that have drained. It reports whether the desired state changes.
+func (s *drains) count(r desired.KernelReading, now time.Time) bool {
+	before := len(s.removed)
+	s.removed = slicesx.Filter(s.removed, func(p desired.RemovedDest) bool { return !r.OK || !p.Drained(r.Live) })
+	late := slices.ContainsFunc(s.removed, func(p desired.RemovedDest) bool { return !now.Before(p.Until) })
+	return len(s.removed) < before || late || r.OK && s.served.count(r.Live)
 }
 
 // served finds services that work for clients although the checks at their virtual address fail. IPVS counts a

@@ -55,7 +55,7 @@ func TestDriftIsNoticedShownAndUndone(t *testing.T) {
 						t.Errorf("it did %q, want %q among it", got, want)
 					}
 				}
-				status, err := n.director.Status(t.Context())
+				status, err := n.director.backend.Status(t.Context())
 				if d := status.Drift; err != nil || d == nil || d.Times != 1 || !slices.Contains(d.Repairs, strings.TrimPrefix(c.want[0], "ipvs ")) {
 					t.Errorf("the status has %+v, %v, want one drift with its repair", d, err)
 				}
@@ -67,7 +67,7 @@ func TestDriftIsNoticedShownAndUndone(t *testing.T) {
 // Without services, the director does not look for drift. It must begin with the first service.
 func TestDriftIsNoticedOfServicesThatCameLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *node) { n.config = configtest.Pair("lvs1"); n.config.Services = nil })
+		n := alone(t, func(n *testNode) { n.config = configtest.Pair("lvs1"); n.config.Services = nil })
 		defer n.end()
 		settle(election + 2*apply.SweepEvery)
 		n.reload(configtest.Pair("lvs1"))
@@ -92,7 +92,7 @@ func TestAForeignServiceIsShownAndLeft(t *testing.T) {
 		applytest.Meddle(t, n.host, ipvsctl.Op{Kind: ipvsctl.AddService, Service: ipvsctl.Service{Key: foreign, Scheduler: "rr"}})
 		settle(2 * apply.DriftEvery)
 		wantCalls(t, n.host, "after another program added a service")
-		status, err := n.director.Status(t.Context())
+		status, err := n.director.backend.Status(t.Context())
 		if err != nil || !slices.Contains(status.Foreign, foreign.String()) || status.Drift != nil {
 			t.Errorf("foreign %v, drift %+v, %v, want the service shown and no drift", status.Foreign, status.Drift, err)
 		}
@@ -116,7 +116,7 @@ func TestAForeignServiceThatComesWithDriftIsShown(t *testing.T) {
 		}
 		applytest.Meddle(t, n.host, ipvsctl.Op{Kind: ipvsctl.AddService, Service: ipvsctl.Service{Key: foreign, Scheduler: "rr"}})
 		settle(3 * apply.DriftEvery)
-		status, err := n.director.Status(t.Context())
+		status, err := n.director.backend.Status(t.Context())
 		if err != nil || !slices.Contains(status.Foreign, foreign.String()) {
 			t.Errorf("foreign %v, %v, want the service shown", status.Foreign, err)
 		}

@@ -12,8 +12,8 @@ import (
 )
 
 func TestStatusHasDrills(t *testing.T) {
-	d := &Director{Options: Options{RunDir: t.TempDir(), StateDir: t.TempDir()}}
-	say := func() (s api.Status) { d.addDrills(&s); return s }
+	d := Options{RunDir: t.TempDir(), StateDir: t.TempDir()}
+	say := func() (s api.Status) { addDrills(&s, d.StateDir, d.RunDir); return s }
 	if s := say(); s.Drill != nil || len(s.Problems)+len(s.Unknown) > 0 {
 		t.Errorf("the status of a node without drills is %+v", s)
 	}

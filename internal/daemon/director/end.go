@@ -6,30 +6,85 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/handover"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 )
 
 const (
-	// finishBound is how long the last changes to the host may take.
-	finishBound = 10 * time.Second
+	// stopBudget is a little less than the time that the supervisor gives a director to stop.
+	stopBudget = 130 * time.Second
+	// stopSlack is added to the time that a handover may take when the node stops.
+	stopSlack = time.Second
+	// endTimeout is how long the director may take to end after the handover.
+	endTimeout = 30 * time.Second
+	// finishTimeout is how long the last changes to the host may take.
+	finishTimeout = 10 * time.Second
 	// syncFlush is how long the kernel may buffer the state of a connection before it sends it to the
 	// backup (IPVS_SYNC_FLUSH_TIME is 2 s), with a margin.
 	syncFlush = 2500 * time.Millisecond
 )
 
+// stop is how far a planned end of the node has come.
+type stop struct {
+	begun    bool
+	resigns  bool      // the resources have moved, so the speaker has to hand over
+	giveUp   time.Time // when the node ends even without that handover; zero until the speaker was told
+	finished bool      // the connection synchronisation may stop as well
+}
+
+// resignTimeout returns how long the speaker and the host may take to hand over at a stop.
+func resignTimeout(c *config.Config) time.Duration {
+	return handover.Timeout(c.VRRP) + desired.ReleaseBound + stopSlack
+}
+
+// beginStop begins a planned end of the node: the resources move, the speaker hands over, and the loop ends after that.
+func (d *Director) beginStop(reason string) {
+	if d.stop.begun {
+		return
+	}
+	d.Log.Info("stopping: handing over", "reason", reason)
+	d.record(journal.Event{Kind: journal.KindStop, Subject: d.index.Config.Node, To: "stopping", Reason: reason})
+	d.reloader.Stop()
+	masters := d.resources.Masters(d.roles.view())
+	d.stop.begun, d.stop.resigns = true, len(masters) == 0
+	d.touch()
+	if d.stop.resigns {
+		return
+	}
+	timeout := max(0, stopBudget-resignTimeout(d.roles.effective()))
+	d.parts.Go(func() {
+		ctx, cancel := context.WithTimeout(d.env.Background, timeout)
+		defer cancel()
+		d.handover.PrepareStop(ctx, masters)
+		_ = d.do(d.env.Background, func() {
+			d.stop.resigns = true
+			d.touch()
+		})
+	})
+}
+
 // finish removes our addresses and services after the handover, and then stops the sync daemons.
 func (d *Director) finish() error {
-	ctx, cancel := context.WithTimeout(context.Background(), finishBound)
+	ctx, cancel := context.WithTimeout(context.Background(), finishTimeout)
 	defer cancel()
-	d.Pulse.Beat(supervisor.Director, endBound)
+	d.Pulse.Beat(supervisor.Director, endTimeout)
 	d.roles.stop(time.Now())
-	d.sendToPeers(time.Now()) // otherwise the peers notice the stop only from the silence
-	outcome, err := d.applier.Wait(ctx, d.update())
-	if err == nil && len(d.syncDaemons()) > 0 {
+	d.cluster.Tick(time.Now()) // otherwise the peers might notice the stop only from the silence
+	apply := func() (apply.Outcome, error) {
+		d.touch()
+		d.reconcile(time.Now())
+		return d.host.applier.Wait(ctx, d.host.generation)
+	}
+	outcome, err := apply()
+	if err == nil && len(desired.SyncDaemons(d.index.Config)) > 0 {
 		// Connections that the kernel has not sent yet would be lost with the daemon.
 		time.Sleep(syncFlush)
-		d.finished = true
-		outcome, err = d.applier.Wait(ctx, d.update())
+		d.stop.finished = true
+		outcome, err = apply()
 	}
 	if err != nil {
 		err = fmt.Errorf("waiting until addresses and services are removed: %w", err)
@@ -40,10 +95,8 @@ func (d *Director) finish() error {
 // restoreHost restores the original settings of the host after the applier has ended, and removes the
 // saved configuration.
 func (d *Director) restoreHost() error {
-	ctx, cancel := context.WithTimeout(context.Background(), kernelBound)
+	ctx, cancel := context.WithTimeout(context.Background(), kernelTimeout)
 	defer cancel()
-	if len(d.units) > 0 {
-		_ = d.DropRefusals(nil) // applyRefusals has logged why the kernel does not support refusals
-	}
-	return errors.Join(d.applier.Restore(ctx), d.forgetLastConfig())
+	d.resources.refusals.end()
+	return errors.Join(d.host.applier.Restore(ctx), d.reloader.Forget())
 }

@@ -23,11 +23,11 @@ func TestDirectorReturnsEventsOfBothNodes(t *testing.T) {
 		}
 		settle(time.Second)
 		begun := time.Now()
-		if _, err := p.nodes["lvs1"].director.Failover(as(t.Context(), "alice"), api.FailoverRequest{}); err != nil {
+		if _, err := p.nodes["lvs1"].director.backend.Failover(as(t.Context(), "alice"), api.FailoverRequest{}); err != nil {
 			t.Fatal(err)
 		}
 		settle(5 * time.Second)
-		got, err := p.nodes["lvs1"].director.Events(t.Context(), api.EventsRequest{Since: begun, Others: true})
+		got, err := p.nodes["lvs1"].director.backend.Events(t.Context(), api.EventsRequest{Since: begun, Others: true})
 		if err != nil || len(got.Others) != 1 || got.Others[0].Node != "lvs2" {
 			t.Fatalf("lvs1 knows of %+v, %v; want what has happened on lvs2", got.Others, err)
 		}
@@ -40,7 +40,7 @@ func TestDirectorReturnsEventsOfBothNodes(t *testing.T) {
 		}) {
 			t.Errorf("lvs2 sent %+v, without the event that it loaded the services", got.Others[0].Events)
 		}
-		theirs, err := p.nodes["lvs2"].director.Events(t.Context(), api.EventsRequest{Since: begun})
+		theirs, err := p.nodes["lvs2"].director.backend.Events(t.Context(), api.EventsRequest{Since: begun})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -49,13 +49,13 @@ func TestDirectorReturnsEventsOfBothNodes(t *testing.T) {
 		}
 
 		settle(5 * time.Second)
-		if m := p.nodes["lvs2"].director.peers.sent; m.Tells != 0 || m.Events != nil {
+		if m := p.nodes["lvs1"].lastMessage(); m.Tells != 0 || m.Events != nil {
 			t.Errorf("lvs2 still sends %+v, although no node requests events", m)
 		}
 		p.kill("lvs2")
 		settle(5 * time.Second)
 		asked := time.Now()
-		if got, err := p.nodes["lvs1"].director.Events(t.Context(), api.EventsRequest{Others: true}); err != nil || len(got.Others) > 0 || time.Since(asked) > 0 {
+		if got, err := p.nodes["lvs1"].director.backend.Events(t.Context(), api.EventsRequest{Others: true}); err != nil || len(got.Others) > 0 || time.Since(asked) > 0 {
 			t.Errorf("who is silent was waited for %v: %+v, %v", time.Since(asked), got.Others, err)
 		}
 	})
@@ -67,11 +67,11 @@ func TestJournalRecordsDrills(t *testing.T) {
 		defer n.end()
 		_, last := n.events(0)
 		note := api.DrillNote{Fault: "failover", What: "began", Detail: "This node hands over."}
-		if _, err := n.director.NoteDrill(as(t.Context(), "alice"), note); err != nil {
+		if _, err := n.director.backend.NoteDrill(as(t.Context(), "alice"), note); err != nil {
 			t.Fatal(err)
 		}
 		n.wantEvents("a drill", last, "drill failover: began (This node hands over.), by alice")
-		if _, err := n.director.NoteDrill(t.Context(), api.DrillNote{}); err == nil {
+		if _, err := n.director.backend.NoteDrill(t.Context(), api.DrillNote{}); err == nil {
 			t.Error("an empty note is accepted")
 		}
 	})

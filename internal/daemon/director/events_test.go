@@ -16,9 +16,9 @@ import (
 )
 
 // events returns the events after an ID as text.
-func (n *node) events(after uint64) (lines []string, last uint64) {
+func (n *testNode) events(after uint64) (lines []string, last uint64) {
 	n.t.Helper()
-	result, err := n.director.Events(n.t.Context(), api.EventsRequest{After: after})
+	result, err := n.director.backend.Events(n.t.Context(), api.EventsRequest{After: after})
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -31,7 +31,7 @@ func (n *node) events(after uint64) (lines []string, last uint64) {
 	return lines, last
 }
 
-func (n *node) wantEvents(when string, after uint64, want ...string) uint64 {
+func (n *testNode) wantEvents(when string, after uint64, want ...string) uint64 {
 	n.t.Helper()
 	got, last := n.events(after)
 	if !slices.Equal(got, want) {
@@ -55,14 +55,14 @@ func TestEventsAreRecorded(t *testing.T) {
 			t.Fatal(err)
 		}
 		settle(time.Second)
-		changed, err := n.director.Events(t.Context(), api.EventsRequest{After: last})
+		changed, err := n.director.backend.Events(t.Context(), api.EventsRequest{After: last})
 		if e := changed.Events[len(changed.Events)-1]; err != nil || e.Kind != journal.KindIPVS || !strings.Contains(e.Detail, "192.0.2.11") {
 			t.Errorf("the last event is %q, %v; want the change of the IPVS table", e, err)
 		}
 		last = n.wantEvents("a real server that fails", last, "health "+configtest.Web1+": up to down (connection refused, 3 times)")
 
 		n.file(nil, errors.New("file.toml:1:1: wrong"))
-		if _, err := n.director.Reload(as(t.Context(), "alice")); err != nil {
+		if _, err := n.director.backend.Reload(as(t.Context(), "alice")); err != nil {
 			t.Fatal(err)
 		}
 		n.reload(configtest.Pair("lvs1"))
@@ -77,7 +77,7 @@ func TestEventsAreRecorded(t *testing.T) {
 		}
 		last = n.wantEvents("a process that died", last, "process checker: restarted (signal: killed, it was down for 12ms)")
 
-		if _, err := n.director.Failover(as(t.Context(), "bob"), api.FailoverRequest{}); err != nil {
+		if _, err := n.director.backend.Failover(as(t.Context(), "bob"), api.FailoverRequest{}); err != nil {
 			t.Fatal(err)
 		}
 		n.wantEvents("a failover without a successor", last,
@@ -127,13 +127,13 @@ func TestEventsRequestWaits(t *testing.T) {
 		defer n.end()
 		_, last := n.events(0)
 		began := time.Now()
-		result, err := n.director.Events(t.Context(), api.EventsRequest{After: last, Wait: 5 * time.Second})
+		result, err := n.director.backend.Events(t.Context(), api.EventsRequest{After: last, Wait: 5 * time.Second})
 		if took := time.Since(began); err != nil || len(result.Events) != 0 || took != 5*time.Second {
 			t.Errorf("%v, %v after %v, want nothing after 5s", result, err, took)
 		}
-		time.AfterFunc(time.Second, func() { n.director.happened(journal.Event{Kind: journal.KindAddress, Subject: "x"}) })
+		time.AfterFunc(time.Second, func() { n.director.record(journal.Event{Kind: journal.KindAddress, Subject: "x"}) })
 		began = time.Now()
-		result, err = n.director.Events(t.Context(), api.EventsRequest{After: last, Wait: 5 * time.Second})
+		result, err = n.director.backend.Events(t.Context(), api.EventsRequest{After: last, Wait: 5 * time.Second})
 		if took := time.Since(began); err != nil || len(result.Events) != 1 || took != time.Second {
 			t.Errorf("%v, %v after %v, want the event after 1s", result, err, took)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
+	"github.com/haldir-lb/haldir/internal/daemon/handover"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 )
 
@@ -19,10 +20,10 @@ func TestFailbackUndoesAFailover(t *testing.T) {
 				master, backup := masterAndBackup(t)
 				defer master.end()
 				defer backup.end()
-				if result, err := master.director.Failback(t.Context()); err != nil || result.Refused == "" {
+				if result, err := master.director.backend.Failback(t.Context()); err != nil || result.Refused == "" {
 					t.Errorf("with each router on its preferred node: %+v, %v", result, err)
 				}
-				if result, err := master.director.Failover(t.Context(), api.FailoverRequest{}); err != nil || !result.Done {
+				if result, err := master.director.backend.Failover(t.Context(), api.FailoverRequest{}); err != nil || !result.Done {
 					t.Fatalf("failover: %+v, %v", result, err)
 				}
 				settle(10 * election)
@@ -33,7 +34,7 @@ func TestFailbackUndoesAFailover(t *testing.T) {
 				if from == "the node that has" {
 					asked = backup
 				}
-				result, err := asked.director.Failback(as(t.Context(), "alice"))
+				result, err := asked.director.backend.Failback(as(t.Context(), "alice"))
 				if err != nil || !result.Done || len(result.Handovers) != 1 || result.Handovers[0].Taken != (asked == master) {
 					t.Errorf("failback: %+v, %v", result, err)
 				}
@@ -49,16 +50,16 @@ func TestFailbackUndoesAFailover(t *testing.T) {
 // If the preferred node cannot serve, a failback on either node reports the reason.
 func TestFailbackReportsWhyPreferredNodeCannotServe(t *testing.T) {
 	for name, c := range map[string]struct {
-		hinder func(*node)
+		hinder func(*testNode)
 		why    string
 	}{
-		"in maintenance": {func(n *node) {
-			if result, err := n.director.Maintenance(n.t.Context(), api.MaintenanceRequest{On: true}); err != nil || !result.Done {
+		"in maintenance": {func(n *testNode) {
+			if result, err := n.director.backend.Maintenance(n.t.Context(), api.MaintenanceRequest{On: true}); err != nil || !result.Done {
 				n.t.Fatalf("maintenance: %+v, %v", result, err)
 			}
 		}, "maintenance"},
-		"without a link": {func(n *node) {
-			n.director.event(netif.Event{Kind: netif.LinkDown, Link: netif.Link{Name: "eth0"}})
+		"without a link": {func(n *testNode) {
+			n.director.watchKernel(netif.Event{Kind: netif.LinkDown, Link: netif.Link{Name: "eth0"}})
 		}, "link down"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -68,7 +69,7 @@ func TestFailbackReportsWhyPreferredNodeCannotServe(t *testing.T) {
 				c.hinder(p.nodes["lvs1"])
 				settle(10 * time.Second)
 				for asked, want := range map[string]string{"lvs1": "this node cannot take it now: " + c.why, "lvs2": "lvs1 cannot take it now: " + c.why} {
-					result, err := p.nodes[asked].director.Failback(t.Context())
+					result, err := p.nodes[asked].director.backend.Failback(t.Context())
 					if err != nil || result.Done || len(result.Handovers) != 1 || !strings.HasPrefix(result.Handovers[0].Problem, want) {
 						t.Errorf("on %s: %+v, %v; want %q", asked, result, err, want)
 					}
@@ -84,13 +85,13 @@ func TestFailbackHeedsTrackersWithAWeight(t *testing.T) {
 		one, two := trackingPair(t, weighted(uplink, -60))
 		defer one.end()
 		defer two.end()
-		one.director.event(netif.Event{Kind: netif.LinkDown, Link: link("eth1")})
+		one.director.watchKernel(netif.Event{Kind: netif.LinkDown, Link: link("eth1")})
 		settle(2 * election)
-		for n, want := range map[*node]string{
+		for n, want := range map[*testNode]string{
 			one: "this node has priority 90 now instead of 150: interface eth1 down: -60",
 			two: "lvs1 has priority 90 now, and this node 100",
 		} {
-			result, err := n.director.Failback(t.Context())
+			result, err := n.director.backend.Failback(t.Context())
 			if err != nil || result.Done || len(result.Handovers) != 1 || result.Handovers[0].Problem != want {
 				t.Errorf("%+v, %v; want %q", result, err, want)
 			}
@@ -106,19 +107,19 @@ func TestFailoverTowardsANodeInMaintenanceIsRefusedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startPairOn(t, &applytest.Segment{})
 		defer p.end()
-		if result, err := p.nodes["lvs2"].director.Maintenance(t.Context(), api.MaintenanceRequest{On: true}); err != nil || !result.Done {
+		if result, err := p.nodes["lvs2"].director.backend.Maintenance(t.Context(), api.MaintenanceRequest{On: true}); err != nil || !result.Done {
 			t.Fatalf("maintenance: %+v, %v", result, err)
 		}
 		settle(2 * time.Second)
 		began, master := time.Now(), p.nodes["lvs1"]
 		_, since := master.role()
 		const want = "lvs2 cannot take it now: maintenance"
-		failover, err := master.director.Failover(t.Context(), api.FailoverRequest{})
+		failover, err := master.director.backend.Failover(t.Context(), api.FailoverRequest{})
 		if err != nil || failover.Done || len(failover.Handovers) != 1 || failover.Handovers[0].Problem != want {
 			t.Errorf("failover: %+v, %v; want %q", failover, err, want)
 		}
-		maintenance, err := master.director.Maintenance(t.Context(), api.MaintenanceRequest{On: true})
-		if err != nil || maintenance.Refused != errNeeded.Error() || len(maintenance.Handovers) != 1 || maintenance.Handovers[0].Problem != want {
+		maintenance, err := master.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{On: true})
+		if err != nil || maintenance.Refused != handover.StillNeeded || len(maintenance.Handovers) != 1 || maintenance.Handovers[0].Problem != want {
 			t.Errorf("maintenance: %+v, %v; want %q", maintenance, err, want)
 		}
 		if _, now := master.role(); !now.Equal(since) || time.Since(began) > time.Second {

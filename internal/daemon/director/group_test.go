@@ -24,14 +24,14 @@ func grouped(node string, trackers ...config.Tracker) *config.Config {
 	return c
 }
 
-func groupPair(t *testing.T, trackers ...config.Tracker) (lan *vrrptest.LAN, one, two *node) {
+func groupPair(t *testing.T, trackers ...config.Tracker) (lan *vrrptest.LAN, one, two *testNode) {
 	lan, one, two = twins(t)
-	for _, n := range []*node{one, two} {
+	for _, n := range []*testNode{one, two} {
 		n.config = grouped(n.config.Node, trackers...)
 		n.start()
 	}
 	settle(time.Second)
-	for _, n := range []*node{one, two} {
+	for _, n := range []*testNode{one, two} {
 		for _, tracker := range trackers {
 			n.judge(tracker.Target(), healthcheck.Up)
 		}
@@ -41,7 +41,7 @@ func groupPair(t *testing.T, trackers ...config.Tracker) (lan *vrrptest.LAN, one
 }
 
 // states returns the states of both virtual routers.
-func (n *node) states() []vrrp.State {
+func (n *testNode) states() []vrrp.State {
 	var states []vrrp.State
 	if err := n.director.do(n.t.Context(), func() {
 		states = []vrrp.State{n.director.roles.of["edge"].State, n.director.roles.of["inside"].State}
@@ -51,7 +51,7 @@ func (n *node) states() []vrrp.State {
 	return states
 }
 
-func (n *node) wantStates(when string, want vrrp.State) {
+func (n *testNode) wantStates(when string, want vrrp.State) {
 	n.t.Helper()
 	if got := n.states(); !slices.Equal(got, []vrrp.State{want, want}) {
 		n.t.Errorf("%s: edge and inside are %v, want both %v", when, got, want)
@@ -97,7 +97,7 @@ func TestSiblingsAnnounceAgainAfterASecondMaster(t *testing.T) {
 		defer two.end()
 		one.host.Did()
 		rival := vrrp.Transition{Router: "inside", From: vrrp.Master, To: vrrp.Master, Reason: vrrp.ReasonRival, At: time.Now()}
-		if err := one.director.do(t.Context(), func() { one.director.recordTransition(rival); one.director.applyTransitions() }); err != nil {
+		if err := one.director.do(t.Context(), func() { one.director.recordTransition(rival) }); err != nil {
 			t.Fatal(err)
 		}
 		settle(10 * time.Millisecond)

@@ -4,20 +4,21 @@ import (
 	"context"
 	"errors"
 	"os"
+	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/handover"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // masterAndBackup returns lvs1 as master and lvs2 as backup, both running.
-func masterAndBackup(t *testing.T) (master, backup *node) {
+func masterAndBackup(t *testing.T) (master, backup *testNode) {
 	_, master, backup = twins(t)
 	master.start()
 	backup.start()
@@ -46,7 +47,7 @@ func TestFailoverLosesNothing(t *testing.T) {
 		}
 		answered := make(chan answer, 1)
 		go func() {
-			result, err := master.director.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
+			result, err := master.director.backend.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
 			answered <- answer{result, err}
 		}()
 		var got answer
@@ -93,7 +94,7 @@ func TestFailoverLosesNothing(t *testing.T) {
 		}
 
 		// Hand the role back.
-		if result, err := backup.director.Failover(t.Context(), api.FailoverRequest{Routers: []string{"edge"}}); err != nil || !result.Done {
+		if result, err := backup.director.backend.Failover(t.Context(), api.FailoverRequest{Routers: []string{"edge"}}); err != nil || !result.Done {
 			t.Errorf("handing back: %+v, %v", result, err)
 		}
 		if !master.holds() || backup.holds() {
@@ -107,7 +108,7 @@ func TestFailoverWithoutSuccessorChangesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := running(t)
 		defer n.end()
-		result, err := n.director.Failover(t.Context(), api.FailoverRequest{})
+		result, err := n.director.backend.Failover(t.Context(), api.FailoverRequest{})
 		if err != nil || result.Done || len(result.Handovers) != 1 ||
 			result.Handovers[0].Problem != "no other director took over within 4s: this node stays master" {
 			t.Errorf("result %+v, %v", result, err)
@@ -125,16 +126,16 @@ func TestFailoverRefusals(t *testing.T) {
 		master, backup := masterAndBackup(t)
 		defer master.end()
 		defer backup.end()
-		refused := func(n *node, want string, routers ...string) {
+		refused := func(n *testNode, want string, routers ...string) {
 			t.Helper()
-			result, err := n.director.Failover(t.Context(), api.FailoverRequest{Routers: routers})
+			result, err := n.director.backend.Failover(t.Context(), api.FailoverRequest{Routers: routers})
 			if err != nil || result.Done || !strings.Contains(result.Refused, want) {
 				t.Errorf("result %+v, %v, want it refused: %s", result, err, want)
 			}
 		}
 		refused(backup, "master of no virtual router")
 		refused(backup, "not master of edge", "edge")
-		_, err := master.director.Failover(t.Context(), api.FailoverRequest{Routers: []string{"inner"}})
+		_, err := master.director.backend.Failover(t.Context(), api.FailoverRequest{Routers: []string{"inner"}})
 		if !errors.Is(err, api.ErrInvalid) || !strings.Contains(err.Error(), `unknown virtual router "inner" (known: edge)`) {
 			t.Errorf("an unknown router: %v", err)
 		}
@@ -154,7 +155,7 @@ func TestMaintenanceHoldsAcrossRestarts(t *testing.T) {
 		master, backup := masterAndBackup(t)
 		defer master.end()
 		defer backup.end()
-		result, err := master.director.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{On: true, Reason: "new kernel"})
+		result, err := master.director.backend.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{On: true, Reason: "new kernel"})
 		if err != nil || !result.Done || result.Maintenance == nil || len(result.Handovers) != 1 {
 			t.Fatalf("result %+v, %v", result, err)
 		}
@@ -163,7 +164,7 @@ func TestMaintenanceHoldsAcrossRestarts(t *testing.T) {
 		}
 		inMaintenance := func(when string) {
 			t.Helper()
-			status, err := master.director.Status(t.Context())
+			status, err := master.director.backend.Status(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -191,18 +192,18 @@ func TestMaintenanceHoldsAcrossRestarts(t *testing.T) {
 			t.Error("it took over when the peer died")
 		}
 
-		result, err = master.director.Maintenance(t.Context(), api.MaintenanceRequest{})
+		result, err = master.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{})
 		if err != nil || !result.Done || result.Maintenance != nil || result.WasOff {
 			t.Errorf("off: %+v, %v", result, err)
 		}
-		if result, err = master.director.Maintenance(t.Context(), api.MaintenanceRequest{}); err != nil || !result.Done || !result.WasOff {
+		if result, err = master.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{}); err != nil || !result.Done || !result.WasOff {
 			t.Errorf("off again: %+v, %v; want that there was none", result, err)
 		}
 		settle(election)
 		if !master.holds() {
 			t.Error("it does not take part again")
 		}
-		if _, err := os.Stat(maintenancePath(master.director.StateDir)); !errors.Is(err, os.ErrNotExist) {
+		if _, err := os.Stat(filepath.Join(master.director.StateDir, handover.MaintenanceFile)); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("the file is still there: %v", err)
 		}
 	})
@@ -212,17 +213,17 @@ func TestMaintenanceIsRefusedWhereTheNodeIsNeeded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := running(t)
 		defer n.end()
-		result, err := n.director.Maintenance(t.Context(), api.MaintenanceRequest{On: true})
+		result, err := n.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{On: true})
 		if err != nil || result.Done || result.Maintenance != nil || result.Refused != "this node is still needed" || len(result.Handovers) != 1 {
 			t.Errorf("result %+v, %v, want it refused", result, err)
 		}
-		if _, err := os.Stat(maintenancePath(n.director.StateDir)); !errors.Is(err, os.ErrNotExist) {
+		if _, err := os.Stat(filepath.Join(n.director.StateDir, handover.MaintenanceFile)); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("the file is there: %v", err)
 		}
 		if !n.holds() {
 			t.Error("the address is gone")
 		}
-		result, err = n.director.Maintenance(t.Context(), api.MaintenanceRequest{On: true, Force: true})
+		result, err = n.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{On: true, Force: true})
 		if err != nil || !result.Done || n.holds() {
 			t.Errorf("by force: %+v, %v, the address is here: %v", result, err, n.holds())
 		}
@@ -242,7 +243,7 @@ func TestMaintenanceThatCannotBeSavedChangesNothing(t *testing.T) {
 		if err := os.WriteFile(master.director.StateDir, nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		_, err := master.director.Maintenance(t.Context(), api.MaintenanceRequest{On: true})
+		_, err := master.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{On: true})
 		if err == nil || !strings.HasPrefix(err.Error(), "nothing was changed: writing ") {
 			t.Errorf("err = %v", err)
 		}
@@ -253,41 +254,10 @@ func TestMaintenanceThatCannotBeSavedChangesNothing(t *testing.T) {
 	})
 }
 
-// An operator can also create an empty file, for example while haldir does not run. An unreadable file counts too.
-func TestMaintenanceFileByHand(t *testing.T) {
-	path := maintenancePath(t.TempDir())
-	if m, err := readMaintenance(path); m != nil || err != nil {
-		t.Errorf("without a file: %+v, %v", m, err)
-	}
-	if err := os.WriteFile(path, nil, 0o644); err != nil {
-		t.Fatal(err)
-	}
-	if m, err := readMaintenance(path); m == nil || m.Since.IsZero() || err != nil {
-		t.Errorf("an empty file: %+v, %v", m, err)
-	}
-	if err := os.WriteFile(path, []byte("{"), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	if m, err := readMaintenance(path); m == nil || err == nil {
-		t.Errorf("a file that is no JSON: %+v, %v", m, err)
-	}
-	for what, put := range map[string]func() error{
-		"a folder": func() error { return os.Mkdir(path, 0o755) },
-		"a pipe":   func() error { return syscall.Mkfifo(path, 0o600) },
-	} {
-		if err := errors.Join(os.Remove(path), put()); err != nil {
-			t.Fatal(err)
-		}
-		if m, _ := readMaintenance(path); m == nil {
-			t.Errorf("%s does not count as a file that is there", what)
-		}
-	}
-}
-
 func TestMaintenanceIsKnownBeforeTheFirstConfiguration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := single(t)
-		if err := statefile.Save(maintenancePath(n.state), api.Maintenance{Reason: "x"}); err != nil {
+		if err := statefile.Save(filepath.Join(n.state, handover.MaintenanceFile), api.Maintenance{Reason: "x"}); err != nil {
 			t.Fatal(err)
 		}
 		n.start()
@@ -305,7 +275,7 @@ func TestInterruptedFailoverIsNotReportedAsDone(t *testing.T) {
 		defer n.end()
 		ctx, interrupt := context.WithTimeout(t.Context(), 400*time.Millisecond)
 		defer interrupt()
-		if result, err := n.director.Failover(as(ctx, "alice"), api.FailoverRequest{}); err == nil || result.Done {
+		if result, err := n.director.backend.Failover(as(ctx, "alice"), api.FailoverRequest{}); err == nil || result.Done {
 			t.Errorf("result %+v, %v, want an error", result, err)
 		}
 		settle(election)

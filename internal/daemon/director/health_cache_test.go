@@ -15,12 +15,12 @@ import (
 func believer(t *testing.T, left healthCache) *Director {
 	t.Helper()
 	dir := t.TempDir()
-	if err := statefile.Save(healthCachePath(dir), left); err != nil {
+	if err := statefile.Save(filepath.Join(dir, "health.json"), left); err != nil {
 		t.Fatal(err)
 	}
 	d := New(Options{StateDir: dir, Log: quiet()})
 	d.health.verdicts[configtest.Web2] = healthcheck.Verdict{ID: configtest.Web2, Status: healthcheck.Up} // from the checker
-	d.loadHealth(true)
+	d.health.recall(d.files.health.Load("the test fails"), time.Now())
 	return d
 }
 
@@ -55,10 +55,10 @@ func TestNodeStartsWithSavedVerdicts(t *testing.T) {
 
 func TestDamagedHealthCacheIsIgnored(t *testing.T) {
 	d := New(Options{StateDir: t.TempDir(), Log: quiet()})
-	if err := statefile.Replace(healthCachePath(d.StateDir), []byte("{")); err != nil {
+	if err := statefile.Replace(filepath.Join(d.StateDir, "health.json"), []byte("{")); err != nil {
 		t.Fatal(err)
 	}
-	d.loadHealth(true)
+	d.health.recall(d.files.health.Load("the test fails"), time.Now())
 	if len(d.health.verdicts) != 0 {
 		t.Errorf("believed: %+v, want nothing", d.health.verdicts)
 	}
@@ -69,17 +69,17 @@ func TestVerdictsAreSaved(t *testing.T) {
 		n := running(t) // with web1 up
 		defer n.end()
 		n.judge(configtest.Web2, healthcheck.Down)
-		settle(2 * cacheEvery)
+		settle(2 * cacheInterval)
 		var kept healthCache
 		if err := statefile.Load(filepath.Join(n.state, "health.json"), &kept); err != nil {
 			t.Fatal(err)
 		}
-		if kept.Health[configtest.Web1].Status != healthcheck.Up || kept.Health[configtest.Web2].Status != healthcheck.Down || time.Since(kept.At) > 2*cacheEvery {
+		if kept.Health[configtest.Web1].Status != healthcheck.Up || kept.Health[configtest.Web2].Status != healthcheck.Down || time.Since(kept.At) > 2*cacheInterval {
 			t.Errorf("written down: %+v", kept)
 		}
 		at := kept.At
-		settle(2 * cacheAgain)
-		if err := statefile.Load(filepath.Join(n.state, "health.json"), &kept); err != nil || !kept.At.After(at.Add(cacheAgain)) {
+		settle(2 * cacheRefresh)
+		if err := statefile.Load(filepath.Join(n.state, "health.json"), &kept); err != nil || !kept.At.After(at.Add(cacheRefresh)) {
 			t.Errorf("written down at %s (%v), want again after a minute", kept.At, err)
 		}
 	})

@@ -19,7 +19,7 @@ func TestDigestOnlyRenewsVerdicts(t *testing.T) {
 		n := running(t)
 		defer n.end()
 		state := func() (v healthcheck.Verdict, generation uint64) {
-			if err := n.director.do(context.Background(), func() { v, generation = n.director.health.verdicts[configtest.Web1], n.director.generation }); err != nil {
+			if err := n.director.do(context.Background(), func() { v, generation = n.director.health.verdicts[configtest.Web1], n.director.host.generation }); err != nil {
 				t.Fatal(err)
 			}
 			return v, generation
@@ -64,15 +64,15 @@ func TestWaitingVerdictsNeedOneUpdate(t *testing.T) {
 				waiting <- supervisor.Message{Kind: checker.KindVerdict, Body: body}
 			}
 			link := d.Checker
-			before, d.Checker = d.generation, waiting
+			before, d.Checker = d.host.generation, waiting
 			d.handleCheckerMessages(<-waiting)
 			d.Checker = link
 		}); err != nil {
 			t.Fatal(err)
 		}
 		if err := d.do(context.Background(), func() {
-			if d.generation != before+1 {
-				t.Errorf("%d computations, want 1", d.generation-before)
+			if d.host.generation != before+1 {
+				t.Errorf("%d computations, want 1", d.host.generation-before)
 			}
 		}); err != nil {
 			t.Fatal(err)

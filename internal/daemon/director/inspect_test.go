@@ -16,7 +16,7 @@ import (
 func TestChecksOfARealServerWithTheirHistory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		now := time.Now()
-		n := alone(t, func(n *node) {
+		n := alone(t, func(n *testNode) {
 			n.history = map[string][]healthcheck.Record{configtest.Web1: {
 				{First: now, Last: now.Add(time.Minute), Count: 7, Failed: true, Status: healthcheck.Down, Reason: "timeout", Detail: "a", Output: "b", Longest: time.Second},
 				{First: now, Last: now, Count: 1, Status: healthcheck.Down, Reason: "out of resources"},
@@ -26,7 +26,7 @@ func TestChecksOfARealServerWithTheirHistory(t *testing.T) {
 		settle(time.Second)
 		n.judge(configtest.Web1, healthcheck.Down)
 		settle(time.Second)
-		report, err := n.director.Checks(t.Context(), "192.0.2.11")
+		report, err := n.director.backend.Checks(t.Context(), "192.0.2.11")
 		if err != nil || len(report.Checks) != 2 || report.Unknown != "" {
 			t.Fatalf("report %+v (%v), want the check and the question at the virtual address", report, err)
 		}
@@ -41,11 +41,11 @@ func TestChecksOfARealServerWithTheirHistory(t *testing.T) {
 		if d := cmp.Diff(want, c.History); d != "" {
 			t.Errorf("history (-want +got):\n%s", d)
 		}
-		if _, err := n.director.Checks(t.Context(), "192.0.2.11:80"); err != nil {
+		if _, err := n.director.backend.Checks(t.Context(), "192.0.2.11:80"); err != nil {
 			t.Errorf("with its port: %v", err)
 		}
 		for _, real := range []string{"192.0.2.11:81", "192.0.2.99", "web", ""} {
-			if _, err := n.director.Checks(t.Context(), real); !errors.Is(err, api.ErrInvalid) {
+			if _, err := n.director.backend.Checks(t.Context(), real); !errors.Is(err, api.ErrInvalid) {
 				t.Errorf("of %q: error %v, want %v", real, err, api.ErrInvalid)
 			}
 		}
@@ -56,7 +56,7 @@ func TestHistoryOfChecksIsUnknownWithoutAChecker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := running(t)
 		defer n.end()
-		report, err := n.director.Checks(t.Context(), "192.0.2.11")
+		report, err := n.director.backend.Checks(t.Context(), "192.0.2.11")
 		if err != nil || report.Unknown == "" || len(report.Checks) != 2 || report.Checks[0].Health != "up" {
 			t.Errorf("report %+v (%v), want the verdicts of the director, and an unknown history", report, err)
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"syscall"
 	"time"
@@ -12,11 +11,12 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/notify"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
-	"github.com/haldir-lb/haldir/internal/util/statefile"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -25,9 +25,9 @@ const (
 	// lackIntervals is how many advertisement intervals a lack has to last before it changes the priority. A
 	// backup waits as long for a silent master.
 	lackIntervals = 3
-	// retryEvery is how often a master finds out whether it still lacks something. The applier retries at the same
+	// retryInterval is how often a master finds out whether it still lacks something. The applier retries at the same
 	// rate.
-	retryEvery = time.Second
+	retryInterval = time.Second
 )
 
 // lacks records what this host lacks to serve each virtual router, such as an interface or a kernel module. It is keyed
@@ -35,54 +35,56 @@ const (
 // without a lack can be master; see track.Lack.
 type lacks map[string]*track.LackRecord
 
-// updateLacks compares the needs of all virtual routers with the host. It returns the time at which the priorities
+// hostFacts is what shows the lacks of this host.
+type hostFacts struct {
+	node.View
+	links   *links
+	outcome apply.Outcome
+}
+
+// update compares the needs of all virtual routers with the host. It returns the time at which the priorities
 // change even without an event. Zero means never.
-func (d *Director) updateLacks(now time.Time) (next time.Time) {
-	outcome, changed := d.applier.Outcome(), false
-	for i := range d.config.VRRP {
-		v := &d.config.VRRP[i]
+func (l lacks) update(h hostFacts, now time.Time) (next time.Time) {
+	for i := range h.Config.VRRP {
+		v := &h.Config.VRRP[i]
 		if v.Priority == 0 {
 			continue
 		}
-		found, record := d.findLack(v, &outcome), d.lacks[v.Name]
+		found, record := h.findLack(v), l[v.Name]
 		if record == nil {
 			if found.What == "" {
 				continue
 			}
 			record = new(track.LackRecord)
-			d.lacks[v.Name] = record
+			l[v.Name] = record
 		}
 		found.What = safetext.Line(found.What, peer.MaxReason)
-		if found.What == "" && record.Counts() && !d.hasEnded(v, record.Lack, &outcome) {
+		if found.What == "" && record.Counts() && !h.hasEnded(v, record.Lack) {
 			found = record.Lack
 		}
-		before, patience := record.Counts(), lackIntervals*v.Interval
+		patience := lackIntervals * v.Interval
 		if found.Tried || !found.Address.IsValid() { // wait for two more attempts
-			patience = max(patience, 3*retryEvery)
+			patience = max(patience, 3*retryInterval)
 		}
 		record.See(now, found, patience)
-		changed = changed || record.Counts() != before
 		due, _ := record.Deadline()
 		next = desired.Earlier(next, due)
-		if found.Tried && d.roleOf(v).Holds() {
-			next = desired.Earlier(next, now.Add(retryEvery))
+		if found.Tried && h.RoleOf(v).Holds() {
+			next = desired.Earlier(next, now.Add(retryInterval))
 		}
-	}
-	if changed {
-		d.saveLacks()
 	}
 	return next
 }
 
 // findLack returns what this host is known to lack to serve a virtual router.
-func (d *Director) findLack(v *config.VRRP, outcome *apply.Outcome) track.Lack {
-	for _, a := range d.index().elsewhere[v.Name] {
-		if d.links.synced && !d.links.exist[a.Interface] {
+func (h *hostFacts) findLack(v *config.VRRP) track.Lack {
+	for _, a := range h.Elsewhere[v.Name] {
+		if h.links.synced && !h.links.exist[a.Interface] {
 			return track.Lack{What: a.Interface + " does not exist", Address: a.Prefix.Addr()}
 		}
 	}
-	for _, f := range outcome.Addresses.Failed {
-		if f.Op != "adding" || !d.index().holds(v.Name, f.Address) {
+	for _, f := range h.outcome.Addresses.Failed {
+		if f.Op != "adding" || !h.Holds(v.Name, f.Address) {
 			continue
 		}
 		what := fmt.Sprintf("cannot add %s: %v", f.Address.Prefix, f.Err)
@@ -91,21 +93,21 @@ func (d *Director) findLack(v *config.VRRP, outcome *apply.Outcome) track.Lack {
 		}
 		return track.Lack{What: what, Address: f.Address.Prefix.Addr(), Tried: true}
 	}
-	if lack := d.findServiceLack(v, outcome); lack.What != "" {
+	if lack := h.findServiceLack(v); lack.What != "" {
 		return lack
 	}
 	if routing := desired.Routing(*v); !routing.Empty() {
-		for _, f := range outcome.Routing.Failed {
+		for _, f := range h.outcome.Routing.Failed {
 			if f.Op == "adding" && routing.Has(f.What) {
 				return track.Lack{What: fmt.Sprintf("cannot add %s: %v", f.What, f.Err), Tried: true, Minor: true}
 			}
 		}
-		if lasts(outcome.RoutingErr) {
-			return track.Lack{What: fmt.Sprintf("cannot set routes and rules: %v", outcome.RoutingErr), Tried: true, Minor: true}
+		if lasts(h.outcome.RoutingErr) {
+			return track.Lack{What: fmt.Sprintf("cannot set routes and rules: %v", h.outcome.RoutingErr), Tried: true, Minor: true}
 		}
 	}
 	balances := func(s config.Service) bool { return s.VRRP == v.Name }
-	if _, refused := errors.AsType[*netif.SysctlError](outcome.SysctlErr); refused && (v.VMAC || slices.ContainsFunc(d.config.Services, balances)) {
+	if _, refused := errors.AsType[*netif.SysctlError](h.outcome.SysctlErr); refused && (v.VMAC || slices.ContainsFunc(h.Config.Services, balances)) {
 		return track.Lack{What: "cannot set kernel parameters", Minor: true} // the status shows the error as a problem
 	}
 	return track.Lack{}
@@ -115,25 +117,25 @@ func (d *Director) findLack(v *config.VRRP, outcome *apply.Outcome) track.Lack {
 func lasts(err error) bool { return err != nil && !errors.Is(err, context.DeadlineExceeded) }
 
 // findServiceLack returns what this host lacks for the services of a virtual router.
-func (d *Director) findServiceLack(v *config.VRRP, outcome *apply.Outcome) track.Lack {
-	if outcome.TableErr == nil && outcome.MarkErr == nil && len(outcome.Table.Failed) == 0 && len(outcome.NoSchedulers) == 0 {
+func (h *hostFacts) findServiceLack(v *config.VRRP) track.Lack {
+	if h.outcome.TableErr == nil && h.outcome.MarkErr == nil && len(h.outcome.Table.Failed) == 0 && len(h.outcome.NoSchedulers) == 0 {
 		return track.Lack{}
 	}
-	for _, s := range d.config.Services {
+	for _, s := range h.Config.Services {
 		switch {
 		case s.VRRP != v.Name:
 			continue
-		case errors.Is(outcome.TableErr, ipvsctl.ErrUnavailable):
+		case errors.Is(h.outcome.TableErr, ipvsctl.ErrUnavailable):
 			return track.Lack{What: "the kernel has no ip_vs"}
-		case errors.Is(outcome.TableErr, syscall.EPERM):
+		case errors.Is(h.outcome.TableErr, syscall.EPERM):
 			return track.Lack{What: "haldir lacks the privilege to change the IPVS table"}
-		case slices.Contains(outcome.NoSchedulers, s.Scheduler):
+		case slices.Contains(h.outcome.NoSchedulers, s.Scheduler):
 			return track.Lack{What: fmt.Sprintf("the kernel has no scheduler %s for service %s", s.Scheduler, s.Name)}
-		case s.FWMark != 0 && lasts(outcome.MarkErr):
-			return track.Lack{What: fmt.Sprintf("cannot mark packets for service %s: %v", s.Name, outcome.MarkErr), Tried: true}
+		case s.FWMark != 0 && lasts(h.outcome.MarkErr):
+			return track.Lack{What: fmt.Sprintf("cannot mark packets for service %s: %v", s.Name, h.outcome.MarkErr), Tried: true}
 		}
 		keys := desired.ServiceKeys(s)
-		for _, f := range outcome.Table.Failed {
+		for _, f := range h.outcome.Table.Failed {
 			refused := errors.Is(f, ipvsctl.ErrNoModule) || errors.Is(f, ipvsctl.ErrNoTunnel) || errors.Is(f, syscall.EPERM)
 			if refused && slices.Contains(keys, f.Op.Service.Key) {
 				return track.Lack{What: fmt.Sprintf("the kernel cannot load service %s: %v", s.Name, f.Err), Tried: true}
@@ -145,29 +147,24 @@ func (d *Director) findServiceLack(v *config.VRRP, outcome *apply.Outcome) track
 
 // hasEnded reports whether a lack that findLack no longer returns has really ended. It returns false while
 // that is unknown: just after the start of this director, or on a backup if only a master can find the lack.
-func (d *Director) hasEnded(v *config.VRRP, l track.Lack, outcome *apply.Outcome) bool {
+func (h *hostFacts) hasEnded(v *config.VRRP, l track.Lack) bool {
 	if l.Tried {
-		role := d.roleOf(v)
-		return role.State == vrrp.Master && outcome.At.After(role.MasterSince)
+		role := h.RoleOf(v)
+		return role.State == vrrp.Master && h.outcome.At.After(role.MasterSince)
 	}
-	return d.knowsHost(outcome)
+	return h.examined()
 }
 
-// knowsHost reports whether this director has read the interfaces and the IPVS table of the host.
-func (d *Director) knowsHost(outcome *apply.Outcome) bool {
-	return d.links.synced && !outcome.At.IsZero()
+// examined reports whether this director has read the interfaces and the IPVS table of the host.
+func (h *hostFacts) examined() bool {
+	return h.links.synced && !h.outcome.At.IsZero()
 }
 
-// roleOf returns the role of a block. The block's IPv4 and IPv6 routers have the same role.
-func (d *Director) roleOf(v *config.VRRP) desired.Role {
-	return d.roles.of[config.RouterName(v.Name, v.Six())]
-}
-
-// lackOf returns what makes a virtual router a last resort; empty if nothing does.
-func (d *Director) lackOf(v config.VRRP) string {
-	for _, record := range movingWith(d, d.lacks, v) {
-		if why := record.Why(); why != "" {
-			return why
+// of returns what makes one of some blocks a last resort; empty if nothing does.
+func (l lacks) of(blocks []string) string {
+	for _, name := range blocks {
+		if record := l[name]; record != nil && record.Why() != "" {
+			return record.Why()
 		}
 	}
 	return ""
@@ -184,28 +181,46 @@ func (l lacks) tryAgain(c *config.Config) {
 	}
 }
 
-func (d *Director) lacksPath() string { return filepath.Join(d.RunDir, "lacks.json") }
-
-// saveLacks saves what makes this node a last resort. Without the file, a director that replaces this one would
-// raise the priorities until it finds the lacks again, and the roles would move twice.
-func (d *Director) saveLacks() {
-	counting := make(map[string]track.Lack)
-	for name, record := range d.lacks {
+// counting returns what makes this node a last resort. It is saved, because otherwise a director that replaces this one would raise the
+// priorities until it finds the lacks again, and the roles would move twice.
+func (l lacks) counting() map[string]track.Lack {
+	all := make(map[string]track.Lack)
+	for name, record := range l {
 		if record.Counts() {
-			counting[name] = record.Lack
+			all[name] = record.Lack
 		}
 	}
-	if err := saveOrRemove(d.lacksPath(), len(counting) > 0, counting); err != nil {
-		d.Log.Error("cannot save what this host lacks", "error", err)
+	return all
+}
+
+// resume continues with the result of counting in a director that has died.
+func (l lacks) resume(saved map[string]track.Lack, now time.Time) {
+	for name, lack := range saved {
+		l[name] = new(track.LackRecord)
+		l[name].See(now, lack, 0)
 	}
 }
 
-// loadLacks loads what made this node a last resort when the previous director died.
-func (d *Director) loadLacks() {
-	var saved map[string]track.Lack
-	d.setAsideDamaged("the priorities of this node may be too high until it has examined the host again", statefile.Load(d.lacksPath(), &saved))
-	for name, l := range saved {
-		d.lacks[name] = new(track.LackRecord)
-		d.lacks[name].See(time.Now(), l, 0)
+// lacking returns what this host lacks now, by the name of the block. If a block has no addresses and routes, only its
+// hooks do something for clients, such as moving an address. So a failed hook of such a block also counts as a lack.
+func (d *Director) lacking(v node.View) map[string]track.Lack {
+	all := make(map[string]track.Lack)
+	for name, what := range d.resources.Lacks(v) {
+		all[name] = track.Lack{What: what}
 	}
+	for name, record := range d.tracking.lacks {
+		if record.What != "" && !record.Minor {
+			all[name] = record.Lack
+		}
+	}
+	for i := range v.Config.VRRP {
+		b := &v.Config.VRRP[i]
+		if b.Notify == nil || b.Move != nil || len(b.VIPs())+len(b.Routes) > 0 || v.RoleOf(b).State != vrrp.Master {
+			continue
+		}
+		if r := d.hooks.notifier.Reports()[notify.Subject{Name: b.Name}]; r.State == notify.Master && r.Problem != "" {
+			all[b.Name] = track.Lack{What: safetext.Line("the notification of its master failed ("+r.Problem+")", peer.MaxReason)}
+		}
+	}
+	return all
 }

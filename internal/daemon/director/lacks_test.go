@@ -37,7 +37,7 @@ func uplinked(node string, change func(*config.VRRP)) *config.Config {
 
 // uplinkedPair starts two such nodes, and waits until lvs1 is master.
 func uplinkedPair(t *testing.T, change func(*config.VRRP)) *pairOfNodes {
-	p := &pairOfNodes{T: t, lan: vrrptest.NewLAN(), wire: newWire(), nodes: map[string]*node{}}
+	p := &pairOfNodes{T: t, lan: vrrptest.NewLAN(), wire: newWire(), nodes: map[string]*testNode{}}
 	segment := new(applytest.Segment)
 	for i, name := range []string{"lvs1", "lvs2"} {
 		own := netip.AddrFrom4([4]byte{192, 0, 2, byte(i + 1)})
@@ -54,25 +54,25 @@ func uplinkedPair(t *testing.T, change func(*config.VRRP)) *pairOfNodes {
 }
 
 // reportLinks reports all interfaces of a host to a new director.
-func (n *node) reportLinks() {
+func (n *testNode) reportLinks() {
 	synctest.Wait() // the director has begun
 	for _, name := range []string{"eth0", "eth1"} {
-		n.director.event(netif.Event{Kind: netif.LinkUp, Link: link(name)})
+		n.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link(name)})
 	}
-	n.director.event(netif.Event{Kind: netif.Synced})
+	n.director.watchKernel(netif.Event{Kind: netif.Synced})
 }
 
 // plug adds eth1 to a host, or removes it.
-func (n *node) plug(exists bool) {
+func (n *testNode) plug(exists bool) {
 	kind := netif.LinkGone
 	if exists {
 		kind = netif.LinkNew
 	}
-	n.director.event(netif.Event{Kind: kind, Link: link("eth1")})
+	n.director.watchKernel(netif.Event{Kind: kind, Link: link("eth1")})
 }
 
 // refuse makes the kernel of a host refuse the address on eth1.
-func (n *node) refuse(err error) {
+func (n *testNode) refuse(err error) {
 	n.host.Mu.Lock()
 	defer n.host.Mu.Unlock()
 	n.host.NoAddress = func(a netif.Address) error {
@@ -165,7 +165,7 @@ func TestHostWhoseKernelRefusesAnAddressGivesTheRoleUpOnce(t *testing.T) {
 		one.host.Mu.Lock()
 		one.host.Present = one.host.Present[:1] // without the address on eth1
 		one.host.Mu.Unlock()
-		one.director.applier.Kick()
+		one.director.host.applier.Kick()
 		settle(3*time.Second + election)
 		p.wantMaster("after lvs1 cannot add the address", "lvs2")
 		p.stay("after lvs1 cannot add the address")
@@ -183,7 +183,7 @@ func TestHostWhoseKernelRefusesAnAddressGivesTheRoleUpOnce(t *testing.T) {
 // A master that cannot do its job gives the role up, unless the error passes. Other virtual routers stay.
 func TestMasterThatCannotDoItsJobGivesTheRoleUp(t *testing.T) {
 	errTest := applytest.ErrTest
-	reload := func(n *node, c *config.Config) { n.reload(c) }
+	reload := func(n *testNode, c *config.Config) { n.reload(c) }
 	mac := netif.NewVirtualLink("eth0", 51, false).Name
 	for _, test := range []struct {
 		name   string
@@ -192,7 +192,7 @@ func TestMasterThatCannotDoItsJobGivesTheRoleUp(t *testing.T) {
 		err    error
 		lacks  string
 		// again makes the node try again. It is nil if a backup knows that it lacks nothing any more.
-		again func(*node, *config.Config)
+		again func(*testNode, *config.Config)
 	}{
 		{"firewall marks", func(c *config.Config) {
 			s, vip := &c.Services[0], configtest.VIP.Prefix.Addr()
@@ -202,8 +202,8 @@ func TestMasterThatCannotDoItsJobGivesTheRoleUp(t *testing.T) {
 		{"a route", func(c *config.Config) {
 			c.VRRP[0].Routes = []config.Route{{Destination: netip.MustParsePrefix("198.51.100.0/24"), Interface: "eth1", Table: netif.MainTable}}
 		}, func(h *applytest.Host, err error) { h.NoRoutes = err }, errTest, "cannot add route 198.51.100.0/24 dev eth1: refused by the test",
-			func(n *node, _ *config.Config) {
-				n.director.event(netif.Event{Kind: netif.LinkUp, Link: link("eth1")})
+			func(n *testNode, _ *config.Config) {
+				n.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link("eth1")})
 			}},
 		{"kernel parameters", nil, func(h *applytest.Host, err error) { h.Refuse = err }, &netif.SysctlError{Err: errTest}, "cannot set kernel parameters", nil},
 		{"the IPVS table", nil, func(h *applytest.Host, err error) { h.FakeTable.FailReads(err) }, syscall.EPERM, "haldir lacks the privilege to change the IPVS table", nil},
@@ -231,7 +231,7 @@ func TestMasterThatCannotDoItsJobGivesTheRoleUp(t *testing.T) {
 					}
 					return c
 				}
-				p := startPairWith(t, func(n *node) { n.config = configured(n.config.Node) })
+				p := startPairWith(t, func(n *testNode) { n.config = configured(n.config.Node) })
 				defer p.end()
 				for _, n := range p.nodes {
 					n.reportLinks()
@@ -240,14 +240,14 @@ func TestMasterThatCannotDoItsJobGivesTheRoleUp(t *testing.T) {
 				p.wantMaster("at the start", "lvs1")
 				one, two := p.nodes["lvs1"], p.nodes["lvs2"]
 				_, since := one.role()
-				fail := func(n *node, err error) {
+				fail := func(n *testNode, err error) {
 					n.host.Mu.Lock()
 					test.fault(n.host, err)
 					n.host.Mu.Unlock()
-					n.director.applier.LinkCameUp()
+					n.director.host.applier.LinkCameUp()
 					for i := 0; err != nil; i++ {
 						settle(100 * time.Millisecond)
-						if outcome := n.director.applier.Outcome(); outcome.Err() != nil {
+						if outcome := n.director.host.applier.Outcome(); outcome.Err() != nil {
 							break
 						} else if i > 150 {
 							t.Fatal("the applier does not notice the fault")
@@ -295,7 +295,7 @@ func TestMasterThatCannotDoItsJobGivesTheRoleUp(t *testing.T) {
 // The kernel drops routes with their link. If the master tries to add them while it loses its role, this is no lack.
 func TestLinkThatReturnsLeavesNoLack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := startPairWith(t, func(n *node) {
+		p := startPairWith(t, func(n *testNode) {
 			n.config.VRRP[0].Routes = []config.Route{{Destination: netip.MustParsePrefix("198.51.100.0/24"), Table: netif.MainTable}}
 		})
 		defer p.end()
@@ -306,9 +306,9 @@ func TestLinkThatReturnsLeavesNoLack(t *testing.T) {
 			one.host.Mu.Lock()
 			one.host.NoRoutes = err
 			one.host.Mu.Unlock()
-			one.director.applier.LinkCameUp()
+			one.director.host.applier.LinkCameUp()
 			settle(200 * time.Millisecond)
-			one.director.event(netif.Event{Kind: kind, Link: link("eth0")})
+			one.director.watchKernel(netif.Event{Kind: kind, Link: link("eth0")})
 		}
 		drop(applytest.ErrTest, netif.LinkDown)
 		settle(10 * time.Second)
@@ -330,7 +330,7 @@ func TestOneRefusedAddressMovesNoRole(t *testing.T) {
 		one.host.Mu.Lock()
 		one.host.Present = one.host.Present[:1] // without the address on eth1
 		one.host.Mu.Unlock()
-		one.director.applier.Kick()
+		one.director.host.applier.Kick()
 		settle(500 * time.Millisecond)
 		one.refuse(nil)
 		settle(time.Minute)
@@ -352,7 +352,7 @@ func TestMessagesDoNotFollowAFlappingInterface(t *testing.T) {
 			one.plug(i%2 == 0)
 			settle(2 * time.Second)
 			var told []peer.Router
-			testenv.Must(t, two.director.do(t.Context(), func() { told = two.director.peers.book.Peers(time.Now())[0].Routers }))
+			told = two.lastMessage().Routers
 			if len(told) != 1 || told[0].Priority != track.LastResort || told[0].Why != "eth1 does not exist" {
 				t.Errorf("after change %d, lvs1 reports %+v, want a last resort without eth1", i+1, told)
 			}
@@ -369,7 +369,7 @@ func TestHostThatLackedSomethingReturnsAfterMaintenance(t *testing.T) {
 			defer p.end()
 			one := p.nodes["lvs1"]
 			maintain := func(on bool) {
-				if result, err := one.director.Maintenance(t.Context(), api.MaintenanceRequest{On: on}); err != nil || !result.Done {
+				if result, err := one.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{On: on}); err != nil || !result.Done {
 					t.Fatalf("maintenance %v: %+v, %v", on, result, err)
 				}
 				settle(time.Minute)
@@ -392,7 +392,7 @@ func TestHostThatLackedSomethingReturnsAfterMaintenance(t *testing.T) {
 
 func TestSingleNodeServesInSpiteOfLacks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *node) { n.config = uplinked("lvs1", nil) })
+		n := alone(t, func(n *testNode) { n.config = uplinked("lvs1", nil) })
 		defer n.end()
 		n.reportLinks()
 		settle(election)

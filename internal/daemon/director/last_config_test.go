@@ -16,12 +16,13 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/reload"
 )
 
 const notWritten = "an earlier configuration returns"
 
 // noRoom prevents the replacement of a file in the run directory, like a full disk, until room is called.
-func (n *node) noRoom(name string) (room func()) {
+func (n *testNode) noRoom(name string) (room func()) {
 	n.t.Helper()
 	inTheWay := filepath.Join(n.runDir, name+".new")
 	if err := os.MkdirAll(filepath.Join(inTheWay, "with something"), 0o755); err != nil {
@@ -36,7 +37,7 @@ func (n *node) noRoom(name string) (room func()) {
 }
 
 // crash edits the file and then replaces the director process.
-func (n *node) crash() {
+func (n *testNode) crash() {
 	n.t.Helper()
 	n.file(weighing(9), nil)
 	n.killDirector()
@@ -100,37 +101,15 @@ func TestRollbackOnFullDiskSurvivesCrash(t *testing.T) {
 	})
 }
 
-// The texts differ in length, unlike those of the other tests.
-func TestRollbackAndConfirmationFitOnFullDisk(t *testing.T) {
-	text := func(s string) []config.Text { return []config.Text{{Name: "haldir.toml", Text: s}} }
-	now := time.Date(2026, 1, 2, 3, 4, 5, 6, time.UTC)
-	host := config.HostValues{Node: "lvs1", Templates: map[string]string{"{{ GetPrivateIP }}": "192.0.2.1"}}
-	earlier, pending := text("earlier"), lastConfig{text("a longer one"), host, rollback{previous: text("earlier"), Until: now}}
-	for _, next := range []lastConfig{
-		{earlier, host, rollback{previous: pending.running, RolledBack: now}},
-		{earlier, host, rollback{RolledBack: now}},
-		{pending.running, host, rollback{previous: earlier}},
-	} {
-		path := filepath.Join(t.TempDir(), "in-force")
-		if err := errors.Join(pending.save(path), os.MkdirAll(filepath.Join(path+".new", "with something"), 0o755), next.save(path)); err != nil {
-			t.Error(err)
-		}
-		next.RolledBack = next.RolledBack.Truncate(time.Second)
-		if got, err := readLastConfig(path); err != nil || !reflect.DeepEqual(got, next) {
-			t.Errorf("saved %+v, read %+v, %v", next, got, err)
-		}
-	}
-}
-
 // The host may have a new name, under which the configuration does not list it, and templates may
 // yield nothing for a while.
 func TestRestartedDirectorKeepsTheValuesOfTheHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := running(t)
 		defer n.end()
-		n.director.config.HostValues = config.HostValues{Node: "lvs1", Templates: map[string]string{"{{ x }}": "eth0"}}
-		was := n.director.config.HostValues
-		if err := n.director.remember(); err != nil {
+		n.director.index.Config.HostValues = config.HostValues{Node: "lvs1", Templates: map[string]string{"{{ x }}": "eth0"}}
+		was := n.director.index.Config.HostValues
+		if err := n.director.reloader.Remember(); err != nil {
 			t.Fatal(err)
 		}
 		n.killDirector()
@@ -148,7 +127,7 @@ func TestRestartedDirectorKeepsSecrets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		password := filepath.Join(t.TempDir(), "password")
 		withPassword := strings.Replace(fileWith(51, 1), "router_id", fmt.Sprintf("version = 2\nauthentication = { file = %q }\nrouter_id", password), 1)
-		n := alone(t, func(n *node) {
+		n := alone(t, func(n *testNode) {
 			n.path = filepath.Join(t.TempDir(), "haldir.toml")
 			n.write(withPassword)
 			var err error
@@ -167,7 +146,7 @@ func TestRestartedDirectorKeepsSecrets(t *testing.T) {
 			got := ""
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second) // the director may have ended
 			defer cancel()
-			if err := n.director.do(ctx, func() { got = n.director.routers()[0].Authentication }); err != nil || got != text {
+			if err := n.director.do(ctx, func() { got = n.director.index.Own[0].Authentication }); err != nil || got != text {
 				t.Fatalf("%s: password %q, %v, want %q", when, got, err, text)
 			}
 		}
@@ -198,7 +177,7 @@ func TestRestartedDirectorKeepsSecrets(t *testing.T) {
 		}
 		restart()
 		want("after a crash without the file", "2nd")
-		if saved, err := os.ReadFile(n.director.lastConfigPath()); err != nil || bytes.Contains(saved, []byte("2nd")) {
+		if saved, err := os.ReadFile(n.director.files.run.Path(reload.InForceFile)); err != nil || bytes.Contains(saved, []byte("2nd")) {
 			t.Errorf("%v, saved is %s, want no password", err, saved)
 		}
 		n.write(fileWith(51, 1))
@@ -220,7 +199,7 @@ func TestRestartedDirectorKeepsSecrets(t *testing.T) {
 		n.director.Examine = func(context.Context) error { return nil }
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if result, err := n.director.Upgrade(ctx); err != nil || !strings.Contains(result.Refused, "haldir reload") {
+		if result, err := n.director.backend.Upgrade(ctx); err != nil || !strings.Contains(result.Refused, "haldir reload") {
 			t.Errorf("an upgrade, maybe to an earlier version: %+v, %v, want it refused before a reload", result, err)
 		}
 	})
@@ -245,7 +224,7 @@ func TestUpgradeKeepsUnconfirmedChange(t *testing.T) {
 		if got := n.problems(); !strings.Contains(got, "undone at") {
 			t.Errorf("problems %q, want that the change waits to be confirmed", got)
 		}
-		for _, name := range []string{oldRollback, oldPrevious} {
+		for _, name := range []string{"undo.json", "previous"} {
 			if _, err := os.Stat(filepath.Join(n.runDir, name)); !errors.Is(err, fs.ErrNotExist) {
 				t.Errorf("%s is still there: %v", name, err)
 			}

@@ -8,13 +8,15 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/handover"
+	"github.com/haldir-lb/haldir/internal/daemon/partner"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
-func (n *node) maintain(request api.MaintenanceRequest) api.MaintenanceResult {
+func (n *testNode) maintain(request api.MaintenanceRequest) api.MaintenanceResult {
 	n.t.Helper()
-	result, err := n.director.Maintenance(as(n.t.Context(), "alice"), request)
+	result, err := n.director.backend.Maintenance(as(n.t.Context(), "alice"), request)
 	if err != nil {
 		n.t.Error(err)
 	}
@@ -33,7 +35,7 @@ func TestMaintenanceOfTheOtherNode(t *testing.T) {
 		if m := one.director.maintenance; m == nil || m.By.User != "alice on lvs2" || m.Reason != "disk" || time.Until(m.Until) < 59*time.Minute {
 			t.Errorf("the maintenance is %+v, want the one by alice", m)
 		}
-		if r := one.maintain(api.MaintenanceRequest{On: true, Node: "lvs2"}); r.Done || r.Refused != errNeeded.Error() || !two.holds() {
+		if r := one.maintain(api.MaintenanceRequest{On: true, Node: "lvs2"}); r.Done || r.Refused != handover.StillNeeded || !two.holds() {
 			t.Errorf("the last node in the election: %+v, want it refused", r)
 		}
 		if r := two.maintain(api.MaintenanceRequest{Node: "lvs1"}); !r.Done || one.director.maintenance != nil {
@@ -49,9 +51,9 @@ func TestMaintenanceOfTheOtherNode(t *testing.T) {
 		one.killDirector()
 		_ = one.endDirector()
 		one.startDirector()
-		settle(2 * shareEvery)
+		settle(2 * partner.ExchangeInterval)
 		p.start("lvs2")
-		settle(2 * shareEvery)
+		settle(2 * partner.ExchangeInterval)
 		if two.director.maintenance == nil || !one.holds() {
 			t.Errorf("after its return the maintenance is %+v, and lvs1 holds the address: %v", two.director.maintenance, one.holds())
 		}
@@ -73,7 +75,7 @@ func TestWaitingMaintenance(t *testing.T) {
 		"both have a new key after none": func(p *pairOfNodes) {
 			p.lines.setKeys("192.0.2.1")
 			p.lines.setKeys("192.0.2.2")
-			settle(2 * shareEvery)
+			settle(2 * partner.ExchangeInterval)
 			p.lines.setKeys("192.0.2.1", third)
 			p.lines.setKeys("192.0.2.2", third)
 		},
@@ -86,7 +88,7 @@ func TestWaitingMaintenance(t *testing.T) {
 				one, two := p.nodes["lvs1"], p.nodes["lvs2"]
 				two.order("disable", "192.0.2.12")
 				p.lines.setKeys("192.0.2.2", other)
-				settle(2 * shareEvery)
+				settle(2 * partner.ExchangeInterval)
 				if r := two.maintain(api.MaintenanceRequest{On: true, Node: "lvs1"}); !strings.Contains(r.Later, "it has a different pair key") {
 					t.Errorf("with different keys: %+v, want it to wait", r)
 				}
@@ -103,7 +105,7 @@ func TestWaitingMaintenance(t *testing.T) {
 					t.Errorf("events %q do not show the order", events)
 				}
 				end(p)
-				settle(3*shareEvery + election)
+				settle(3*partner.ExchangeInterval + election)
 				if got := two.problems(); strings.Contains(got, "as soon as") || strings.Contains(got, "does not share") {
 					t.Errorf("in the end, the problems are %q", got)
 				}

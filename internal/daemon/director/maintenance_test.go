@@ -5,12 +5,15 @@ import (
 	"errors"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/handover"
+	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
@@ -25,12 +28,12 @@ func TestMaintenanceIsSavedOnlyAfterTheHandover(t *testing.T) {
 		answered := make(chan struct{})
 		go func() {
 			defer close(answered)
-			if result, err := n.director.Maintenance(ctx, api.MaintenanceRequest{On: true}); err == nil {
+			if result, err := n.director.backend.Maintenance(ctx, api.MaintenanceRequest{On: true}); err == nil {
 				t.Errorf("result %+v of a director that died", result)
 			}
 		}()
 		settle(300 * time.Millisecond)
-		if _, err := os.Stat(maintenancePath(n.state)); !errors.Is(err, os.ErrNotExist) {
+		if _, err := os.Stat(filepath.Join(n.state, handover.MaintenanceFile)); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("the file exists before another node took over: %v", err)
 		}
 		n.killDirector()
@@ -49,16 +52,16 @@ func TestMaintenanceIsRefusedAfterALinkWasDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := running(t)
 		defer n.end()
-		n.director.event(netif.Event{Kind: netif.LinkDown, Link: netif.Link{Name: "eth0"}})
+		n.director.watchKernel(netif.Event{Kind: netif.LinkDown, Link: netif.Link{Name: "eth0"}})
 		settle(100 * time.Millisecond)
 		if n.holds() {
 			t.Fatal("it is master without a link")
 		}
 		time.AfterFunc(time.Second, func() {
-			n.director.event(netif.Event{Kind: netif.LinkUp, Link: netif.Link{Name: "eth0"}})
+			n.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: netif.Link{Name: "eth0"}})
 		})
-		result, err := n.director.Maintenance(t.Context(), api.MaintenanceRequest{On: true})
-		if err != nil || result.Refused != errNeeded.Error() || !n.holds() {
+		result, err := n.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{On: true})
+		if err != nil || result.Refused != handover.StillNeeded || !n.holds() {
 			t.Errorf("result %+v, %v, want it refused by a node that has its address (%v)", result, err, n.holds())
 		}
 	})
@@ -70,13 +73,13 @@ func TestReasonsOfOperatorsAreCleaned(t *testing.T) {
 		n := running(t)
 		defer n.end()
 		const reason = "x\n2026-12-20 operator reload: applied\x1b[31m"
-		if _, err := n.director.Maintenance(t.Context(), api.MaintenanceRequest{On: true, Force: true, Reason: reason}); err != nil {
+		if _, err := n.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{On: true, Force: true, Reason: reason}); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := n.director.Order(t.Context(), api.Order{Service: "web", Real: "192.0.2.11", Action: "disable", Reason: reason}); err != nil {
+		if _, err := n.director.backend.Order(t.Context(), api.Order{Service: "web", Real: "192.0.2.11", Action: "disable", Reason: reason}); err != nil {
 			t.Fatal(err)
 		}
-		status, err := n.director.Status(t.Context())
+		status, err := n.director.backend.Status(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -94,7 +97,7 @@ func TestMaintenanceEndsByItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := running(t)
 		defer n.end()
-		result, err := n.director.Maintenance(t.Context(), api.MaintenanceRequest{On: true, Force: true, For: api.Of(time.Hour)})
+		result, err := n.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{On: true, Force: true, For: api.Of(time.Hour)})
 		if err != nil || !result.Done || time.Until(result.Maintenance.Until) < 59*time.Minute {
 			t.Fatalf("result %+v, %v", result, err)
 		}
@@ -107,7 +110,7 @@ func TestMaintenanceEndsByItself(t *testing.T) {
 			t.Error("it ended before its time")
 		}
 		settle(time.Minute + election)
-		if _, err := os.Stat(maintenancePath(n.state)); !n.holds() || !errors.Is(err, os.ErrNotExist) {
+		if _, err := os.Stat(filepath.Join(n.state, handover.MaintenanceFile)); !n.holds() || !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("after an hour it holds its address: %v; the file: %v", n.holds(), err)
 		}
 	})
@@ -123,11 +126,11 @@ func TestMaintenanceOnBothNodesLeavesOneInTheElection(t *testing.T) {
 			defer two.end()
 			var results [2]api.MaintenanceResult
 			var done sync.WaitGroup
-			for i, n := range []*node{one, two} {
+			for i, n := range []*testNode{one, two} {
 				done.Go(func() {
 					time.Sleep(time.Duration(i) * delay)
 					var err error
-					if results[i], err = n.director.Maintenance(t.Context(), api.MaintenanceRequest{On: true}); err != nil {
+					if results[i], err = n.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{On: true}); err != nil {
 						t.Error(err)
 					}
 				})
@@ -139,8 +142,8 @@ func TestMaintenanceOnBothNodesLeavesOneInTheElection(t *testing.T) {
 					t.Errorf("second request after %v: no node has %v; results %+v", delay, vip, results)
 				}
 			}
-			for i, n := range []*node{one, two} {
-				_, err := os.Stat(maintenancePath(n.state))
+			for i, n := range []*testNode{one, two} {
+				_, err := os.Stat(filepath.Join(n.state, handover.MaintenanceFile))
 				if refused := results[i].Refused != ""; refused == results[i].Done || refused != errors.Is(err, os.ErrNotExist) {
 					t.Errorf("second request after %v: result %d is %+v; the file: %v", delay, i, results[i], err)
 				}
@@ -154,8 +157,10 @@ func TestMaintenanceOfAMasterWithoutSuccessorEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := running(t)
 		defer n.end()
-		result, err := n.director.enterMaintenance(t.Context(), &api.Maintenance{}, api.MaintenanceResult{}, false)
-		if err != nil || result.Done || result.Refused != errNeeded.Error() || len(result.Handovers) != 1 {
+		d := n.director
+		procedures := handover.New(&lateMaster{handoverNode: handoverNode{d}}, d.Host, d.files.state, d.env)
+		result, err := procedures.Maintenance(t.Context(), api.MaintenanceRequest{On: true})
+		if err != nil || result.Done || result.Refused != handover.StillNeeded || len(result.Handovers) != 1 {
 			t.Errorf("result %+v, %v, want it refused because of edge", result, err)
 		}
 		settle(election)
@@ -168,9 +173,9 @@ func TestMaintenanceOfAMasterWithoutSuccessorEnds(t *testing.T) {
 var otherVIP = netip.MustParsePrefix("192.0.2.101/24")
 
 // activeActive returns lvs1 as master of "edge", and lvs2 of "back".
-func activeActive(t *testing.T) (one, two *node) {
+func activeActive(t *testing.T) (one, two *testNode) {
 	_, one, two = twins(t)
-	for _, n := range []*node{one, two} {
+	for _, n := range []*testNode{one, two} {
 		back := n.config.VRRP[0]
 		back.Name, back.RouterID, back.Addresses = "back", 52, []netip.Prefix{otherVIP}
 		back.Priorities.ByNode = map[string]uint8{"lvs1": 100, "lvs2": 150}
@@ -183,4 +188,30 @@ func activeActive(t *testing.T) (one, two *node) {
 		t.Fatal("the nodes do not lead one virtual router each")
 	}
 	return one, two
+}
+
+// lateMaster is a master that seems to become one just when it is excluded from the election.
+type lateMaster struct {
+	handoverNode
+	excluded bool
+}
+
+func (n *lateMaster) Exclude(ctx context.Context, m *api.Maintenance) error {
+	n.excluded = true
+	return n.handoverNode.Exclude(ctx, m)
+}
+
+func (n *lateMaster) Snapshot(ctx context.Context) (handover.Snapshot, error) {
+	s, err := n.handoverNode.Snapshot(ctx)
+	if !n.excluded {
+		clear(s.Roles)
+	}
+	return s, err
+}
+
+func (n *lateMaster) SpeakerState(ctx context.Context) (speaker.State, error) {
+	if !n.excluded {
+		return speaker.State{}, nil
+	}
+	return n.handoverNode.SpeakerState(ctx)
 }

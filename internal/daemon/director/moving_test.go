@@ -16,8 +16,8 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// cloud sends one address to the node whose program has asked for it last.
-type cloud struct {
+// fakeCloud sends one address to the node whose program has asked for it last.
+type fakeCloud struct {
 	mu      sync.Mutex
 	owner   string
 	refuses int      // how many requests
@@ -27,7 +27,7 @@ type cloud struct {
 }
 
 // answer runs a program of [vrrp.move].
-func (c *cloud) answer(command script.Command) script.Result {
+func (c *fakeCloud) answer(command script.Command) script.Result {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	node := ""
@@ -55,7 +55,7 @@ func (c *cloud) answer(command script.Command) script.Result {
 }
 
 // want compares the requests since the last call.
-func (c *cloud) want(t *testing.T, what string, took ...string) {
+func (c *fakeCloud) want(t *testing.T, what string, took ...string) {
 	t.Helper()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -66,20 +66,20 @@ func (c *cloud) want(t *testing.T, what string, took ...string) {
 }
 
 // has returns the node that has the address.
-func (c *cloud) has() string {
+func (c *fakeCloud) has() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.owner
 }
 
-func (c *cloud) set(change func(*cloud)) {
+func (c *fakeCloud) set(change func(*fakeCloud)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	change(c)
 }
 
 // in lets a cloud move 203.0.113.10 to the master. The router has no addresses of its own.
-func (c *cloud) in(n *node) {
+func (c *fakeCloud) in(n *testNode) {
 	v := &n.config.VRRP[0]
 	v.Addresses, n.config.Services = nil, nil
 	v.Move = &config.Move{Take: []string{"/take"}, Here: []string{"/here"}, User: "nobody", Timeout: 10 * time.Second, Addresses: []netip.Addr{netip.MustParseAddr("203.0.113.10")}}
@@ -90,7 +90,7 @@ func (c *cloud) in(n *node) {
 func (p *pairOfNodes) verdicts() string {
 	all := make(map[string]string)
 	for name, n := range p.nodes {
-		s, err := n.director.Status(p.Context())
+		s, err := n.director.backend.Status(p.Context())
 		if err != nil {
 			p.Fatal(err)
 		}
@@ -104,8 +104,8 @@ func (p *pairOfNodes) verdicts() string {
 
 func TestCloudIsAskedUntilItSendsTheAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &cloud{refuses: 3}
-		p := startPairWith(t, func(n *node) {
+		c := &fakeCloud{refuses: 3}
+		p := startPairWith(t, func(n *testNode) {
 			c.in(n)
 			n.config.VRRP[0].Notify = hooked()
 		})
@@ -121,20 +121,20 @@ func TestCloudIsAskedUntilItSendsTheAddress(t *testing.T) {
 		}
 
 		// The cloud takes the address away, and does not give it back at first.
-		c.set(func(c *cloud) { c.owner, c.refuses = "", 100 })
+		c.set(func(c *fakeCloud) { c.owner, c.refuses = "", 100 })
 		settle(time.Minute)
 		settle(8 * time.Second)
 		if got := p.verdicts(); !strings.HasPrefix(got, "Nobody has 203.0.113.10: lvs1 could not take it (429 Too Many Requests), next try in ") || !strings.HasSuffix(got, "false") {
 			t.Errorf("verdict %q", got)
 		}
-		c.set(func(c *cloud) { c.refuses = 0 })
+		c.set(func(c *fakeCloud) { c.refuses = 0 })
 		settle(time.Minute)
 		if got := p.verdicts(); got != well || c.has() != "lvs1" {
 			t.Errorf("verdict %q, address at %q", got, c.has())
 		}
 
 		// The next director neither forgets the address nor takes it again.
-		c.set(func(c *cloud) { c.took = nil })
+		c.set(func(c *fakeCloud) { c.took = nil })
 		n := p.nodes["lvs1"]
 		n.killDirector()
 		_ = n.endDirector()
@@ -158,7 +158,7 @@ func TestCloudIsAskedUntilItSendsTheAddress(t *testing.T) {
 // A node without the right to move the address must not keep it from the other one.
 func TestAddressGoesToTheNodeThatTheCloudAccepts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &cloud{bars: "lvs1"}
+		c := &fakeCloud{bars: "lvs1"}
 		p := startPairWith(t, c.in)
 		defer p.end()
 		settle(time.Minute)
@@ -174,8 +174,8 @@ func TestAddressGoesToTheNodeThatTheCloudAccepts(t *testing.T) {
 // Before [vrrp.move], hooks moved such addresses. They run only once.
 func TestFailedHookOfARouterWithoutAddressesIsNotWell(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &cloud{refuses: 1}
-		p := startPairWith(t, func(n *node) {
+		c := &fakeCloud{refuses: 1}
+		p := startPairWith(t, func(n *testNode) {
 			c.in(n)
 			v := &n.config.VRRP[0]
 			v.Move, v.Notify = nil, &config.Notify{On: map[string]config.NotifyHook{"master": {Command: []string{"/take"}}}, User: "nobody", Timeout: 10 * time.Second}
@@ -190,7 +190,7 @@ func TestFailedHookOfARouterWithoutAddressesIsNotWell(t *testing.T) {
 
 func TestOwnerTakesTheAddressAgainAfterASplitBrain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &cloud{}
+		c := &fakeCloud{}
 		p := startPairWith(t, c.in)
 		defer p.end()
 		p.lan.Partition([]string{"lvs1"}, []string{"lvs2"})
@@ -209,8 +209,8 @@ func TestOwnerTakesTheAddressAgainAfterASplitBrain(t *testing.T) {
 // The old master stays master until its successor has the address. So clients of the cloud always reach a node that is ready.
 func TestHandoverWaitsForTheCloud(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &cloud{}
-		p := startPairWith(t, func(n *node) {
+		c := &fakeCloud{}
+		p := startPairWith(t, func(n *testNode) {
 			addresses := n.config.VRRP[0].Addresses
 			c.in(n)
 			n.config.VRRP[0].Addresses, n.config.VRRP[0].Move.Addresses = addresses, nil // a second private address
@@ -221,20 +221,20 @@ func TestHandoverWaitsForTheCloud(t *testing.T) {
 		const preemption = "a failback"
 		for _, way := range []struct {
 			what, from, to string
-			begin          func(*node) error
+			begin          func(*testNode) error
 		}{
-			{"a failover", "lvs1", "lvs2", func(n *node) error {
-				result, err := n.director.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
+			{"a failover", "lvs1", "lvs2", func(n *testNode) error {
+				result, err := n.director.backend.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
 				if err == nil && !result.Done {
 					err = fmt.Errorf("%+v", result)
 				}
 				return err
 			}},
-			{preemption, "lvs2", "lvs1", func(*node) error { _, err := p.nodes["lvs1"].director.Failback(t.Context()); return err }},
-			{"a stop", "lvs1", "lvs2", func(n *node) error { return n.stopDirector() }},
+			{preemption, "lvs2", "lvs1", func(*testNode) error { _, err := p.nodes["lvs1"].director.backend.Failback(t.Context()); return err }},
+			{"a stop", "lvs1", "lvs2", func(n *testNode) error { return n.stopDirector() }},
 		} {
-			c.set(func(c *cloud) { c.took = nil })
-			c.set(func(c *cloud) { c.refuses = 2 })
+			c.set(func(c *fakeCloud) { c.took = nil })
+			c.set(func(c *fakeCloud) { c.refuses = 2 })
 			from, to, done := p.nodes[way.from], p.nodes[way.to], make(chan error, 1)
 			go func() { done <- way.begin(from) }()
 			ended := false
@@ -271,12 +271,12 @@ func TestHandoverWaitsForTheCloud(t *testing.T) {
 
 func TestHandoverWithoutTheCloudIsAbandoned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &cloud{}
+		c := &fakeCloud{}
 		p := startPairWith(t, c.in)
 		defer p.end()
 		c.want(t, "at first", "lvs1")
-		c.set(func(c *cloud) { c.refuses = 1000 })
-		result, err := p.nodes["lvs1"].director.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
+		c.set(func(c *fakeCloud) { c.refuses = 1000 })
+		result, err := p.nodes["lvs1"].director.backend.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
 		const want = "lvs2 could not take 203.0.113.10 within 30s (429 Too Many Requests): this node stays master"
 		if err != nil || result.Done || len(result.Handovers) != 1 || result.Handovers[0].Problem != want {
 			t.Errorf("result %+v, %v", result, err)
@@ -288,7 +288,7 @@ func TestHandoverWithoutTheCloudIsAbandoned(t *testing.T) {
 		c.want(t, "attempts", slices.Repeat([]string{"lvs2 in vain"}, 5)...)
 
 		// A successor that has taken the address and dies leaves it to the master.
-		c.set(func(c *cloud) { c.refuses, c.owner = 0, "lvs2" })
+		c.set(func(c *fakeCloud) { c.refuses, c.owner = 0, "lvs2" })
 		settle(2 * time.Minute)
 		if c.has() != "lvs1" {
 			t.Errorf("the address is at %q, want that the master has taken it back", c.has())
@@ -299,8 +299,8 @@ func TestHandoverWithoutTheCloudIsAbandoned(t *testing.T) {
 // Nodes of earlier versions do not take the address before a handover.
 func TestHandoverDoesNotWaitForAnEarlierVersion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &cloud{}
-		p := startPairWith(t, func(n *node) {
+		c := &fakeCloud{}
+		p := startPairWith(t, func(n *testNode) {
 			c.in(n)
 			n.streams = nil // they do not exchange their configurations either
 			if n.config.Node == "lvs2" {
@@ -309,7 +309,7 @@ func TestHandoverDoesNotWaitForAnEarlierVersion(t *testing.T) {
 		})
 		defer p.end()
 		began := time.Now()
-		result, err := p.nodes["lvs1"].director.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
+		result, err := p.nodes["lvs1"].director.backend.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
 		if err != nil || !result.Done || time.Since(began) > 2*time.Second {
 			t.Errorf("after %v: %+v, %v", time.Since(began), result, err)
 		}

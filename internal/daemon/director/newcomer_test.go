@@ -88,19 +88,3 @@ func TestNewDirectorGetsImmediateReply(t *testing.T) {
 		}
 	})
 }
-
-func TestOtherDirectorsIncludeTheirServerAddresses(t *testing.T) {
-	d := New(Options{})
-	d.config = configtest.Pair("lvs1")
-	p := d.peers
-	six := netip.MustParseAddr("2001:db8::2")
-	datagrams, err := peer.Encode(peer.Message{Node: "lvs2", Run: "x", Seq: 1, Serves: []netip.Addr{six}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	p.book.Hear(noon, peer.Datagram{From: netip.MustParseAddr("192.0.2.2"), Payload: datagrams[0]})
-	got := d.otherDirectors(noon)
-	if len(got) != 2 || got[0] != netip.MustParseAddr("192.0.2.2") || got[1] != six {
-		t.Errorf("directors %v, want where it was heard from, and %s", got, six)
-	}
-}

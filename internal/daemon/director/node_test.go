@@ -23,13 +23,13 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/daemon/checker"
-	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/script"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -166,8 +166,8 @@ func (l mortalPeers) SendBeacon(b peer.Beacon, ifname string, to netip.Addr) {
 	}
 }
 
-// node runs the processes of one node in a synctest bubble.
-type node struct {
+// testNode runs the processes of one node in a synctest bubble.
+type testNode struct {
 	t          testing.TB
 	host       *applytest.Host
 	peers      peer.Link    // nil is none
@@ -219,7 +219,7 @@ type node struct {
 }
 
 // run simulates a program that runs for n.takes.
-func (n *node) run(ctx context.Context, c script.Command) (script.Result, error) {
+func (n *testNode) run(ctx context.Context, c script.Command) (script.Result, error) {
 	if err := ctx.Err(); err != nil {
 		return script.Result{}, err
 	}
@@ -239,7 +239,7 @@ func (n *node) run(ctx context.Context, c script.Command) (script.Result, error)
 }
 
 // programs returns the programs that were started since the last call.
-func (n *node) programs() []string {
+func (n *testNode) programs() []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	ran := n.ran
@@ -247,8 +247,8 @@ func (n *node) programs() []string {
 	return ran
 }
 
-func newNode(t testing.TB, c *config.Config, network vrrp.Network, host *applytest.Host) *node {
-	n := &node{t: t, host: host, network: network, runDir: t.TempDir(), state: t.TempDir(), config: c, targets: make(chan checker.Targets, 16),
+func newNode(t testing.TB, c *config.Config, network vrrp.Network, host *applytest.Host) *testNode {
+	n := &testNode{t: t, host: host, network: network, runDir: t.TempDir(), state: t.TempDir(), config: c, targets: make(chan checker.Targets, 16),
 		orphaned: make(chan struct{}), listen: listenToNobody}
 	n.toSpeaker, n.atSpeaker = supervisor.Pipe()
 	n.toChecker, n.atChecker = supervisor.Pipe()
@@ -258,7 +258,7 @@ func newNode(t testing.TB, c *config.Config, network vrrp.Network, host *applyte
 }
 
 // check simulates a checker. It sends only the verdicts of the test.
-func (n *node) check() {
+func (n *testNode) check() {
 	for m := range n.atChecker.Receive() {
 		switch m.Kind {
 		case supervisor.KindHello:
@@ -278,12 +278,12 @@ func (n *node) check() {
 }
 
 // single returns lvs1 without a peer. It is not started.
-func single(t testing.TB) *node {
+func single(t testing.TB) *testNode {
 	return newNode(t, configtest.Pair("lvs1"), vrrptest.NewLAN().Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1")), applytest.NewHost())
 }
 
 // twins returns lvs1 and lvs2 on one LAN. They are not started.
-func twins(t testing.TB) (lan *vrrptest.LAN, one, two *node) {
+func twins(t testing.TB) (lan *vrrptest.LAN, one, two *testNode) {
 	lan = vrrptest.NewLAN()
 	one = newNode(t, configtest.Pair("lvs1"), lan.Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1")), applytest.NewHost())
 	two = newNode(t, configtest.Pair("lvs2"), lan.Host("lvs2", "eth0", netip.MustParseAddr("192.0.2.2")), applytest.NewHost())
@@ -292,12 +292,12 @@ func twins(t testing.TB) (lan *vrrptest.LAN, one, two *node) {
 	return lan, one, two
 }
 
-func (n *node) start() {
+func (n *testNode) start() {
 	n.startSpeaker()
 	n.startDirector()
 }
 
-func (n *node) judge(id string, status healthcheck.Status) {
+func (n *testNode) judge(id string, status healthcheck.Status) {
 	n.t.Helper()
 	v := healthcheck.Verdict{ID: id, Status: status, Since: time.Now(), Checked: time.Now()}
 	if err := n.atChecker.Send(checker.KindVerdict, id, v); err != nil {
@@ -305,7 +305,7 @@ func (n *node) judge(id string, status healthcheck.Status) {
 	}
 }
 
-func (n *node) startSpeaker() {
+func (n *testNode) startSpeaker() {
 	dead := make(chan struct{})
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan struct{})
@@ -320,7 +320,7 @@ func (n *node) startSpeaker() {
 	n.cleanups = append(n.cleanups, n.killSpeaker, func() { <-ended })
 }
 
-func (n *node) startDirector() {
+func (n *testNode) startDirector() {
 	defer func() { n.restarted = true }()
 	dead := make(chan struct{})
 	ctx, cancel := context.WithCancel(context.Background())
@@ -369,8 +369,8 @@ func (n *node) startDirector() {
 			close(dead)
 			now, end := context.WithCancel(ctx)
 			end()
-			if d.notifications.Notifier != nil {
-				d.notifications.Close(now) // a dead director runs no hooks
+			if d.hooks.notifier != nil {
+				d.hooks.notifier.Close(now) // a dead director runs no hooks
 			}
 			cancel()
 		})
@@ -393,13 +393,34 @@ func stopped(t testing.TB, c *config.Config, o Options) *Director {
 	if o.Host == nil {
 		o.Host = applytest.NewHost()
 	}
+	discard := make(queued)
+	o.Speaker, o.Checker = cmp.Or[supervisor.Link](o.Speaker, discard), discard
 	d := New(o)
-	d.config, d.probes = c, desired.NewProbes(c)
-	d.applier = apply.New(o.Host, d.RunDir, d.Log, d.happened, nil)
+	d.prepare(c)
+	d.health.configure(c, d.index, 0)
+	t.Cleanup(func() {
+		d.end()
+		d.parts.Wait()
+		d.hooks.close(c, false)
+		d.files.flush(d.Log)
+	})
 	return d
 }
 
-func (n *node) load(_ *config.Config, files []config.Text) (*config.Config, error) {
+// tell makes a director that does not run send its periodic message.
+func tell(d *Director, now time.Time) {
+	d.cluster.Tick(now)
+	d.syncPeers(d.view(now))
+}
+
+// lastMessage returns what a node has last heard from the other one.
+func (n *testNode) lastMessage() (m peer.Message) {
+	n.t.Helper()
+	testenv.Must(n.t, n.director.do(n.t.Context(), func() { m = n.director.view(time.Now()).Heard[0].Message }))
+	return m
+}
+
+func (n *testNode) load(_ *config.Config, files []config.Text) (*config.Config, error) {
 	n.mu.Lock()
 	if disk := n.disk; disk != nil {
 		n.stuck++
@@ -430,14 +451,14 @@ func (n *node) load(_ *config.Config, files []config.Text) (*config.Config, erro
 	return n.config, nil
 }
 
-func (n *node) file(c *config.Config, wrong error) {
+func (n *testNode) file(c *config.Config, wrong error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.config, n.wrong = c, wrong
 }
 
 // loadTexts returns the configuration that was loaded from these texts before.
-func (n *node) loadTexts(texts []config.Text, known config.HostValues) (*config.Config, error) {
+func (n *testNode) loadTexts(texts []config.Text, known config.HostValues) (*config.Config, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.loadedFor = known
@@ -451,7 +472,7 @@ func (n *node) loadTexts(texts []config.Text, known config.HostValues) (*config.
 }
 
 // end stops all goroutines, which synctest requires.
-func (n *node) end() {
+func (n *testNode) end() {
 	for _, f := range n.cleanups {
 		f()
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // wantSome is wantPrograms for programs that run in parallel.
-func (n *node) wantSome(when string, want ...string) {
+func (n *testNode) wantSome(when string, want ...string) {
 	n.t.Helper()
 	got := n.programs()
 	slices.Sort(got)

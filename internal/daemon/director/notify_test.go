@@ -3,26 +3,21 @@ package director
 import (
 	"context"
 	"encoding/json"
-	"log/slog"
 	"net/netip"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
-
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/notify"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/script"
 	"github.com/haldir-lb/haldir/vrrp"
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
@@ -41,87 +36,17 @@ func notifying(c *config.Config) *config.Config {
 	return c
 }
 
-func (n *node) wantPrograms(when string, want ...string) {
+func (n *testNode) wantPrograms(when string, want ...string) {
 	n.t.Helper()
 	if got := n.programs(); !slices.Equal(got, want) {
 		n.t.Errorf("%s: %q, want %q", when, got, want)
 	}
 }
 
-func TestHookStateOfRole(t *testing.T) {
-	for _, test := range []struct {
-		role desired.Role
-		want notify.State // empty if hooks are not notified
-	}{
-		{desired.Role{}, ""},
-		{desired.Role{State: vrrp.Master, Reason: vrrp.ReasonMasterDown}, notify.Master},
-		{desired.Role{State: vrrp.Backup, Reason: vrrp.ReasonStart}, notify.Backup},
-		{desired.Role{State: vrrp.Init, Reason: vrrp.ReasonStart}, ""},
-		{desired.Role{State: vrrp.Init, Reason: vrrp.ReasonWaiting}, ""},
-		{desired.Role{State: vrrp.Init, Reason: vrrp.ReasonLinkDown}, notify.Fault},
-		{desired.Role{State: vrrp.Init, Reason: vrrp.ReasonTracker}, notify.Fault},
-		{desired.Role{State: vrrp.Leaving, Reason: vrrp.ReasonTracker}, notify.Fault},
-		{desired.Role{State: vrrp.Init, Reason: vrrp.ReasonSuccessor}, ""},
-		{desired.Role{State: vrrp.Init, Reason: vrrp.ReasonHandoverTimeout}, ""},
-		{desired.Role{State: vrrp.Leaving, Reason: vrrp.ReasonShutdown}, notify.Stop},
-		{desired.Role{State: vrrp.Leaving, Reason: vrrp.ReasonMaintenance}, notify.Stop},
-		{desired.Role{State: vrrp.Leaving, Reason: vrrp.ReasonHandover}, ""},
-		{desired.Role{State: vrrp.Init, Reason: vrrp.ReasonRemoved}, notify.Stop},
-	} {
-		if got := hookState(test.role); got != test.want {
-			t.Errorf("%v (%s): %q, want %q", test.role.State, test.role.Reason, got, test.want)
-		}
-	}
-}
-
-func TestHooksFollowConfiguration(t *testing.T) {
-	c := configtest.Pair("lvs1")
-	c.VRRP[0].Notify = &config.Notify{User: "ops", Timeout: time.Minute, On: map[string]config.NotifyHook{
-		"master": {Command: []string{"/page"}, URL: "https://one.example.org/x"},
-		"any":    {URL: "https://two.example.org/y"},
-		"stop":   {Command: []string{"/stop", "now"}},
-	}}
-	one := notify.Hook{Command: []string{"/page"}, URL: "https://one.example.org/x", User: "ops", Timeout: time.Minute}
-	two := notify.Hook{URL: "https://two.example.org/y", Words: true, User: "ops", Timeout: time.Minute}
-	stop := notify.Hook{Command: []string{"/stop", "now"}, User: "ops", Timeout: time.Minute}
-	want := map[notify.Subject]notify.Hooks{
-		{Name: "edge"}: {notify.Master: {one, two}, notify.Backup: {two}, notify.Fault: {two}, notify.Stop: {stop, two}},
-	}
-	if diff := cmp.Diff(want, notifyHooks(c)); diff != "" {
-		t.Errorf("-want +got:\n%s", diff)
-	}
-	c.VRRP[0].Priority = 0
-	if got := notifyHooks(c); len(got) != 0 {
-		t.Errorf("a node that has no part in the router has hooks: %v", got)
-	}
-}
-
-func TestStateOfAGroup(t *testing.T) {
-	master, backup := desired.Role{State: vrrp.Master}, desired.Role{State: vrrp.Backup}
-	fault := desired.Role{State: vrrp.Init, Reason: vrrp.ReasonLinkDown}
-	for _, test := range []struct {
-		members []desired.Role
-		want    notify.State
-	}{
-		{nil, ""},
-		{[]desired.Role{master}, notify.Master},
-		{[]desired.Role{master, master}, notify.Master},
-		{[]desired.Role{backup, backup}, notify.Backup},
-		{[]desired.Role{master, backup}, ""}, // the second one will follow
-		{[]desired.Role{fault, master}, notify.Fault},
-		{[]desired.Role{backup, {State: vrrp.Init, Reason: vrrp.ReasonSuccessor}}, ""},
-		{[]desired.Role{{State: vrrp.Leaving, Reason: vrrp.ReasonShutdown}, master}, notify.Stop},
-	} {
-		if got := groupState(test.members); got != test.want {
-			t.Errorf("%+v: %q, want %q", test.members, got, test.want)
-		}
-	}
-}
-
 // Hooks run at the end of a takeover, when the addresses and the IPVS table are in place.
 func TestHooksRunInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *node) { n.config = notifying(trackedBy("lvs1", scripted)) })
+		n := alone(t, func(n *testNode) { n.config = notifying(trackedBy("lvs1", scripted)) })
 		defer n.end()
 		settle(time.Second)
 		n.wantPrograms("before the first check")
@@ -147,7 +72,7 @@ func TestHooksRunInOrder(t *testing.T) {
 // Stop hooks run while the addresses still exist, and the stop waits for them.
 func TestStopHooksRunBeforeExit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *node) { n.config, n.takes = notifying(configtest.Pair("lvs1")), 6*time.Second })
+		n := alone(t, func(n *testNode) { n.config, n.takes = notifying(configtest.Pair("lvs1")), 6*time.Second })
 		defer n.end()
 		settle(6 * election)
 		n.programs()
@@ -171,25 +96,25 @@ func TestStopHooksRunBeforeExit(t *testing.T) {
 }
 
 // beginFailover starts a handover without waiting for its end.
-func (n *node) beginFailover() {
+func (n *testNode) beginFailover() {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_, _ = n.director.Failover(ctx, api.FailoverRequest{})
+		_, _ = n.director.backend.Failover(ctx, api.FailoverRequest{})
 	}()
 	n.cleanups = append(n.cleanups, func() { cancel(); <-done })
 }
 
 // A virtual router that is not in the election, or is handed over, has no transition at a stop.
 func TestStopIsAlwaysTheLastState(t *testing.T) {
-	for name, before := range map[string]func(*node){
-		"in fault": func(n *node) {
+	for name, before := range map[string]func(*testNode){
+		"in fault": func(n *testNode) {
 			n.judge(scripted.Target(), healthcheck.Down)
 			settle(2 * election)
 			n.wantPrograms("with the tracker down", "/fault", "/any INSTANCE edge FAULT 150")
 		},
-		"in a handover": func(n *node) {
+		"in a handover": func(n *testNode) {
 			n.beginFailover()
 			settle(100 * time.Millisecond)
 			if n.stateOf("edge") != vrrp.Leaving {
@@ -199,7 +124,7 @@ func TestStopIsAlwaysTheLastState(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n := alone(t, func(n *node) { n.config = notifying(trackedBy("lvs1", scripted)) })
+				n := alone(t, func(n *testNode) { n.config = notifying(trackedBy("lvs1", scripted)) })
 				defer n.end()
 				n.judge(scripted.Target(), healthcheck.Up)
 				settle(2 * election)
@@ -215,19 +140,19 @@ func TestStopIsAlwaysTheLastState(t *testing.T) {
 }
 
 func TestFaultAtTheStartIsReported(t *testing.T) {
-	for name, fail := range map[string]func(*node){
-		"tracker down": func(n *node) { n.judge(scripted.Target(), healthcheck.Down) },
-		"link down":    func(n *node) { n.network.(*vrrptest.Host).SetExists(false) },
+	for name, fail := range map[string]func(*testNode){
+		"tracker down": func(n *testNode) { n.judge(scripted.Target(), healthcheck.Down) },
+		"link down":    func(n *testNode) { n.network.(*vrrptest.Host).SetExists(false) },
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			n := alone(t, func(n *node) {
+			n := alone(t, func(n *testNode) {
 				n.config = notifying(trackedBy("lvs1", scripted))
 				fail(n)
 			})
 			defer n.end()
 			settle(time.Second)
 			n.wantPrograms(name, "/fault", "/any INSTANCE edge FAULT 150")
-			if s, err := n.director.Status(t.Context()); err != nil || s.Routers[0].Reason != name {
+			if s, err := n.director.backend.Status(t.Context()); err != nil || s.Routers[0].Reason != name {
 				t.Errorf("the status has the reason %q, %v; want %q", s.Routers[0].Reason, err, name)
 			}
 		})
@@ -237,7 +162,7 @@ func TestFaultAtTheStartIsReported(t *testing.T) {
 // If a tracker fails during a handover, the hooks report only the fault when the handover ends.
 func TestFaultDuringHandoverIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *node) { n.config = notifying(trackedBy("lvs1", scripted)) })
+		n := alone(t, func(n *testNode) { n.config = notifying(trackedBy("lvs1", scripted)) })
 		defer n.end()
 		n.judge(scripted.Target(), healthcheck.Up)
 		settle(2 * election)
@@ -250,69 +175,17 @@ func TestFaultDuringHandoverIsReported(t *testing.T) {
 	})
 }
 
-// Later events of the master must not replace the reason of the takeover.
-func TestTakeoverKeepsItsReason(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d := stopped(t, notifying(configtest.Pair("lvs1")), Options{})
-		reason := ""
-		d.notifications.Notifier = notify.New(notify.Options{Path: filepath.Join(t.TempDir(), "told"), Log: d.Log, Run: func(_ context.Context, c script.Command) (script.Result, error) {
-			for _, v := range c.Env {
-				if value, found := strings.CutPrefix(v, "HALDIR_REASON="); found {
-					reason = value
-				}
-			}
-			return script.Result{}, nil
-		}})
-		d.notifications.Set(notifyHooks(d.config))
-		link := make(queued, 2)
-		d.Speaker = link
-		link.transition(t, vrrp.Master)
-		first := <-link
-		body, err := json.Marshal(vrrp.Transition{Router: "edge", From: vrrp.Master, To: vrrp.Master, Reason: vrrp.ReasonRival, At: time.Now()})
-		if err != nil {
-			t.Fatal(err)
-		}
-		link <- supervisor.Message{Kind: speaker.KindTransition, Body: body}
-
-		d.handleSpeakerMessages(first)
-
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		d.notifications.Close(ctx)
-		if reason != string(vrrp.ReasonMasterDown) {
-			t.Errorf("the hook got the reason %q, want %q", reason, vrrp.ReasonMasterDown)
-		}
-	})
-}
-
-func TestMissingLinkAtTheStartIsReported(t *testing.T) {
-	d := New(Options{Log: slog.New(slog.DiscardHandler)})
-	d.config = notifying(configtest.Pair("lvs1"))
-	d.Speaker = make(queued, 1)
-	var ran []string
-	d.notifications.Notifier = notify.New(notify.Options{Path: filepath.Join(t.TempDir(), "told"), Log: d.Log, Run: func(_ context.Context, c script.Command) (script.Result, error) {
-		ran = append(ran, c.Args[0])
-		return script.Result{}, nil
-	}})
-	d.notifications.Set(notifyHooks(d.config))
-	d.recordLink("eth0", false)
-	d.notifications.Close(t.Context())
-	if !slices.Equal(ran, []string{"/fault", "/any"}) {
-		t.Errorf("ran %q", ran)
-	}
-}
-
 // A slow hook delays neither a takeover nor an advert.
 func TestSlowProgramDelaysNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *node) { n.config, n.takes = notifying(configtest.Pair("lvs1")), time.Hour })
+		n := alone(t, func(n *testNode) { n.config, n.takes = notifying(configtest.Pair("lvs1")), time.Hour })
 		defer n.end()
 		settle(election)
 		if !n.holds() {
 			t.Error("not master while a program runs")
 		}
-		n.director.event(netif.Event{Kind: netif.LinkUp, Link: link("eth0")})
-		n.director.event(netif.Event{Kind: netif.LinkDown, Link: link("eth0")})
+		n.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link("eth0")})
+		n.director.watchKernel(netif.Event{Kind: netif.LinkDown, Link: link("eth0")})
 		settle(time.Second)
 		if n.holds() {
 			t.Error("the address is still there without a link")
@@ -323,7 +196,7 @@ func TestSlowProgramDelaysNothing(t *testing.T) {
 // After a crash the next director repeats no notifications, and delivers the missing ones.
 func TestNotificationsOutliveTheDirector(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *node) { n.config = notifying(configtest.Pair("lvs1")) })
+		n := alone(t, func(n *testNode) { n.config = notifying(configtest.Pair("lvs1")) })
 		defer n.end()
 		settle(2 * election)
 		n.programs()
@@ -334,8 +207,8 @@ func TestNotificationsOutliveTheDirector(t *testing.T) {
 		n.mu.Lock()
 		n.takes = time.Hour
 		n.mu.Unlock()
-		n.director.event(netif.Event{Kind: netif.LinkUp, Link: link("eth0")})
-		n.director.event(netif.Event{Kind: netif.LinkDown, Link: link("eth0")})
+		n.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link("eth0")})
+		n.director.watchKernel(netif.Event{Kind: netif.LinkDown, Link: link("eth0")})
 		settle(time.Second)
 		n.wantPrograms("before its death", "/fault")
 		n.killDirector()
@@ -351,7 +224,7 @@ func TestReloadNotifiesNewHooksAndReportsRemovedRouters(t *testing.T) {
 		defer n.end()
 		settle(election)
 		n.file(notifying(configtest.Pair("lvs1")), nil)
-		if _, err := n.director.Reload(t.Context()); err != nil {
+		if _, err := n.director.backend.Reload(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		settle(10 * time.Millisecond)
@@ -359,7 +232,7 @@ func TestReloadNotifiesNewHooksAndReportsRemovedRouters(t *testing.T) {
 		next := configtest.Pair("lvs1")
 		next.VRRP[0].Name, next.Services[0].VRRP = "renamed", "renamed"
 		n.file(next, nil)
-		if _, err := n.director.Reload(t.Context()); err != nil {
+		if _, err := n.director.backend.Reload(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		settle(10 * time.Millisecond)
@@ -375,7 +248,7 @@ func TestGroupIsReportedOnce(t *testing.T) {
 		next := grouped("lvs1", scripted)
 		next.SyncGroups[0].Notify = hooked()
 		one.file(next, nil)
-		if _, err := one.director.Reload(t.Context()); err != nil {
+		if _, err := one.director.backend.Reload(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		settle(10 * time.Millisecond)
@@ -392,7 +265,7 @@ func TestGroupIsReportedOnce(t *testing.T) {
 // Hooks see the virtual routers of both address families as one.
 func TestBothFamiliesAreReportedAsOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *node) {
+		n := alone(t, func(n *testNode) {
 			n.config = notifying(configtest.Pair("lvs1"))
 			n.config.VRRP[0].Addresses = append(n.config.VRRP[0].Addresses, netip.MustParsePrefix("2001:db8::100/64"))
 			lan := vrrptest.NewLAN()
@@ -402,4 +275,47 @@ func TestBothFamiliesAreReportedAsOne(t *testing.T) {
 		settle(2 * election)
 		n.wantPrograms("from the start to mastership", "/backup", "/any INSTANCE edge BACKUP 150", "/master", "/any INSTANCE edge MASTER 150")
 	})
+}
+
+// Later events of the master must not replace the reason of the takeover.
+func TestTakeoverKeepsItsReason(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		reason, link := "", make(queued, 2)
+		d := stopped(t, notifying(configtest.Pair("lvs1")), Options{Speaker: link, RunProgram: func(_ context.Context, c script.Command) (script.Result, error) {
+			for _, v := range c.Env {
+				if value, found := strings.CutPrefix(v, "HALDIR_REASON="); found {
+					reason = value
+				}
+			}
+			return script.Result{}, nil
+		}})
+		d.reconcile(time.Now())
+		link.transition(t, vrrp.Master)
+		body, err := json.Marshal(vrrp.Transition{Router: "edge", From: vrrp.Master, To: vrrp.Master, Reason: vrrp.ReasonRival, At: time.Now()})
+		testenv.Must(t, err)
+		link <- supervisor.Message{Kind: speaker.KindTransition, Body: body}
+
+		d.handleSpeakerMessages(<-link)
+		d.reconcile(time.Now())
+
+		d.hooks.close(d.index.Config, true)
+		if reason != string(vrrp.ReasonMasterDown) {
+			t.Errorf("the hook got the reason %q, want %q", reason, vrrp.ReasonMasterDown)
+		}
+	})
+}
+
+func TestMissingLinkAtTheStartIsReported(t *testing.T) {
+	var ran []string
+	d := stopped(t, notifying(configtest.Pair("lvs1")), Options{RunProgram: func(_ context.Context, c script.Command) (script.Result, error) {
+		ran = append(ran, c.Args[0])
+		return script.Result{}, nil
+	}})
+	d.reconcile(time.Now())
+	d.recordLink("eth0", false)
+	d.reconcile(time.Now())
+	d.hooks.close(d.index.Config, true)
+	if !slices.Equal(ran, []string{"/fault", "/any"}) {
+		t.Errorf("ran %q", ran)
+	}
 }

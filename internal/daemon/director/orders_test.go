@@ -21,8 +21,8 @@ import (
 )
 
 // drainable returns a master with two healthy servers and a drain of one minute.
-func drainable(t *testing.T) *node {
-	n := alone(t, func(n *node) { n.config = drainConfig() })
+func drainable(t *testing.T) *testNode {
+	n := alone(t, func(n *testNode) { n.config = drainConfig() })
 	settle(time.Second)
 	n.judge(configtest.Web1, healthcheck.Up)
 	n.judge(configtest.Web2, healthcheck.Up)
@@ -42,7 +42,7 @@ func dest(last string) ipvsctl.DestKey {
 }
 
 // connections sets the number of connections to a server.
-func (n *node) connections(to ipvsctl.DestKey, active uint32) {
+func (n *testNode) connections(to ipvsctl.DestKey, active uint32) {
 	n.host.FakeTable.Replace(configtest.WebKey, func(s *ipvsctl.LiveService) {
 		for i := range s.Dests {
 			if s.Dests[i].Key == to {
@@ -52,10 +52,10 @@ func (n *node) connections(to ipvsctl.DestKey, active uint32) {
 	})
 }
 
-func (n *node) order(action, real string) api.Server {
+func (n *testNode) order(action, real string) api.Server {
 	n.t.Helper()
 	ctx := api.WithCaller(n.t.Context(), func() api.Caller { return api.Caller{User: "alice"} })
-	server, err := n.director.Order(ctx, api.Order{Action: action, Service: "web", Real: real, Reason: "a disk"})
+	server, err := n.director.backend.Order(ctx, api.Order{Action: action, Service: "web", Real: real, Reason: "a disk"})
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -82,7 +82,7 @@ func TestDrainWaitsForTheLastConnection(t *testing.T) {
 		n.connections(dest("12"), 0)
 		settle(time.Second)
 		wantCalls(t, n.host, "without connections", delete2)
-		server, err := n.director.Server(t.Context(), "web", "192.0.2.12")
+		server, err := n.director.backend.Server(t.Context(), "web", "192.0.2.12")
 		if d := server.Draining(); err != nil || d == nil || d.Ended.IsZero() || d.Left != 0 || server.Loaded != 0 {
 			t.Errorf("afterwards %+v (%v), want it drained and out", server, err)
 		}
@@ -102,7 +102,7 @@ func TestDrainEndsAtItsDeadline(t *testing.T) {
 		n.order("drain", "192.0.2.12")
 		settle(time.Minute + time.Second)
 		wantCalls(t, n.host, "after the deadline", zero2, delete2)
-		server, err := n.director.Server(t.Context(), "web", "192.0.2.12")
+		server, err := n.director.backend.Server(t.Context(), "web", "192.0.2.12")
 		if d := server.Draining(); err != nil || d == nil || d.Left != 3 {
 			t.Errorf("afterwards %+v (%v), want 3 connections cut", d, err)
 		}
@@ -121,7 +121,7 @@ func TestOrdersSurviveCrashAndReload(t *testing.T) {
 		n.startDirector()
 		settle(20 * time.Second)
 		wantCalls(t, n.host, "after reload, crash and restart", "announce 192.0.2.100")
-		status, err := n.director.Status(t.Context())
+		status, err := n.director.backend.Status(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -151,7 +151,7 @@ func TestReloadDropsOverridesOfRemovedServers(t *testing.T) {
 		next := drainConfig()
 		next.Services[0].Real = next.Services[0].Real[:1]
 		n.file(next, nil)
-		result, err := n.director.Reload(t.Context())
+		result, err := n.director.backend.Reload(t.Context())
 		if err != nil || !slices.ContainsFunc(result.Changes, func(c string) bool {
 			return strings.HasPrefix(c, `removed the override "disabled" of real server 192.0.2.12`)
 		}) {
@@ -174,7 +174,7 @@ func TestUnsavedOrderIsAnError(t *testing.T) {
 		if err := os.MkdirAll(filepath.Join(n.state, "overrides.json.new", "in the way"), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		_, err := n.director.Order(t.Context(), api.Order{Action: "disable", Service: "web", Real: "192.0.2.12"})
+		_, err := n.director.backend.Order(t.Context(), api.Order{Action: "disable", Service: "web", Real: "192.0.2.12"})
 		if err == nil || !strings.HasPrefix(err.Error(), "disable: done, but it will not survive a restart: ") {
 			t.Errorf("the order: %v, want an error about the file", err)
 		}
@@ -190,14 +190,18 @@ func TestHangingDiskHoldsUpOneGoroutine(t *testing.T) {
 		defer n.end()
 		disk, writes := make(chan struct{}), 0
 		if err := n.director.do(t.Context(), func() {
-			saves := &n.director.orders.saves
-			save := saves.run
-			saves.run = func() error { writes++; <-disk; return save() }
+			folder := n.director.files.state
+			write := folder.Write
+			folder.Write = func(path string, value any) error {
+				writes++
+				<-disk
+				return write(path, value)
+			}
 		}); err != nil {
 			t.Fatal(err)
 		}
 		for _, action := range []string{"disable", "enable", "drain"} {
-			_, err := n.director.Order(t.Context(), api.Order{Action: action, Service: "web", Real: "192.0.2.12"})
+			_, err := n.director.backend.Order(t.Context(), api.Order{Action: action, Service: "web", Real: "192.0.2.12"})
 			if err == nil || !strings.HasPrefix(err.Error(), action+": done, but it will not survive a restart: the disk does not answer") {
 				t.Errorf("the order: %v, want an error about the disk", err)
 			}
@@ -208,8 +212,8 @@ func TestHangingDiskHoldsUpOneGoroutine(t *testing.T) {
 		}
 		close(disk)
 		synctest.Wait()
-		var saved desired.Overrides
-		if err := statefile.Load(n.director.overridesPath(), &saved); err != nil || len(saved) != 1 || saved[0].What != api.OverrideDrain || writes != 2 {
+		var saved desired.Overrides // three files have waited behind the first write: the records, the overrides and the health
+		if err := statefile.Load(n.director.files.overrides.Path(), &saved); err != nil || len(saved) != 1 || saved[0].What != api.OverrideDrain || writes > 4 {
 			t.Errorf("%d writes have saved %+v, %v; want the drain", writes, saved, err)
 		}
 	})
@@ -231,7 +235,7 @@ func TestServerRemovedFromTheConfigurationDrains(t *testing.T) {
 		n.startDirector()
 		settle(5 * time.Second)
 		wantCalls(t, n.host, "after a crash", "announce 192.0.2.100")
-		status, err := n.director.Status(t.Context())
+		status, err := n.director.backend.Status(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -249,7 +253,7 @@ func TestServerRemovedFromTheConfigurationDrains(t *testing.T) {
 func TestStartForgetsDrainingServers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var path string
-		n := alone(t, func(n *node) {
+		n := alone(t, func(n *testNode) {
 			path = filepath.Join(n.runDir, "leaving.json")
 			if err := os.WriteFile(path, []byte("[{}]"), 0o600); err != nil {
 				t.Fatal(err)
@@ -275,7 +279,7 @@ func TestRemovedServiceDrains(t *testing.T) {
 		zero1 := strings.Replace(zero2, "12:80", "11:80", 1)
 		delete1 := strings.Replace(delete2, "12:80", "11:80", 1)
 		wantCalls(t, n.host, "with a connection left", zero1, zero2, delete1)
-		status, err := n.director.Status(t.Context())
+		status, err := n.director.backend.Status(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -71,7 +71,7 @@ func (l *failingListener) Accept() (net.Conn, error) {
 func TestBrokenPartIsACrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fail := make(chan struct{})
-		n := alone(t, func(n *node) {
+		n := alone(t, func(n *testNode) {
 			n.listen = func(string) (net.Listener, error) {
 				return &failingListener{silentListener{closed: make(chan struct{})}, fail}, nil
 			}
@@ -115,8 +115,8 @@ func TestDeathOfTheSupervisorAndTheSpeakerDuringAStart(t *testing.T) {
 		if err := n.endDirector(); err == nil {
 			t.Error("the director ended without an error")
 		}
-		if took := time.Since(now); took > helloBound {
-			t.Errorf("it ended after %v, want %v at most", took, helloBound)
+		if took := time.Since(now); took > helloTimeout {
+			t.Errorf("it ended after %v, want %v at most", took, helloTimeout)
 		}
 	})
 }

@@ -85,14 +85,14 @@ type pairOfNodes struct {
 	lan   *vrrptest.LAN
 	wire  *wire
 	lines *lines
-	nodes map[string]*node
+	nodes map[string]*testNode
 }
 
 func startPair(t *testing.T) *pairOfNodes { return startPairWith(t, nil) }
 
 // startPairOn starts a pair that also receives announcements, on a segment.
 func startPairOn(t *testing.T, segment *applytest.Segment) *pairOfNodes {
-	return startPairWith(t, func(n *node) {
+	return startPairWith(t, func(n *testNode) {
 		if segment != nil {
 			n.host.Segment = segment
 		}
@@ -100,8 +100,8 @@ func startPairOn(t *testing.T, segment *applytest.Segment) *pairOfNodes {
 }
 
 // startPairWith starts a pair after it has called prepare for each node, which may be nil.
-func startPairWith(t *testing.T, prepare func(*node)) *pairOfNodes {
-	p := &pairOfNodes{T: t, lan: vrrptest.NewLAN(), wire: newWire(), lines: newLines(), nodes: map[string]*node{}}
+func startPairWith(t *testing.T, prepare func(*testNode)) *pairOfNodes {
+	p := &pairOfNodes{T: t, lan: vrrptest.NewLAN(), wire: newWire(), lines: newLines(), nodes: map[string]*testNode{}}
 	for name, address := range map[string]string{"lvs1": "192.0.2.1", "lvs2": "192.0.2.2"} {
 		own := netip.MustParseAddr(address)
 		n := newNode(t, configtest.Pair(name), p.lan.Host(name, "eth0", own), applytest.NewHost())
@@ -140,7 +140,7 @@ func (p *pairOfNodes) want(after string, verdicts map[string]string) {
 			p.nodes[name].judge(id, healthcheck.Up) // a checker repeats its verdicts
 		}
 		synctest.Wait()
-		s, err := p.nodes[name].director.Status(p.Context())
+		s, err := p.nodes[name].director.backend.Status(p.Context())
 		if err != nil {
 			p.Fatal(err)
 		}
@@ -171,25 +171,25 @@ func TestBothNodesJudgeThePair(t *testing.T) {
 		settle(three)
 		p.want("after its return", well)
 
-		if _, err := p.nodes["lvs2"].director.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{On: true, Reason: "new kernel"}); err != nil {
+		if _, err := p.nodes["lvs2"].director.backend.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{On: true, Reason: "new kernel"}); err != nil {
 			t.Fatal(err)
 		}
 		settle(three)
 		p.want("with the standby in maintenance", map[string]string{
 			"lvs1": "Not redundant: lvs1 serves, but lvs2 is in maintenance (new kernel).", "lvs2": "Not redundant: lvs1 serves, but lvs2 is in maintenance (new kernel).",
 		})
-		if _, err := p.nodes["lvs2"].director.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{}); err != nil {
+		if _, err := p.nodes["lvs2"].director.backend.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{}); err != nil {
 			t.Fatal(err)
 		}
 		settle(three)
 		p.want("after the maintenance", well)
 
 		// lvs1 learns its successor at once, and becomes master again after the maintenance.
-		if _, err := p.nodes["lvs1"].director.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{On: true, Force: true}); err != nil {
+		if _, err := p.nodes["lvs1"].director.backend.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{On: true, Force: true}); err != nil {
 			t.Fatal(err)
 		}
 		p.want("right after the handover", map[string]string{"lvs1": "Not redundant: lvs2 serves, but lvs1 is in maintenance."})
-		if _, err := p.nodes["lvs1"].director.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{}); err != nil {
+		if _, err := p.nodes["lvs1"].director.backend.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{}); err != nil {
 			t.Fatal(err)
 		}
 		settle(election + three)
@@ -236,7 +236,7 @@ func TestBothNodesJudgeThePair(t *testing.T) {
 		p.want("with it", well)
 
 		for _, name := range []string{"lvs2", "lvs1"} {
-			if _, err := p.nodes[name].director.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{On: true, Force: true}); err != nil {
+			if _, err := p.nodes[name].director.backend.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{On: true, Force: true}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -249,12 +249,12 @@ func TestBothNodesJudgeThePair(t *testing.T) {
 // Right after the end of a node, the other one reports what it knows: an orderly stop, or only the silence.
 func TestVerdictRightAfterTheEndOfANode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := startPairWith(t, func(n *node) { n.config.VRRP[0].Interval = 100 * time.Millisecond })
+		p := startPairWith(t, func(n *testNode) { n.config.VRRP[0].Interval = 100 * time.Millisecond })
 		defer p.end()
 		wants := func(name, text, remedy string) {
 			t.Helper()
 			settle(500 * time.Millisecond)
-			s, err := p.nodes[name].director.Status(t.Context())
+			s, err := p.nodes[name].director.backend.Status(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -296,11 +296,11 @@ func TestAnAddressThatIsConfiguredOnOneNode(t *testing.T) {
 		p.want("after a reload of only the master", map[string]string{
 			"lvs1": "Not redundant: lvs1 serves, but 192.0.2.103 is not configured on lvs2.", "lvs2": "Not redundant: lvs1 serves, but 192.0.2.103 is not configured on lvs2.",
 		})
-		result, err := p.nodes["lvs1"].director.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
+		result, err := p.nodes["lvs1"].director.backend.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
 		if err != nil || result.Done || len(result.Handovers) != 1 || result.Handovers[0].Problem != "lvs2 cannot take it now: 192.0.2.103 is not configured there" {
 			t.Errorf("a handover on request: %+v, %v", result, err)
 		}
-		if _, err := p.nodes["lvs1"].director.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{On: true, Force: true}); err != nil {
+		if _, err := p.nodes["lvs1"].director.backend.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{On: true, Force: true}); err != nil {
 			t.Fatal(err)
 		}
 		settle(4 * time.Second)
@@ -350,7 +350,7 @@ func bothWereMaster(t *testing.T, arp bool, asked string) {
 	settle(10 * time.Second) // lvs2 becomes master within 3.6 s
 	_, began := p.nodes["lvs2"].role()
 	if n := p.nodes[asked]; n != nil {
-		if result, err := n.director.Failover(t.Context(), api.FailoverRequest{}); err != nil || result.Done {
+		if result, err := n.director.backend.Failover(t.Context(), api.FailoverRequest{}); err != nil || result.Done {
 			t.Fatalf("failover without a successor: %+v, %v", result, err)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 // startEnforcing starts a pair that accepts only signed adverts. Its master runs a unit.
 func startEnforcing(t *testing.T) (*signingPair, *fakeSystemd) {
 	s := newSystemd()
-	p := startSigningWith(t, func(n *node) { n.config.VRRP[0].Units, n.answer = []string{"wg.service"}, s.of(n) })
+	p := startSigningWith(t, func(n *testNode) { n.config.VRRP[0].Units, n.answer = []string{"wg.service"}, s.of(n) })
 	for _, address := range addressOf {
 		p.lines.setKeys(address, oldKey)
 	}
@@ -34,7 +34,7 @@ func (w *wire) inject(d peer.Datagram) {
 
 func (p *signingPair) status(node string) api.Status {
 	p.Helper()
-	s, err := p.nodes[node].director.Status(p.Context())
+	s, err := p.nodes[node].director.backend.Status(p.Context())
 	if err != nil {
 		p.Fatal(err)
 	}

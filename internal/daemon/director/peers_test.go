@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"reflect"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -14,6 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peer"
@@ -52,6 +52,15 @@ func (l *memoryLink) Run(ctx context.Context, sink func(peer.Datagram)) error {
 	return nil
 }
 
+// message returns the last message that was sent. It must fit into one datagram.
+func (l *memoryLink) message() peer.Message {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	book := peer.NewBook("another")
+	book.Hear(time.Now(), peer.Datagram{Payload: l.sent[0]})
+	return book.Peers(time.Now())[0].Message
+}
+
 func TestADirectorTellsWhatItHasJudgesAndHeard(t *testing.T) {
 	link := &memoryLink{}
 	d := stopped(t, configtest.Pair("lvs1"), Options{Release: "v1", Peers: link})
@@ -59,7 +68,7 @@ func TestADirectorTellsWhatItHasJudgesAndHeard(t *testing.T) {
 	d.health.verdicts[configtest.Web1] = healthcheck.Verdict{Status: healthcheck.Up}
 	d.health.verdicts[configtest.Web2] = healthcheck.Verdict{Status: healthcheck.Down, Reason: "timeout"}
 	d.roles.claims[configtest.VIP.Prefix.Addr()] = status.Claim{MAC: "02:00:00:00:00:09", At: noon.Add(-5 * time.Second)}
-	d.sendToPeers(noon)
+	tell(d, noon)
 
 	book := peer.NewBook("another")
 	for _, datagram := range link.sent {
@@ -100,7 +109,7 @@ func TestWhatHasNotChangedIsToldSeldom(t *testing.T) {
 	told := func(all bool) {
 		t.Helper()
 		before := link.sent
-		d.sendToPeers(now)
+		tell(d, now)
 		if again := len(link.sent) == 1 && bytes.Equal(link.sent[0], before[0]); again == all || all && len(link.sent) < 2 {
 			t.Errorf("after %v, %d datagrams are sent, want all: %v", now.Sub(noon), len(link.sent), all)
 		}
@@ -125,9 +134,10 @@ func TestWhatHasNotChangedIsToldSeldom(t *testing.T) {
 // A flood of messages must not hold up the loop.
 func TestAFloodOfMessagesIsLostNotQueued(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPeers()
+		var p peers
+		p.init(node.NewIndex(configtest.Pair("lvs1")), quiet())
 		for range 10 * cap(p.received) {
-			p.receive(peer.Datagram{})
+			p.enqueue(peer.Datagram{})
 		}
 		if len(p.received) != cap(p.received) {
 			t.Errorf("%d wait, want %d", len(p.received), cap(p.received))
@@ -135,25 +145,14 @@ func TestAFloodOfMessagesIsLostNotQueued(t *testing.T) {
 	})
 }
 
-// Directors prefer IPv4 for their messages.
-func TestPeerPathsOfFamilies(t *testing.T) {
-	c := configtest.DualStack("lvs1")
-	if got := peerPaths(c); len(got) != 1 || got[0].IPv6 {
-		t.Errorf("paths %+v, want one over IPv4", got)
-	}
-	c.VRRP[0].Addresses = c.VRRP[0].Addresses[1:]
-	if got, want := peerPaths(c), []peer.Path{{Interface: "eth0", IPv6: true}}; !reflect.DeepEqual(got, want) {
-		t.Errorf("paths %+v, want %+v", got, want)
-	}
-}
-
 // Each director has its own 127.0.0.1. The real server of another director with this address is a different one, and must not affect the
 // local one.
 func TestTheLoopbackAddressIsNoServerOfAnotherDirector(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		here := netip.MustParseAddr("127.0.0.1")
-		n := alone(t, func(n *node) {
-			n.config = configtest.Pair("lvs1")
+		link := &memoryLink{}
+		n := alone(t, func(n *testNode) {
+			n.config, n.peers = configtest.Pair("lvs1"), link
 			n.config.Services[0].Real[0].Address = here
 			for _, prefix := range []string{"127.0.0.1/8", "192.0.2.12/24"} {
 				n.host.Present = append(n.host.Present, netif.PresentAddress{Address: netif.Address{Interface: "x", Prefix: netip.MustParsePrefix(prefix)}})
@@ -161,12 +160,7 @@ func TestTheLoopbackAddressIsNoServerOfAnotherDirector(t *testing.T) {
 		})
 		defer n.end()
 		settle(election)
-		serves := func() (all []netip.Addr) {
-			if err := n.director.do(t.Context(), func() { all = n.director.serves() }); err != nil {
-				t.Fatal(err)
-			}
-			return all
-		}
+		serves := func() []netip.Addr { return link.message().Serves }
 		if got := serves(); len(got) != 1 || got[0] != netip.MustParseAddr("192.0.2.12") {
 			t.Errorf("its message to the others has the servers %v, want only its real address", got)
 		}

@@ -15,8 +15,6 @@ const (
 	// half such intervals.
 	maxHeartbeat = 250 * time.Millisecond
 	minHeartbeat = 40 * time.Millisecond
-	// endBound is how long the director may take to end after the handover.
-	endBound = 30 * time.Second
 	// stuckAfter is how long the applier may take for one application. The applier abandons a kernel call after
 	// apply.Bound.
 	stuckAfter = apply.Bound + 5*time.Second
@@ -27,16 +25,16 @@ const (
 // heartbeat sends the heartbeats of the loop and the applier, and returns when the next ones are due. If the applier
 // works longer than desired.ReleaseBound, it has no heartbeat until it is done. In that time the speaker does not
 // become master, because the applier could not add the addresses.
-func (d *Director) heartbeat() time.Duration {
-	every := max(min(cmp.Or(d.index().interval*4/5, maxHeartbeat), maxHeartbeat), minHeartbeat)
-	busy := d.applier.BusyFor(time.Now())
+func (d *Director) heartbeat(now time.Time) time.Duration {
+	interval := max(min(cmp.Or(d.index.Interval*4/5, maxHeartbeat), maxHeartbeat), minHeartbeat)
+	busy := d.host.applier.BusyFor(now)
 	if busy < stuckAfter {
-		d.Pulse.Beat(supervisor.Director, every*5/2)
+		d.Pulse.Beat(supervisor.Director, interval*5/2)
 	}
 	if busy < desired.ReleaseBound {
-		d.Pulse.Beat(supervisor.Applier, every*5/2)
+		d.Pulse.Beat(supervisor.Applier, interval*5/2)
 	}
-	return every
+	return interval
 }
 
 // Sure blocks until this node is certain that it may announce its addresses. The announcer calls it before each
@@ -47,13 +45,9 @@ func (d *Director) Sure(ctx context.Context, late time.Duration) {
 	}
 	for ctx.Err() == nil {
 		// The speaker answers after it has sent all changes of its roles.
-		_, err := d.fetchSpeakerState(ctx)
-		var generation uint64
+		_, err := d.speakerState(ctx)
 		if err == nil {
-			err = d.do(ctx, func() { generation = d.generation })
-		}
-		if err == nil {
-			_, err = d.applier.Wait(ctx, generation)
+			_, err = d.awaitHost(ctx)
 		}
 		if err == nil {
 			return

@@ -9,6 +9,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/splitbrain"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/vrrp"
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
@@ -25,7 +26,7 @@ func bubblePulse() *supervisor.Pulse {
 func TestDirectorSendsHeartbeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		pulse := bubblePulse()
-		n := alone(t, func(n *node) { n.pulse = pulse })
+		n := alone(t, func(n *testNode) { n.pulse = pulse })
 		defer n.end()
 		settle(election)
 		late := func() (director, applier bool) {
@@ -40,7 +41,7 @@ func TestDirectorSendsHeartbeats(t *testing.T) {
 		release := make(chan struct{})
 		defer close(release)
 		n.host.Hang(release)
-		n.director.applier.Kick()
+		n.director.host.applier.Kick()
 		time.Sleep(desired.ReleaseBound)
 		if director, applier := late(); director || !applier {
 			t.Errorf("late: director %v, applier %v, want the applier, which is at the same thing for seconds", director, applier)
@@ -56,7 +57,7 @@ func TestDirectorSendsHeartbeats(t *testing.T) {
 func TestNothingIsAnnouncedBeforeTheRoleIsKnown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var network *vrrptest.Host
-		n := alone(t, func(n *node) { network = n.network.(*vrrptest.Host) })
+		n := alone(t, func(n *testNode) { network = n.network.(*vrrptest.Host) })
 		defer n.end()
 		settle(2 * election)
 		if !n.holds() {
@@ -67,7 +68,7 @@ func TestNothingIsAnnouncedBeforeTheRoleIsKnown(t *testing.T) {
 		if state, _ := n.role(); state != vrrp.Backup {
 			t.Errorf("it is sure to announce, and %v", state)
 		}
-		if outcome := n.director.applier.Outcome(); outcome.Generation < n.director.generation {
+		if outcome := n.director.host.applier.Outcome(); outcome.Generation < n.director.host.generation {
 			t.Error("it is sure to announce, and the host has not followed the role")
 		}
 	})
@@ -80,7 +81,7 @@ func TestFailoverToAHalfDeadNodeIsNoSuccess(t *testing.T) {
 		defer master.end()
 		defer backup.end()
 		backup.killDirector()
-		result, err := master.director.Failover(t.Context(), api.FailoverRequest{})
+		result, err := master.director.backend.Failover(t.Context(), api.FailoverRequest{})
 		if err != nil || result.Done || !strings.Contains(result.Handovers[0].Problem, "no host answers for 192.0.2.100") {
 			t.Errorf("result %+v, %v, want the problem that no node has the address", result, err)
 		}
@@ -106,7 +107,7 @@ func TestAddressesOfASecondMasterThatDisappearsAreAnnouncedAtOnce(t *testing.T) 
 		}
 		master.killSpeaker()
 		master.killDirector()
-		settle(2*splitBrainQueryEvery + maxQueryTimeout)
+		settle(2*urgentInterval + splitbrain.MaxQueryTimeout)
 		wantCalls(t, backup.host, "after the other one's end", "announce 192.0.2.100")
 	})
 }

@@ -32,7 +32,7 @@ func TestGroupReadsTheStatus(t *testing.T) {
 			return c
 		}
 		bubbled := line{newLines(), netip.MustParseAddr("192.0.2.1")}
-		n := alone(t, func(n *node) {
+		n := alone(t, func(n *testNode) {
 			n.config = with("nogroup")
 			n.listen = func(path string) (net.Listener, error) {
 				socket, err := api.Listen(path)

@@ -15,7 +15,7 @@ import (
 )
 
 // twoNodes returns lvs2 as master, and lvs1 with a higher priority, which is not started yet.
-func twoNodes(t *testing.T) (better, worse *node) {
+func twoNodes(t *testing.T) (better, worse *testNode) {
 	_, better, worse = twins(t)
 	worse.start()
 	settle(election)
@@ -129,7 +129,6 @@ func TestMomentaryMasterHasNoAddress(t *testing.T) {
 				v.At = time.Now()
 				d.recordTransition(v)
 			}
-			d.applyTransitions()
 		}); err != nil {
 			t.Fatal(err)
 		}
@@ -141,7 +140,7 @@ func TestMomentaryMasterHasNoAddress(t *testing.T) {
 // The interface of an address may differ from that of the adverts.
 func TestClaimsAreReceivedOnTheInterfaceOfTheAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *node) {
+		n := alone(t, func(n *testNode) {
 			n.config.VRRP[0].Attributes = []config.ExtraAddress{{Prefix: configtest.VIP.Prefix, Interface: "eth1"}}
 		})
 		defer n.end()
@@ -183,8 +182,7 @@ func TestStopEndsWithTheRelease(t *testing.T) {
 
 // Other events about a router without a role, such as the end of a split brain, change nothing.
 func TestOnlyTheSpeakerCreatesRoles(t *testing.T) {
-	d := New(Options{})
-	d.config = configtest.Pair("lvs1")
+	d := stopped(t, configtest.Pair("lvs1"), Options{})
 	for _, e := range []desired.RoleEvent{{Reannounce: true}, {Announced: time.Now()}, {}} {
 		if d.roles.change("edge", e, time.Now()); d.roles.stale || len(d.roles.of) != 0 {
 			t.Errorf("after %+v the roles are %+v, want none", e, d.roles.of)

@@ -15,11 +15,13 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/checker"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
+	"github.com/haldir-lb/haldir/internal/daemon/reload"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/supervisor"
@@ -70,10 +72,10 @@ func TestFilesOfEarlierReleasesAreReadWhole(t *testing.T) {
 		for event := range bytes.Lines(recording(t, journal.Path(filepath.Join(folder, "state")))) {
 			testenv.ReadsWhole[journal.Event](t, event)
 		}
-		last, err := readLastConfig(filepath.Join(folder, "run", "in-force"))
+		running := inForce(t, folder)
 		_, text, _ := strings.Cut(string(recording(t, folder, "run", "in-force")), "\n")
-		if err != nil || len(last.running) != 1 || last.running[0].Text != text {
-			t.Errorf("the running configuration is %v, %v, want %q", last.running, err, text)
+		if len(running) != 1 || running[0].Text != text {
+			t.Errorf("the running configuration is %v, want %q", running, text)
 		}
 	}
 	testenv.Recordings(t, readAll)
@@ -131,9 +133,7 @@ func TestProcessesOfEarlierReleasesAreUnderstood(t *testing.T) {
 // checks. Otherwise they would report different configurations.
 func TestDirectorsOfEarlierReleasesAreUnderstood(t *testing.T) {
 	testenv.Recordings(t, func(t *testing.T, folder string) {
-		last, err := readLastConfig(filepath.Join(folder, "run", "in-force"))
-		testenv.Must(t, err)
-		c, err := load.Texts(last.running, load.Options{Node: "lvs1"})
+		c, err := load.Texts(inForce(t, folder), load.Options{Node: "lvs1"})
 		testenv.Must(t, err)
 		probes, now := desired.NewProbes(c), time.Now()
 		for datagram := range bytes.Lines(recording(t, folder, "directors.jsonl")) {
@@ -169,7 +169,7 @@ func TestNodeUsesFilesOfEarlierVersion(t *testing.T) {
 		}
 		n.start()
 		settle(10 * time.Second)
-		status, err := n.director.Status(t.Context())
+		status, err := n.director.backend.Status(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -200,17 +200,30 @@ func TestUnusableStateDirectoryIsAProblem(t *testing.T) {
 		}
 		n.start()
 		settle(10 * time.Second)
-		status, err := n.director.Status(t.Context())
+		status, err := n.director.backend.Status(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
 		if text := strings.Join(status.Problems, "\n"); !strings.Contains(text, overridesOf(n)) || !strings.Contains(text, "events are kept only in memory") {
 			t.Errorf("problems %s", text)
 		}
-		if result, err := n.director.Maintenance(t.Context(), api.MaintenanceRequest{On: true, Force: true}); err == nil && result.Done {
+		if result, err := n.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{On: true, Force: true}); err == nil && result.Done {
 			t.Errorf("the maintenance was not saved, but the result is %+v", result)
 		}
 	})
 }
 
-func overridesOf(n *node) string { return filepath.Join(n.state, "overrides.json") }
+func overridesOf(n *testNode) string { return filepath.Join(n.state, "overrides.json") }
+
+// inForce returns the texts of the configuration that a director finds in a recording after a crash.
+func inForce(t *testing.T, folder string) (texts []config.Text) {
+	t.Helper()
+	d := New(Options{RunDir: t.TempDir(), Log: quiet(), LoadTexts: func(found []config.Text, _ config.HostValues) (*config.Config, error) {
+		texts = found
+		return &config.Config{}, nil
+	}})
+	testenv.Must(t, os.WriteFile(d.files.run.Path(reload.InForceFile), recording(t, folder, "run", "in-force"), 0o600))
+	_, err := d.reloader.First(true)
+	testenv.Must(t, err)
+	return texts
+}

@@ -1,7 +1,6 @@
 package director
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -18,7 +17,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
+	"github.com/haldir-lb/haldir/internal/daemon/partner"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // fileWith returns a configuration like that of configtest.Pair.
@@ -47,7 +48,7 @@ address = "192.0.2.12"
 // startWithFiles starts a pair with the same key and the same real file on both nodes.
 func startWithFiles(t *testing.T) *pairOfNodes {
 	segment := &applytest.Segment{}
-	p := startPairWith(t, func(n *node) {
+	p := startPairWith(t, func(n *testNode) {
 		n.host.Segment = segment
 		n.path = filepath.Join(t.TempDir(), "haldir.toml")
 		n.adverts = n.keys
@@ -59,11 +60,11 @@ func startWithFiles(t *testing.T) *pairOfNodes {
 		n.judge(configtest.Web1, healthcheck.Up)
 		n.judge(configtest.Web2, healthcheck.Up)
 	}
-	settle(2 * shareEvery)
+	settle(2 * partner.ExchangeInterval)
 	return p
 }
 
-func (n *node) write(text string) {
+func (n *testNode) write(text string) {
 	n.t.Helper()
 	if err := os.WriteFile(n.path, []byte(text), 0o600); err != nil {
 		n.t.Fatal(err)
@@ -71,10 +72,10 @@ func (n *node) write(text string) {
 }
 
 // weights returns the weight of the first real server in the running configuration and in the file.
-func (n *node) weights() string {
+func (n *testNode) weights() string {
 	n.t.Helper()
 	var running *config.Config
-	if err := n.director.do(n.t.Context(), func() { running = n.director.config }); err != nil {
+	if err := n.director.do(n.t.Context(), func() { running = n.director.index.Config }); err != nil {
 		n.t.Fatal(err)
 	}
 	file, err := load.Files(n.path, load.Options{Node: running.Node})
@@ -93,7 +94,7 @@ func (p *pairOfNodes) wantWeights(when, one, two string) {
 
 func (p *pairOfNodes) confirm(name string) {
 	p.Helper()
-	result, err := p.nodes[name].director.Confirm(as(p.Context(), "alice"))
+	result, err := p.nodes[name].director.backend.Confirm(as(p.Context(), "alice"))
 	if err != nil || slices.ContainsFunc(result.Others, func(o api.Partnership) bool { return o.Problem != "" }) {
 		p.Errorf("confirm: %+v, %v", result, err)
 	}
@@ -132,7 +133,7 @@ func TestReloadOfBothNodes(t *testing.T) {
 			t.Errorf("a second change was applied before the first was confirmed: %+v", again)
 		}
 		p.wantWeights("after a refused change of the other node", "7 7", "7 1")
-		settle(pairConfirm + time.Second)
+		settle(partner.DefaultConfirm + time.Second)
 		p.wantWeights("without a confirmation", "1 7", "1 1")
 		if got := two.problems(); strings.Contains(got, "different configuration") || strings.Contains(got, fileDiffers) {
 			t.Errorf("problems %q, but both run the same again, which is that of the file", got)
@@ -146,13 +147,13 @@ func TestReloadOfBothNodes(t *testing.T) {
 
 		one.reconfigure(api.ReconfigureRequest{Pair: true})
 		p.confirm("lvs2")
-		settle(pairConfirm + time.Second)
+		settle(partner.DefaultConfirm + time.Second)
 		p.wantWeights("confirmed on the other node", "7 7", "7 7")
 
 		// A change of one node stays there, and both show what is different.
 		two.write(fileWith(51, 9))
 		two.reconfigure(api.ReconfigureRequest{})
-		settle(3 * shareEvery)
+		settle(3 * partner.ExchangeInterval)
 		p.wantWeights("after a change of one node", "7 7", "9 9")
 		if got := one.problems(); !strings.Contains(got, `lvs2 differs from this node: service "web": real server 192.0.2.11: weight: 7 -> 9`) {
 			t.Errorf("problems %q do not show the difference", got)
@@ -192,7 +193,7 @@ func TestNodeThatReturnsGetsTheConfiguration(t *testing.T) {
 					t.Fatal(err)
 				}
 				p.start("lvs2")
-				settle(2 * shareEvery)
+				settle(2 * partner.ExchangeInterval)
 				p.wantWeights("after its return", "7 7", "7 1")
 				if got := two.problems(); !strings.Contains(got, "a restart returns to the previous configuration") {
 					t.Errorf("problems %q do not say that the files are old", got)
@@ -200,7 +201,7 @@ func TestNodeThatReturnsGetsTheConfiguration(t *testing.T) {
 				if err := os.RemoveAll(filepath.Dir(obstacle)); err != nil {
 					t.Fatal(err)
 				}
-				settle(2 * shareEvery)
+				settle(2 * partner.ExchangeInterval)
 				p.wantWeights("with room on the disk", "7 7", "7 7")
 			})
 		})
@@ -221,7 +222,7 @@ func TestNodeThatReturnsKeepsItsOwnConfiguration(t *testing.T) {
 		p.confirm("lvs1")
 		two.write(fileWith(51, 9))
 		p.start("lvs2")
-		settle(retryFollow + 2*shareEvery)
+		settle(retryFollow + 2*partner.ExchangeInterval)
 		p.wantWeights("after its return", "7 7", "9 9")
 		if got := one.problems(); !strings.Contains(got, "weight: 7 -> 9") {
 			t.Errorf("problems %q do not show the difference", got)
@@ -241,13 +242,13 @@ func TestNodeThatReturnsBeforeTheConfirmation(t *testing.T) {
 		one.write(fileWith(51, 7))
 		one.reconfigure(api.ReconfigureRequest{Pair: true})
 		p.start("lvs2")
-		settle(2 * shareEvery)
+		settle(2 * partner.ExchangeInterval)
 		for name, n := range p.nodes {
-			if status, err := n.director.Status(t.Context()); err != nil || !strings.HasPrefix(status.Pair.Remedy, "run haldir confirm") {
+			if status, err := n.director.backend.Status(t.Context()); err != nil || !strings.HasPrefix(status.Pair.Remedy, "run haldir confirm") {
 				t.Errorf("%s: %+v, %v, want the remedy to confirm the change", name, status.Pair, err)
 			}
 		}
-		if result, err := two.director.Confirm(as(t.Context(), "alice")); err != nil || result.Follows != "lvs1" {
+		if result, err := two.director.backend.Confirm(as(t.Context(), "alice")); err != nil || result.Follows != "lvs1" {
 			t.Errorf("confirm: %+v, %v, want this node to follow lvs1", result, err)
 		}
 		settle(time.Second)
@@ -267,10 +268,10 @@ func TestMissedChangeIsTriedAgain(t *testing.T) {
 		one.write(fileWith(51, 7))
 		one.reconfigure(api.ReconfigureRequest{Pair: true})
 		p.start("lvs2")
-		settle(2 * shareEvery)
+		settle(2 * partner.ExchangeInterval)
 		two.file(two.config, errors.New("the kernel does not answer"))
 		p.confirm("lvs1")
-		settle(2*retryFollow + shareEvery)
+		settle(2*retryFollow + partner.ExchangeInterval)
 		p.wantWeights("while it cannot apply the change", "7 7", "1 1")
 		refused := 0
 		events, _ := two.events(0)
@@ -283,7 +284,7 @@ func TestMissedChangeIsTriedAgain(t *testing.T) {
 			t.Errorf("%d of the events %q are refusals, want one", refused, events)
 		}
 		two.file(two.config, nil)
-		settle(retryFollow + 2*shareEvery)
+		settle(retryFollow + 2*partner.ExchangeInterval)
 		p.wantWeights("later", "7 7", "7 7")
 	})
 }
@@ -295,16 +296,14 @@ func TestReloadDuringAnExchange(t *testing.T) {
 		p := startWithFiles(t)
 		defer p.end()
 		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
-		var answer api.Exchange
-		if err := two.director.do(t.Context(), func() { answer = two.director.shared(time.Now()) }); err != nil {
-			t.Fatal(err)
-		}
+		answer, err := two.director.pair.Exchange(t.Context(), api.Exchange{Node: "lvs1", Digest: one.director.reloader.State().Config.Digest()})
+		testenv.Must(t, err)
 		one.write(fileWith(51, 7))
 		one.reconfigure(api.ReconfigureRequest{})
-		if err := one.director.learnConfig(t.Context(), answer); err != nil {
-			t.Error(err)
+		for _, shared := range one.director.pair.Shared {
+			testenv.Must(t, shared.Merge(t.Context(), answer, true))
 		}
-		settle(2 * shareEvery)
+		settle(2 * partner.ExchangeInterval)
 		if got := one.problems(); !strings.Contains(got, "weight: 7 -> 1") {
 			t.Errorf("problems %q do not show the difference", got)
 		}
@@ -376,7 +375,7 @@ func TestReloadOfBothNodesKeepsOtherEdits(t *testing.T) {
 			t.Errorf("problems %q do not say why the files are not installed", got)
 		}
 		two.write(fileWith(51, 7)) // as on the other node
-		settle(2 * shareEvery)
+		settle(2 * partner.ExchangeInterval)
 		if got := two.problems(); strings.Contains(got, "not loaded") {
 			t.Errorf("problems %q, but the file is that of the other node", got)
 		}
@@ -394,14 +393,14 @@ func TestCrossingReloadsLeaveOneConfiguration(t *testing.T) {
 				done.Go(func() {
 					time.Sleep(time.Duration(i) * delay)
 					p.nodes[name].write(fileWith(51, 7+i))
-					_, _ = p.nodes[name].director.Reconfigure(as(t.Context(), "alice"), api.ReconfigureRequest{Pair: true})
+					_, _ = p.nodes[name].director.backend.Reconfigure(as(t.Context(), "alice"), api.ReconfigureRequest{Pair: true})
 				})
 			}
 			done.Wait()
 			running := func() (all []uint32) {
 				for _, name := range []string{"lvs1", "lvs2"} {
 					n := p.nodes[name]
-					if err := n.director.do(t.Context(), func() { all = append(all, n.director.config.Services[0].Real[0].Weight) }); err != nil {
+					if err := n.director.do(t.Context(), func() { all = append(all, n.director.index.Config.Services[0].Real[0].Weight) }); err != nil {
 						t.Fatal(err)
 					}
 				}
@@ -410,7 +409,7 @@ func TestCrossingReloadsLeaveOneConfiguration(t *testing.T) {
 			if got := running(); got[0] != got[1] {
 				t.Errorf("after %v, the weights are %v, want the same on both", delay, got)
 			}
-			settle(pairConfirm + time.Second)
+			settle(partner.DefaultConfirm + time.Second)
 			if got := running(); !slices.Equal(got, []uint32{1, 1}) {
 				t.Errorf("after %v, without a confirmation, the weights are %v, want the previous ones", delay, got)
 			}
@@ -425,8 +424,8 @@ func TestOtherNodeReturnsIfTheFirstOneDies(t *testing.T) {
 		defer p.end()
 		two := p.nodes["lvs2"]
 		change := &api.Change{From: "lvs1", Files: []config.Text{{Name: "haldir.toml", Text: fileWith(51, 7)}}}
-		request := api.ReconfigureRequest{Confirm: api.Of(pairConfirm), Change: change}
-		if result, err := two.director.Apply(as(t.Context(), "alice on lvs1"), request); err != nil || !result.Applied {
+		request := api.ReconfigureRequest{Confirm: api.Of(partner.DefaultConfirm), Change: change}
+		if result, err := two.director.pair.Apply(as(t.Context(), "alice on lvs1"), request); err != nil || !result.Applied {
 			t.Fatalf("the half of lvs2: %+v, %v", result, err)
 		}
 		p.kill("lvs1")
@@ -434,33 +433,10 @@ func TestOtherNodeReturnsIfTheFirstOneDies(t *testing.T) {
 		if got := two.weights(); got != "7 1" || !two.holds() {
 			t.Errorf("running and in the file is %s, and it holds the address: %v", got, two.holds())
 		}
-		settle(pairConfirm)
+		settle(partner.DefaultConfirm)
 		if got := two.weights(); got != "1 1" || !two.holds() {
 			t.Errorf("later, running and in the file is %s, and it holds the address: %v", got, two.holds())
 		}
-	})
-}
-
-// The connection breaks after the other node has applied the change, so this node does not learn that.
-func TestReloadIsUndoneIfAnAnswerIsLost(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := startWithFiles(t)
-		defer p.end()
-		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
-		lost := func(ctx context.Context, request api.ReconfigureRequest) (api.ReloadResult, error) {
-			result, err := two.director.Apply(ctx, request)
-			if err == nil && !request.Previous {
-				err = errors.New("connection reset")
-			}
-			return result, err
-		}
-		change := &api.Change{From: "lvs1", Files: []config.Text{{Name: "haldir.toml", Text: fileWith(51, 7)}}}
-		wrong := applyAll(as(t.Context(), "alice"), []pairStep{{api.NodeReload{Node: "lvs2"}, lost}, {api.NodeReload{Node: "lvs1"}, one.director.Apply}},
-			api.ReconfigureRequest{Confirm: api.Of(pairConfirm), Change: change})
-		if !slices.Equal(wrong, []string{"lvs2: connection reset"}) {
-			t.Errorf("the reasons are %q", wrong)
-		}
-		p.wantWeights("after that", "1 1", "1 1")
 	})
 }
 
@@ -477,7 +453,7 @@ func TestConfirmationNamesANodeThatCannotStoreTheChange(t *testing.T) {
 			if err := os.MkdirAll(obstacle, 0o700); err != nil {
 				t.Fatal(err)
 			}
-			result, err := p.nodes[on].director.Confirm(as(t.Context(), "alice"))
+			result, err := p.nodes[on].director.backend.Confirm(as(t.Context(), "alice"))
 			if err != nil || len(result.Unstored) != 1 || result.Unstored[0].Node != "lvs2" ||
 				!strings.Contains(result.Unstored[0].Problem, "a restart returns to the previous configuration, because the files of lvs1 cannot be installed") {
 				t.Errorf("confirmed on %s: %+v, %v; want the problem of lvs2", on, result, err)
@@ -486,7 +462,7 @@ func TestConfirmationNamesANodeThatCannotStoreTheChange(t *testing.T) {
 			if err := os.Rename(filepath.Dir(obstacle), filepath.Join(t.TempDir(), "away")); err != nil { // at once, because the node tries again
 				t.Fatal(err)
 			}
-			settle(2 * shareEvery)
+			settle(2 * partner.ExchangeInterval)
 			p.wantWeights("with room on the disk", "7 7", "7 7")
 		})
 	}
@@ -504,8 +480,8 @@ func TestConfirmationDoesNotWaitForACrashedNode(t *testing.T) {
 		p.lines.cut = true
 		p.lines.mu.Unlock()
 		began := time.Now()
-		result, err := one.director.Confirm(as(t.Context(), "alice"))
-		if took := time.Since(began); err != nil || len(result.Others) != 1 || result.Others[0].Problem == "" || took > keepBound {
+		result, err := one.director.backend.Confirm(as(t.Context(), "alice"))
+		if took := time.Since(began); err != nil || len(result.Others) != 1 || result.Others[0].Problem == "" || took > keepTimeout {
 			t.Errorf("%+v, %v after %v, want it confirmed here, and the problem of lvs2", result, err, took)
 		}
 	})
@@ -517,7 +493,7 @@ func TestRollbackOfAConfirmedChangeMakesNoSecondMaster(t *testing.T) {
 		defer p.end()
 		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
 		two.maintain(api.MaintenanceRequest{On: true})
-		settle(shareEvery)
+		settle(partner.ExchangeInterval)
 		one.write(fileWith(52, 1))
 		one.reconfigure(api.ReconfigureRequest{Pair: true})
 		p.confirm("lvs1")
@@ -563,7 +539,7 @@ func TestReloadOfBothNodesRefusesAValueThatDiffersInItsFile(t *testing.T) {
 			}
 		}
 		weigh("7")
-		p.nodes["lvs2"].director.Reloading = func() { weigh("8") } // both nodes read the same path
+		p.nodes["lvs2"].director.reloader.Reloading = func() { weigh("8") } // both nodes read the same path
 		result := one.reconfigure(api.ReconfigureRequest{Pair: true})
 		if want := "lvs2: a value differs from that on lvs1, and is not copied: it is in file " + file; result.Applied || len(result.Errors) != 1 || !strings.HasPrefix(result.Errors[0], want) {
 			t.Errorf("%+v, want the error %q", result, want)
@@ -581,7 +557,7 @@ func TestNewAddressIsAnnouncedAfterTheReloadOfTheBackup(t *testing.T) {
 			p.nodes[name].reconfigure(api.ReconfigureRequest{})
 			settle(10 * time.Second)
 		}
-		s, err := p.nodes["lvs1"].director.Status(t.Context())
+		s, err := p.nodes["lvs1"].director.backend.Status(t.Context())
 		if err != nil || !slices.ContainsFunc(s.Directors[0].Heard, func(h api.AnnouncementEar) bool { return h.Address == "192.0.2.101" }) {
 			t.Errorf("the backup has heard %+v, %v", s.Directors, err)
 		}

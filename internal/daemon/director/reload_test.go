@@ -51,7 +51,7 @@ func TestReloadKeepsThePool(t *testing.T) {
 func TestReloadDoesNotHideNewAdvertKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var signedWith, number atomic.Int64
-		p := startPairWith(t, func(n *node) {
+		p := startPairWith(t, func(n *testNode) {
 			n.adverts = func() ([]secret.Key, error) {
 				return []secret.Key{{ID: uint8(number.Load()), Secret: secret.Text(strings.Repeat("a", 32))}}, nil
 			}
@@ -111,13 +111,13 @@ func TestJournalHasChangesOfAReload(t *testing.T) {
 // If the kernel lacks IPVS, the reload must fail before it changes anything.
 func TestFirstServiceNeedsIPVS(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *node) { n.config.Services = nil })
+		n := alone(t, func(n *testNode) { n.config.Services = nil })
 		defer n.end()
 		settle(2 * election)
 		n.host.Did()
 		n.host.FakeTable.FailReads(ipvsctl.ErrUnavailable)
 		n.file(configtest.Pair("lvs1"), nil)
-		result, err := n.director.Reload(t.Context())
+		result, err := n.director.backend.Reload(t.Context())
 		if err != nil || result.Applied || len(result.Errors) != 1 || !strings.Contains(result.Errors[0], ipvsctl.ErrUnavailable.Error()) {
 			t.Errorf("reload: %+v, %v, want it refused for want of ip_vs", result, err)
 		}
@@ -146,7 +146,7 @@ func TestRefusedSysctlRestoresTheOthers(t *testing.T) {
 		next := configtest.Pair("lvs1")
 		next.Services[0].Forward = "nat"
 		n.file(next, nil)
-		if result, err := n.director.Reload(t.Context()); err != nil || result.Applied {
+		if result, err := n.director.backend.Reload(t.Context()); err != nil || result.Applied {
 			t.Errorf("reload: %+v, %v, want it refused", result, err)
 		}
 		if !slices.Equal(n.host.Sysctls, before) {
@@ -161,15 +161,15 @@ func TestAbandonedReloadsEnd(t *testing.T) {
 		n := running(t)
 		defer n.end()
 		disk := make(chan struct{})
-		load := n.director.Load
-		n.director.Load = func(before *config.Config, _ []config.Text) (*config.Config, error) { <-disk; return load(before, nil) }
+		load := n.director.reloader.Load
+		n.director.reloader.Load = func(before *config.Config, _ []config.Text) (*config.Config, error) { <-disk; return load(before, nil) }
 		first := make(chan error, 1)
-		go func() { _, err := n.director.Reload(t.Context()); first <- err }()
+		go func() { _, err := n.director.backend.Reload(t.Context()); first <- err }()
 		synctest.Wait()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		second := make(chan error, 1)
-		go func() { _, err := n.director.Reload(ctx); second <- err }()
+		go func() { _, err := n.director.backend.Reload(ctx); second <- err }()
 		settle(2 * time.Second)
 		select {
 		case err := <-second:
@@ -190,7 +190,7 @@ func TestAbandonedReloadsEnd(t *testing.T) {
 // Only a later process needs the files. The running director must still follow the health of its servers.
 func TestFullDiskKeepsServing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *node) {
+		n := alone(t, func(n *testNode) {
 			if err := os.MkdirAll(filepath.Join(n.runDir, "services.json.new", "in the way"), 0o755); err != nil {
 				t.Fatal(err)
 			}
@@ -202,7 +202,7 @@ func TestFullDiskKeepsServing(t *testing.T) {
 		if !n.forwards() {
 			t.Error("the master does not forward")
 		}
-		status, err := n.director.Status(t.Context())
+		status, err := n.director.backend.Status(t.Context())
 		if err != nil || !slices.ContainsFunc(status.Problems, func(p string) bool { return strings.Contains(p, "services.json") }) {
 			t.Errorf("problems %q, %v, want one with services.json", status.Problems, err)
 		}
@@ -229,7 +229,7 @@ func TestVerdictOnAServerThatIsNoLongerConfigured(t *testing.T) {
 // If the new configuration gives this node no priority in a virtual router, only other nodes can be its master.
 func TestServicesOfForeignRouterAreRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *node) {
+		n := alone(t, func(n *testNode) {
 			n.config.VRRP[0].Priority = 0
 			if err := statefile.Save(filepath.Join(n.runDir, "services.json"), apply.RecordedServices{Services: []ipvsctl.ServiceKey{configtest.WebKey}}); err != nil {
 				t.Fatal(err)
@@ -354,7 +354,7 @@ func TestNewAddressesOnOneNodeAfterTheOther(t *testing.T) {
 // If a node was started with a different router_id, a reload that corrects it is accepted, although other keys still differ.
 func TestReloadEndsASecondMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := startPairWith(t, func(n *node) {
+		p := startPairWith(t, func(n *testNode) {
 			if n.config.Node == "lvs2" {
 				n.config.VRRP[0].RouterID++
 			}
@@ -386,7 +386,7 @@ func TestFilesOfAClientAreOnlyForADryRun(t *testing.T) {
 			{Change: change}, {Change: change, DryRun: true, Pair: true}, {Change: change, DryRun: true, Previous: true},
 			{Change: &api.Change{From: "lvs1"}, DryRun: true},
 		} {
-			if _, err := n.director.Reconfigure(t.Context(), request); !errors.Is(err, api.ErrInvalid) {
+			if _, err := n.director.backend.Reconfigure(t.Context(), request); !errors.Is(err, api.ErrInvalid) {
 				t.Errorf("%+v: error %v, want %v", request, err, api.ErrInvalid)
 			}
 		}

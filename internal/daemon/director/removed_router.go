@@ -7,17 +7,11 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/vrrp"
 )
-
-// removedRouter is a virtual router that a reload has removed or replaced. Its previous configuration
-// applies until it has handed over.
-type removedRouter struct {
-	router   config.VRRP
-	services []config.Service // at its addresses
-}
 
 // keepRemoved remembers the routers that the speaker must stop or replace because of the new configuration, if they still
 // hold their addresses.
@@ -32,9 +26,9 @@ func (r *roles) keepRemoved(old, next *config.Config) {
 		if stays || !r.of[v.Name].Holds() || r.isRemoved(v.Name) {
 			continue
 		}
-		l := removedRouter{router: v}
+		l := node.RemovedRouter{Router: v}
 		if !there {
-			l.services = servicesOf(old, v.Name)
+			l.Services = servicesOf(old, v.Name)
 		}
 		r.removed = append(r.removed, l)
 	}
@@ -57,25 +51,26 @@ func servicesOf(c *config.Config, router string) (services []config.Service) {
 }
 
 func (r *roles) isRemoved(router string) bool {
-	return slices.ContainsFunc(r.removed, func(l removedRouter) bool { return l.router.Name == router })
+	return slices.ContainsFunc(r.removed, func(l node.RemovedRouter) bool { return l.Router.Name == router })
 }
 
 // dropRemoved forgets a removed router.
 func (r *roles) dropRemoved(router string) {
-	r.removed = slices.DeleteFunc(r.removed, func(l removedRouter) bool { return l.router.Name == router })
+	r.removed = slices.DeleteFunc(r.removed, func(l node.RemovedRouter) bool { return l.Router.Name == router })
 }
 
 // dropAllRemoved ends all removed routers. Only the speaker that has died knew them.
 func (r *roles) dropAllRemoved(now time.Time) {
 	for _, l := range r.removed {
-		r.of[l.router.Name] = desired.EndedRole(vrrp.ReasonRemoved, now)
+		r.of[l.Router.Name] = desired.EndedRole(vrrp.ReasonRemoved, now)
 	}
 	r.removed = nil
 }
 
-// effective returns the given configuration, extended by the removed routers that have not handed over yet.
-func (r *roles) effective(now *config.Config) *config.Config {
-	r.removed = slices.DeleteFunc(r.removed, func(l removedRouter) bool { return !r.of[l.router.Name].Holds() })
+// effective returns the running configuration, extended by the removed routers that have not handed over yet.
+func (r *roles) effective() *config.Config {
+	now := r.index.Config
+	r.removed = slices.DeleteFunc(r.removed, func(l node.RemovedRouter) bool { return !r.of[l.Router.Name].Holds() })
 	if len(r.removed) == 0 {
 		return now
 	}
@@ -87,8 +82,8 @@ func (r *roles) effective(now *config.Config) *config.Config {
 		served[desired.ServiceKey(*s, listen)] = r.of[s.Router(listen)].Holds()
 	}
 	for _, l := range r.removed {
-		c.VRRP = append(c.VRRP, l.router)
-		for _, s := range l.services {
+		c.VRRP = append(c.VRRP, l.Router)
+		for _, s := range l.Services {
 			s.Listen = slices.DeleteFunc(slices.Clone(s.Listen), func(a netip.AddrPort) bool { return served[desired.ServiceKey(s, a)] })
 			c.Services = append(c.Services, s)
 		}

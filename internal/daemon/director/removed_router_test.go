@@ -21,12 +21,12 @@ func withoutAnything() *config.Config {
 }
 
 // forwards reports whether a node has the address and its service.
-func (n *node) forwards() bool {
+func (n *testNode) forwards() bool {
 	live, _ := n.host.Table(n.t.Context())
 	return n.holds() && len(live) == 1 && len(live[0].Dests) == 1
 }
 
-func (n *node) addresses() []netif.Address {
+func (n *testNode) addresses() []netif.Address {
 	all, _ := n.host.Addresses(n.t.Context())
 	var out []netif.Address
 	for _, p := range all {
@@ -36,7 +36,7 @@ func (n *node) addresses() []netif.Address {
 }
 
 // pairOf returns lvs1 as master and lvs2 as backup, with one healthy server.
-func pairOf(t *testing.T) (one, two *node) {
+func pairOf(t *testing.T) (one, two *testNode) {
 	_, one, two = twins(t)
 	one.start()
 	two.start()
@@ -89,7 +89,7 @@ func moved() *config.Config {
 // On the new interface, the node is not master yet.
 func TestMovedRouterHandsOverWhereItWas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *node) { n.network = manyPorts{n.network} })
+		n := alone(t, func(n *testNode) { n.network = manyPorts{n.network} })
 		defer n.end()
 		settle(2 * election)
 		n.reload(moved())
@@ -155,7 +155,7 @@ func TestSpeakerThatDiesWhileARemovedRouterLeaves(t *testing.T) {
 
 func TestSpeakerThatDiesWhileAMovedRouterLeaves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *node) { n.network = manyPorts{n.network} })
+		n := alone(t, func(n *testNode) { n.network = manyPorts{n.network} })
 		defer n.end()
 		settle(2 * election)
 		n.reload(moved())
@@ -175,19 +175,18 @@ func TestSpeakerThatDiesWhileAMovedRouterLeaves(t *testing.T) {
 func TestReloadWithoutIPv6MovesOnlyIPv6(t *testing.T) {
 	old, next := configtest.DualStack("lvs1"), configtest.Pair("lvs1")
 	next.Services[0].Real = old.Services[0].Real[:1]
-	d, master := New(Options{}), desired.Role{State: vrrp.Master, Decided: true}
+	d, master := stopped(t, next, Options{}), desired.Role{State: vrrp.Master, Decided: true}
 	d.roles.of = map[string]desired.Role{"edge": master, configtest.DualName: master}
 	d.roles.keepRemoved(old, next)
-	d.config = next
-	if len(d.roles.removed) != 1 || d.roles.removed[0].router.Name != configtest.DualName {
+	if len(d.roles.removed) != 1 || d.roles.removed[0].Router.Name != configtest.DualName {
 		t.Fatalf("leavers %+v, want edge/ipv6", d.roles.removed)
 	}
-	got := desired.Compute(desired.Inputs{Config: d.roles.effective(d.config), Roles: d.roles.of})
+	got := desired.Compute(desired.Inputs{Config: d.roles.effective(), Roles: d.roles.of})
 	if len(got.Addresses) != 3 || len(got.Table) != 2 {
 		t.Errorf("addresses %v, table %v, want all as before", got.Addresses, got.Table)
 	}
 	d.roles.of[configtest.DualName] = desired.Role{State: vrrp.Init, Reason: vrrp.ReasonSuccessor, Decided: true}
-	got = desired.Compute(desired.Inputs{Config: d.roles.effective(d.config), Roles: d.roles.of})
+	got = desired.Compute(desired.Inputs{Config: d.roles.effective(), Roles: d.roles.of})
 	if len(got.Addresses) != 1 || len(got.Table) != 1 {
 		t.Errorf("addresses %v, table %v, want only IPv4", got.Addresses, got.Table)
 	}

@@ -13,7 +13,7 @@ import (
 func TestSlowStartContinuesAfterCrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const length = 60 * time.Second
-		n := alone(t, func(n *node) {
+		n := alone(t, func(n *testNode) {
 			n.config = configtest.Pair("lvs1")
 			n.config.Services[0].Pool.SlowStart = length
 		})

@@ -1,41 +1,33 @@
 package director
 
 import (
-	"cmp"
 	"net/netip"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // roles owns the roles of all virtual routers of this node, including those that a reload has removed.
 type roles struct {
-	index   func() *index               // of the current configuration
-	units   func(block string) bool     // reports whether the block's master-only units might still run here
-	of      map[string]desired.Role     // by the name of the virtual router
-	due     time.Time                   // see next
-	removed []removedRouter             // the removed routers that have not handed over yet
-	claims  map[netip.Addr]status.Claim // the last announcement of each of our addresses by another station
-	moves   map[string]otherMove        // what other directors report, by block
+	index     *node.Index
+	resources *resource.Set               // only read
+	of        map[string]desired.Role     // by the name of the virtual router
+	removed   []node.RemovedRouter        // the removed routers that have not handed over yet
+	claims    map[netip.Addr]status.Claim // the last announcement of each of our addresses by another station
 
-	// stale is true if the host has to follow a change; see Director.update. The field transitions holds the speaker's
-	// state changes until applyTransitions reports them.
-	stale       bool
-	transitions []vrrp.Transition
-	changed     chan struct{} // closed and replaced by wake
+	stale bool      // the host has to follow a change
+	due   time.Time // when a role may change even without an event; zero if none does
 }
 
-// wake makes all calls of awaitChange check their condition again.
-func (r *roles) wake() {
-	close(r.changed)
-	r.changed = make(chan struct{})
+func newRoles(resources *resource.Set) roles {
+	return roles{resources: resources, of: make(map[string]desired.Role), claims: make(map[netip.Addr]status.Claim)}
 }
-
-// next returns when a role may change even without an event; zero if none does.
-func (r *roles) next() time.Time { return r.due }
 
 // advance brings all roles up to date with the time and the claims.
 func (r *roles) advance(now time.Time) {
@@ -45,15 +37,14 @@ func (r *roles) advance(now time.Time) {
 	}
 }
 
-// change applies an event to the role of a router. The loop then makes the host follow.
+// change applies an event to the role of a router.
 func (r *roles) change(name string, e desired.RoleEvent, now time.Time) {
 	v, before := r.router(name), r.of[name]
 	if e.Announced.IsZero() {
 		e.Announced = r.announced(v, now)
 	}
-	block := config.Block(name)
-	other := r.moves[block]
-	e.Asked, e.Reports, e.Units = other.asks, other.reports, r.units(block)
+	resources := r.resources.Report(config.Block(name))
+	e.Asked, e.Reports, e.Units = resources.Others.Asks, resources.Others.Reports, resources.Running
 	role := before.Next(v, e, now)
 	r.due = desired.Earlier(r.due, role.Due())
 	if role == before {
@@ -85,9 +76,9 @@ func (r *roles) recordMasters(routers []vrrp.RouterStatus) {
 // announced returns the time since which every address of a router has been announced by another station. It returns zero
 // if an address has not been announced. For addresses that a cloud moves, the report of another director counts instead.
 func (r *roles) announced(v *config.VRRP, now time.Time) time.Time {
-	if other := r.moves[config.Block(v.Name)]; other.here {
+	if other := r.resources.Report(config.Block(v.Name)).Others; other.Has {
 		return now
-	} else if other.reports {
+	} else if other.Reports {
 		return time.Time{}
 	}
 	since := now
@@ -114,17 +105,40 @@ func anyRole(roles map[string]desired.Role, matches func(desired.Role) bool) boo
 	return false
 }
 
-// noRouter stands for a virtual router that is not configured.
-var noRouter config.VRRP
-
 // router returns a virtual router, even if a reload has removed it. The caller must not change it.
-func (r *roles) router(name string) *config.VRRP {
-	for i := range r.removed {
-		if removed := &r.removed[i].router; removed.Name == name && r.of[name].Holds() {
-			return removed
+func (r *roles) router(name string) *config.VRRP { return r.view().InForce(name) }
+
+// view returns a view with only the configuration and the roles.
+func (r *roles) view() node.View { return node.View{Index: r.index, Roles: r.of, Removed: r.removed} }
+
+// adopt takes a role from a speaker that was running before this director.
+func (r *roles) adopt(s vrrp.RouterStatus, now time.Time) {
+	role := desired.ReportedRole(s)
+	role.Decided = role.Decided || r.of[s.Name].Decided
+	r.of[s.Name], r.stale = role, true
+	r.change(s.Name, desired.RoleEvent{}, now)
+}
+
+// reclaim makes the roles of routers that were handed over on request want the mastership again.
+func (r *roles) reclaim(routers []string) {
+	for _, name := range routers {
+		role := r.of[name]
+		role.Ceded = false
+		r.of[name], r.stale = role, true
+	}
+}
+
+// resume returns the roles from which a speaker continues after its predecessor has died.
+func (r *roles) resume(hello supervisor.Hello, now time.Time) map[string]vrrp.Resume {
+	r.dropAllRemoved(now)
+	resume := make(map[string]vrrp.Resume)
+	for name, role := range r.of {
+		resume[name] = vrrp.Resume{
+			State: role.State, Since: role.Since, Master: role.Master, MasterInterval: role.Interval,
+			Silent: hello.Down, Replaced: hello.Replaced, Ceded: role.Ceded, Displaced: role.Displaced,
 		}
 	}
-	return cmp.Or(r.index().router(name), &noRouter)
+	return resume
 }
 
 // stop ends all roles once the node has handed over.
@@ -133,7 +147,7 @@ func (r *roles) stop(now time.Time) {
 	for name := range r.of {
 		r.of[name] = ended
 	}
-	for _, v := range r.index().routers {
+	for _, v := range r.index.Routers {
 		r.of[v.Name] = ended
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/partner"
 )
 
 // An operator has reloaded the change on one node first, so only the other one changes. Both return if it is not confirmed.
@@ -29,7 +30,7 @@ func TestNodeThatHadTheChangeReturnsToo(t *testing.T) {
 						t.Errorf("reload: %+v, want it to wait for a confirmation on both", result)
 					}
 					if n := p.nodes[by]; n == nil {
-						settle(pairConfirm + time.Second)
+						settle(partner.DefaultConfirm + time.Second)
 					} else if back := n.reconfigure(api.ReconfigureRequest{Previous: true}); len(back.Changes) == 0 || len(back.Others) != 1 || back.Others[0].Problem != "" {
 						t.Errorf("rollback: %+v, want it on both", back)
 					}
@@ -63,7 +64,7 @@ func TestNodeThatHadTheChangeKeepsItsFile(t *testing.T) {
 				t.Errorf("weight %d: the file of lvs2 is %q, %v", weight, text, err)
 			}
 		}
-		settle(pairConfirm + time.Second)
+		settle(partner.DefaultConfirm + time.Second)
 		p.wantWeights("in the end", "8 8", "8 8")
 	})
 }
@@ -79,7 +80,7 @@ func TestRollbackAfterARestart(t *testing.T) {
 		p.kill("lvs1")
 		one.restarted = false
 		p.start("lvs1")
-		settle(election + 2*shareEvery)
+		settle(election + 2*partner.ExchangeInterval)
 		if back := one.reconfigure(api.ReconfigureRequest{Previous: true}); !slices.Equal(back.Others, []api.Partnership{{Node: "lvs2"}}) || len(back.Changes) > 0 {
 			t.Errorf("rollback: %+v, want it only on lvs2", back)
 		}
@@ -97,7 +98,7 @@ func TestCorrectedFileIsNoProblem(t *testing.T) {
 		one := p.nodes["lvs1"]
 		one.write(fileWith(51, 7))
 		one.reconfigure(api.ReconfigureRequest{Pair: true})
-		settle(pairConfirm + 3*time.Second)
+		settle(partner.DefaultConfirm + 3*time.Second)
 		if got := one.problems(); !strings.Contains(got, fileDiffers) || !strings.Contains(got, "haldir reload --pair applies the file on both nodes") {
 			t.Errorf("problems %q, want how to apply the file", got)
 		}

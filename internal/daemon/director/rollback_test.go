@@ -23,7 +23,7 @@ func weighing(weight uint32) *config.Config {
 }
 
 // wantWeight checks the weight of the first real server in the kernel.
-func (n *node) wantWeight(when string, want uint32) {
+func (n *testNode) wantWeight(when string, want uint32) {
 	n.t.Helper()
 	live, _ := n.host.Table(n.t.Context())
 	if len(live) != 1 || len(live[0].Dests) == 0 || live[0].Dests[0].Weight != want {
@@ -31,36 +31,22 @@ func (n *node) wantWeight(when string, want uint32) {
 	}
 }
 
-func (n *node) reconfigure(request api.ReconfigureRequest) api.ReloadResult {
+func (n *testNode) reconfigure(request api.ReconfigureRequest) api.ReloadResult {
 	n.t.Helper()
-	result, err := n.director.Reconfigure(n.t.Context(), request)
+	result, err := n.director.backend.Reconfigure(n.t.Context(), request)
 	if err != nil {
 		n.t.Fatal(err)
 	}
 	return result
 }
 
-func (n *node) problems() string {
+func (n *testNode) problems() string {
 	n.t.Helper()
-	status, err := n.director.Status(n.t.Context())
+	status, err := n.director.backend.Status(n.t.Context())
 	if err != nil {
 		n.t.Fatal(err)
 	}
 	return strings.Join(status.Problems, "\n")
-}
-
-func TestChangeIsDueAfterItsTime(t *testing.T) {
-	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	confirm := api.ReconfigureRequest{Confirm: api.Of(time.Minute)}
-	var r rollback
-	if r.changed(now, confirm, nil); reached(r.Until, now.Add(time.Hour)) {
-		t.Errorf("a reload that changed nothing is undone: %+v", r)
-	}
-	r.changed(now, confirm, &config.Config{})
-	until := now.Add(time.Minute)
-	if reached(r.Until, until.Add(-1)) || !reached(r.Until, until) {
-		t.Errorf("%+v, want it undone after a minute", r)
-	}
 }
 
 const fileDiffers = "a previous configuration has been running"
@@ -70,7 +56,7 @@ func TestRollbackRestoresPreviousConfiguration(t *testing.T) {
 		n := running(t)
 		defer n.end()
 		back := api.ReconfigureRequest{Previous: true}
-		if _, err := n.director.Reconfigure(t.Context(), back); !errors.Is(err, api.ErrInvalid) {
+		if _, err := n.director.backend.Reconfigure(t.Context(), back); !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("rollback without a reload: %v, want it refused", err)
 		}
 		n.reload(weighing(7))
@@ -115,7 +101,7 @@ func TestUnconfirmedChangeIsUndone(t *testing.T) {
 				if result.Until == nil || result.Until.Sub(result.At) != 2*time.Minute {
 					t.Fatalf("%+v, want it to end after 2 minutes", result)
 				}
-				if _, err := n.director.Reload(t.Context()); !errors.Is(err, api.ErrInvalid) {
+				if _, err := n.director.backend.Reload(t.Context()); !errors.Is(err, api.ErrInvalid) {
 					t.Errorf("another reload: %v, want it refused", err)
 				}
 				if crash {
@@ -129,7 +115,7 @@ func TestUnconfirmedChangeIsUndone(t *testing.T) {
 				if got := n.problems(); !strings.Contains(got, fileDiffers) {
 					t.Errorf("problems %q, want that the file is not in force", got)
 				}
-				if _, err := n.director.Reconfigure(t.Context(), api.ReconfigureRequest{Previous: true}); !errors.Is(err, api.ErrInvalid) {
+				if _, err := n.director.backend.Reconfigure(t.Context(), api.ReconfigureRequest{Previous: true}); !errors.Is(err, api.ErrInvalid) {
 					t.Errorf("a rollback to an unconfirmed configuration: %v, want a refusal", err)
 				}
 			})
@@ -148,7 +134,7 @@ func TestSecondRollbackRefusesUnconfirmedChange(t *testing.T) {
 		if result := n.reconfigure(back); result.RolledBack == nil {
 			t.Errorf("%+v, want that the file is not in force", result)
 		}
-		if _, err := n.director.Reconfigure(t.Context(), back); !errors.Is(err, api.ErrInvalid) {
+		if _, err := n.director.backend.Reconfigure(t.Context(), back); !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("a second rollback: %v, want it refused", err)
 		}
 		settle(2 * time.Minute)
@@ -160,12 +146,12 @@ func TestConfirmedChangeStays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := running(t)
 		defer n.end()
-		if _, err := n.director.Confirm(t.Context()); !errors.Is(err, api.ErrInvalid) {
+		if _, err := n.director.backend.Confirm(t.Context()); !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("nothing to confirm: %v, want it refused", err)
 		}
 		n.file(weighing(7), nil)
 		n.reconfigure(api.ReconfigureRequest{Confirm: api.Of(2 * time.Minute)})
-		if _, err := n.director.Confirm(t.Context()); err != nil {
+		if _, err := n.director.backend.Confirm(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		n.killDirector()
@@ -190,7 +176,7 @@ func TestStartAppliesFiles(t *testing.T) {
 		n.startDirector()
 		settle(5 * time.Minute)
 		n.wantWeight("long after", 7)
-		if _, err := n.director.Reconfigure(t.Context(), api.ReconfigureRequest{Previous: true}); !errors.Is(err, api.ErrInvalid) {
+		if _, err := n.director.backend.Reconfigure(t.Context(), api.ReconfigureRequest{Previous: true}); !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("rollback: %v, want it refused: nothing was replaced since the start", err)
 		}
 	})

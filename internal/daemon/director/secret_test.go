@@ -16,15 +16,14 @@ import (
 
 // The plan for a crash names the file with the password. It does not contain the password.
 func TestCleanupPlanHasNoSecret(t *testing.T) {
-	d := New(Options{RunDir: t.TempDir(), Log: quiet()})
-	d.config = configtest.Pair("lvs1")
-	where := secret.Placeholder("file /etc/haldir/password")
-	d.config.Secrets = secret.Values{where: "S3CR3T"}
-	d.config.VRRP[0].Version, d.config.VRRP[0].Authentication = 2, config.Secret(where)
-	if got := d.routers()[0].Authentication; got != "S3CR3T" {
+	c, where := configtest.Pair("lvs1"), secret.Placeholder("file /etc/haldir/password")
+	c.Secrets = secret.Values{where: "S3CR3T"}
+	c.VRRP[0].Version, c.VRRP[0].Authentication = 2, config.Secret(where)
+	d := stopped(t, c, Options{})
+	if got := routersFor(d.view(time.Now()), d.resources.Set)[0].Authentication; got != "S3CR3T" {
 		t.Errorf("the speaker gets the password %q", got)
 	}
-	d.saveCleanupPlan()
+	d.reconcile(time.Now())
 	plan, err := os.ReadFile(filepath.Join(d.RunDir, "will.json"))
 	if err != nil || strings.Contains(string(plan), "S3CR3T") || !strings.Contains(string(plan), where) {
 		t.Errorf("%v: %s", err, plan)
@@ -41,7 +40,7 @@ func TestReloadRefusesAPasswordThatChangedInItsFile(t *testing.T) {
 			c.VRRP[0].Authentication, c.Secrets = secret.Text(placeholder), secret.Values{placeholder: password}
 			return c
 		}
-		p := startPairWith(t, func(n *node) { *n.config = *with(n.config.Node, "old") })
+		p := startPairWith(t, func(n *testNode) { *n.config = *with(n.config.Node, "old") })
 		defer p.end()
 		one := p.nodes["lvs1"]
 		one.file(with("lvs1", "new"), nil)

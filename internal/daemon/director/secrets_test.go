@@ -67,7 +67,7 @@ func TestNodeShowsNoSecret(t *testing.T) {
 		settle(10 * time.Second)
 		look := func() {
 			t.Helper()
-			status, err := n.director.Status(t.Context())
+			status, err := n.director.backend.Status(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -81,7 +81,7 @@ func TestNodeShowsNoSecret(t *testing.T) {
 			}
 			fmt.Fprintf(&said, "%+v", status)
 		}
-		for id := range n.director.probes.Users {
+		for id := range n.director.health.probes.Users {
 			n.judge(id, healthcheck.Down)
 		}
 		settle(10 * time.Second)
@@ -89,7 +89,7 @@ func TestNodeShowsNoSecret(t *testing.T) {
 		changes := 0
 		for _, next := range []*config.Config{second, third, first} {
 			n.file(next, nil)
-			result, err := n.director.Reload(t.Context())
+			result, err := n.director.backend.Reload(t.Context())
 			if err != nil || !result.Applied {
 				t.Fatalf("reload: %+v, %v", result, err)
 			}
@@ -98,7 +98,7 @@ func TestNodeShowsNoSecret(t *testing.T) {
 			look()
 		}
 		n.file(nil, wrong)
-		if result, err := n.director.Reload(t.Context()); err != nil || result.Applied {
+		if result, err := n.director.backend.Reload(t.Context()); err != nil || result.Applied {
 			t.Fatalf("reload of an invalid configuration: %+v, %v", result, err)
 		}
 		look()

@@ -45,7 +45,7 @@ func TestServedClientsOutweighFailedChecks(t *testing.T) {
 func TestPairWithoutItsServerIsNotServed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := weighted(checked, -60)
-		p := startPairWith(t, func(n *node) {
+		p := startPairWith(t, func(n *testNode) {
 			v := &n.config.VRRP[0]
 			v.Track, v.Notify, n.config.Services = []config.Tracker{server}, hooked(), nil
 		})
@@ -88,7 +88,7 @@ func TestAServiceWithClientsIsServed(t *testing.T) {
 		}
 		settle(2 * election)
 		state := func() string {
-			s, err := n.director.Status(t.Context())
+			s, err := n.director.backend.Status(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}

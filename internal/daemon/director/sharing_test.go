@@ -17,6 +17,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
+	"github.com/haldir-lb/haldir/internal/daemon/partner"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/util/secret"
@@ -170,14 +171,14 @@ func startKeyed(t *testing.T) *pairOfNodes {
 		n.judge(configtest.Web1, healthcheck.Up)
 		n.judge(configtest.Web2, healthcheck.Up)
 	}
-	settle(2 * shareEvery)
+	settle(2 * partner.ExchangeInterval)
 	return p
 }
 
 // overrides returns the overrides of the second real server, as the status shows them.
-func (n *node) overrides() string {
+func (n *testNode) overrides() string {
 	n.t.Helper()
-	status, err := n.director.Status(n.t.Context())
+	status, err := n.director.backend.Status(n.t.Context())
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -215,10 +216,10 @@ func TestOrdersHoldForThePair(t *testing.T) {
 			t.Errorf("after its return %q, want the order revoked on both", got)
 		}
 		ctx := as(t.Context(), "bob")
-		if _, err := one.director.Order(ctx, api.Order{Action: "weight", Weight: 3, Service: "web", Real: "192.0.2.12", Here: true}); err != nil {
+		if _, err := one.director.backend.Order(ctx, api.Order{Action: "weight", Weight: 3, Service: "web", Real: "192.0.2.12", Here: true}); err != nil {
 			t.Fatal(err)
 		}
-		settle(2 * shareEvery)
+		settle(2 * partner.ExchangeInterval)
 		if here, there := one.overrides(), two.overrides(); here != "weight 3 by bob on lvs1: " || there != "" {
 			t.Errorf("an order for one node: %q there, and %q on the other one", here, there)
 		}
@@ -244,9 +245,9 @@ func TestDirectorsWithoutTheKeyShareNothing(t *testing.T) {
 		} {
 			p.lines.setKeys("192.0.2.1", pairKey)
 			p.lines.setKeys("192.0.2.2", step.keys...)
-			settle(2 * shareEvery)
+			settle(2 * partner.ExchangeInterval)
 			one.order("disable", "192.0.2.12")
-			settle(2 * shareEvery)
+			settle(2 * partner.ExchangeInterval)
 			if got := two.overrides(); got != "" {
 				t.Errorf("%s: it has followed an order: %s", step.when, got)
 			}
@@ -257,7 +258,7 @@ func TestDirectorsWithoutTheKeyShareNothing(t *testing.T) {
 		}
 		p.lines.setKeys("192.0.2.2", pairKey)
 		one.order("disable", "192.0.2.12")
-		settle(2 * shareEvery)
+		settle(2 * partner.ExchangeInterval)
 		if got := two.overrides(); got == "" {
 			t.Error("with the right key it does not follow")
 		}
@@ -265,15 +266,15 @@ func TestDirectorsWithoutTheKeyShareNothing(t *testing.T) {
 		p.lines.wrong = errors.New("other users can read it")
 		p.lines.mu.Unlock()
 		p.lines.setKeys("192.0.2.1")
-		settle(2*shareEvery + time.Second)
+		settle(2*partner.ExchangeInterval + time.Second)
 		if got := one.problems(); !strings.Contains(got, "other users can read it") {
 			t.Errorf("problems %q, want why the key is not used", got)
 		}
 		if got := two.problems(); !strings.Contains(got, "lvs1 does not share the orders of operators: it has no usable pair key") {
 			t.Errorf("problems of the other node: %q", got)
 		}
-		_, reload := one.director.Reconfigure(t.Context(), api.ReconfigureRequest{Pair: true})
-		_, maintenance := one.director.Maintenance(t.Context(), api.MaintenanceRequest{Node: "lvs2", On: true})
+		_, reload := one.director.backend.Reconfigure(t.Context(), api.ReconfigureRequest{Pair: true})
+		_, maintenance := one.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{Node: "lvs2", On: true})
 		for _, err := range []error{reload, maintenance} {
 			if err == nil || !strings.Contains(err.Error(), "other users can read it") {
 				t.Errorf("%v, want why the key is not used", err)
@@ -289,7 +290,7 @@ func TestPortIsOpenOnlyWithAKey(t *testing.T) {
 		defer p.end()
 		for _, keys := range [][]secret.Key{{pairKey}, nil, {pairKey}} {
 			p.lines.setKeys("192.0.2.1", keys...)
-			settle(2 * shareEvery)
+			settle(2 * partner.ExchangeInterval)
 			conn, err := line{p.lines, netip.MustParseAddr("192.0.2.66")}.Dial(t.Context(), "eth0", netip.MustParseAddr("192.0.2.1"))
 			if (err == nil) != (keys != nil) {
 				t.Errorf("with %d keys, a connection ends with %v", len(keys), err)
@@ -310,7 +311,7 @@ func TestOrderIsNotReportedAsSharedBefore(t *testing.T) {
 		p.lines.mu.Lock()
 		p.lines.disk = disk
 		p.lines.mu.Unlock()
-		settle(2 * shareEvery)
+		settle(2 * partner.ExchangeInterval)
 		if others := p.nodes["lvs1"].order("disable", "192.0.2.12").Others; len(others) != 1 || others[0].Problem == "" {
 			t.Errorf("the order was shared with %+v, want the reason why it was not", others)
 		}

@@ -11,8 +11,8 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// deafChecker starts a director whose checker does not answer. The director waits for it until helloBound.
-func (n *node) deafChecker() {
+// deafChecker starts a director whose checker does not answer. The director waits for it until helloTimeout.
+func (n *testNode) deafChecker() {
 	_ = n.toChecker.Close()
 	_ = n.atChecker.Close()
 	n.toChecker, n.atChecker = supervisor.Pipe()
@@ -47,9 +47,9 @@ func TestSlowSpeakerKeepsItsAddresses(t *testing.T) {
 		takes time.Duration
 		holds bool // after the start
 	}{
-		{"slow", time.Hour, 5 * helloBound, true},
-		{"silent for good", time.Hour, 3 * olderBound, false},
-		{"started after the director", -time.Millisecond, 5 * helloBound, false},
+		{"slow", time.Hour, 5 * helloTimeout, true},
+		{"silent for good", time.Hour, 3 * olderTimeout, false},
+		{"started after the director", -time.Millisecond, 5 * helloTimeout, false},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -64,11 +64,11 @@ func TestSlowSpeakerKeepsItsAddresses(t *testing.T) {
 					t.Fatal(err)
 				}
 				n.startDirector()
-				settle(2 * helloBound)
+				settle(2 * helloTimeout)
 				if n.holds() != (test.age > 0) {
-					t.Errorf("address held %v after %v without an answer", n.holds(), 2*helloBound)
+					t.Errorf("address held %v after %v without an answer", n.holds(), 2*helloTimeout)
 				}
-				settle(test.takes - 3*helloBound)
+				settle(test.takes - 3*helloTimeout)
 				if n.holds() != test.holds {
 					t.Errorf("address held %v just before the answer, want %v", n.holds(), test.holds)
 				}
@@ -109,7 +109,7 @@ func TestSpeakerThatDiesDuringTheStartResumes(t *testing.T) {
 		setDied(t, time.Now())
 		settle(10 * time.Millisecond)
 		n.startSpeaker()
-		settle(helloBound)
+		settle(helloTimeout)
 		if state, _ := n.role(); state != vrrp.Master || !n.holds() {
 			t.Errorf("state %v, address held %v, want master with its address", state, n.holds())
 		}
@@ -125,7 +125,7 @@ func TestVerdictDuringTheStartIsNotLost(t *testing.T) {
 		n.startDirector()
 		settle(time.Second)
 		n.judge(configtest.Web2, healthcheck.Up)
-		settle(helloBound)
+		settle(helloTimeout)
 		live, _ := n.host.Table(t.Context())
 		if len(live) != 1 || len(live[0].Dests) != 2 {
 			t.Errorf("table %v, want one service with both servers", live)

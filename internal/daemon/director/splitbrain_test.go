@@ -10,7 +10,6 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
-	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
@@ -18,24 +17,24 @@ import (
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
 
-func (n *node) splitBrain() (*api.SplitBrain, []string) {
+func (n *testNode) splitBrain() (*api.SplitBrain, []string) {
 	n.t.Helper()
-	status, err := n.director.Status(n.t.Context())
+	status, err := n.director.backend.Status(n.t.Context())
 	if err != nil {
 		n.t.Fatal(err)
 	}
 	return status.Routers[0].SplitBrain, status.Problems
 }
 
-func (n *node) splitBrainEvents() []string {
+func (n *testNode) splitBrainEvents() []string {
 	lines, _ := n.events(0)
 	return slices.DeleteFunc(lines, func(l string) bool { return !strings.HasPrefix(l, "split-brain") })
 }
 
 // onOneWire returns lvs1 as master and lvs2 as backup. A test can block their adverts without blocking other packets.
-func onOneWire(t *testing.T, interval time.Duration) (lan *vrrptest.LAN, master, backup *node) {
+func onOneWire(t *testing.T, interval time.Duration) (lan *vrrptest.LAN, master, backup *testNode) {
 	lan, master, backup = twins(t)
-	for _, n := range []*node{master, backup} {
+	for _, n := range []*testNode{master, backup} {
 		n.config.VRRP[0].Interval = interval
 		n.start()
 	}
@@ -54,7 +53,7 @@ func TestSplitBrainIsNoticedByBoth(t *testing.T) {
 			settle(10 * time.Millisecond)
 		}
 		_, began := backup.role()
-		for _, n := range []*node{master, backup} {
+		for _, n := range []*testNode{master, backup} {
 			for {
 				second, problems := n.splitBrain()
 				if second != nil {
@@ -73,7 +72,7 @@ func TestSplitBrainIsNoticedByBoth(t *testing.T) {
 			}
 		}
 		settle(30 * time.Second)
-		for _, n := range []*node{master, backup} {
+		for _, n := range []*testNode{master, backup} {
 			if second, _ := n.splitBrain(); second == nil {
 				t.Error("it is forgotten while it lasts")
 			}
@@ -82,7 +81,7 @@ func TestSplitBrainIsNoticedByBoth(t *testing.T) {
 		master.host.Did()
 		lan.Heal()
 		settle(10 * time.Second)
-		for _, n := range []*node{master, backup} {
+		for _, n := range []*testNode{master, backup} {
 			if second, _ := n.splitBrain(); second != nil {
 				t.Errorf("still there after it healed: %+v", second)
 			}
@@ -110,7 +109,7 @@ func TestSplitBrainEndsWithALostCable(t *testing.T) {
 		defer backup.end()
 		lan.Partition([]string{"lvs1"}, []string{"lvs2"})
 		settle(30 * time.Second)
-		backup.director.event(netif.Event{Kind: netif.LinkDown, Link: link("eth0")})
+		backup.director.watchKernel(netif.Event{Kind: netif.LinkDown, Link: link("eth0")})
 		settle(10 * time.Second)
 		const want = "split-brain edge: over (this node left the election: link down"
 		if events := backup.splitBrainEvents(); len(events) != 2 || !strings.HasPrefix(events[1], want) {
@@ -131,11 +130,11 @@ func handOvers(t *testing.T, interval time.Duration) {
 	_, master, backup := onOneWire(t, interval)
 	defer master.end()
 	defer backup.end()
-	if result, err := master.director.Failover(t.Context(), api.FailoverRequest{}); err != nil || !result.Done {
+	if result, err := master.director.backend.Failover(t.Context(), api.FailoverRequest{}); err != nil || !result.Done {
 		t.Fatalf("%+v, %v", result, err)
 	}
 	settle(time.Minute)
-	if result, err := backup.director.Failover(t.Context(), api.FailoverRequest{}); err != nil || !result.Done {
+	if result, err := backup.director.backend.Failover(t.Context(), api.FailoverRequest{}); err != nil || !result.Done {
 		t.Fatalf("%+v, %v", result, err)
 	}
 	settle(time.Minute)
@@ -152,7 +151,7 @@ func handOvers(t *testing.T, interval time.Duration) {
 	if master.stateOf("edge") != vrrp.Master {
 		t.Fatal("lvs1 is not master again")
 	}
-	for _, n := range []*node{master, backup} {
+	for _, n := range []*testNode{master, backup} {
 		if events := n.splitBrainEvents(); len(events) != 0 {
 			t.Errorf("events %q, want none", events)
 		}
@@ -180,7 +179,7 @@ func TestSplitBrainIsDiscoveredAfterItsEnd(t *testing.T) {
 				defer lesser.end()
 				link := &memoryLink{}
 				lesser.peers = link
-				for _, n := range []*node{better, lesser} {
+				for _, n := range []*testNode{better, lesser} {
 					n.start()
 				}
 				settle(2 * election)
@@ -213,84 +212,10 @@ func TestSplitBrainIsDiscoveredAfterItsEnd(t *testing.T) {
 	}
 }
 
-func TestOtherMaster(t *testing.T) {
-	now := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
-	const interval = 100 * time.Millisecond
-	fresh := func() *otherMaster {
-		r := &otherMaster{}
-		r.enter(desired.Role{State: vrrp.Master, Since: now, MasterSince: now, Reason: vrrp.ReasonMasterDown}, interval)
-		return r
-	}
-	r := fresh()
-	if at := r.next(); at.Sub(now) != 2*interval {
-		t.Errorf("first question after %v, want two intervals", at.Sub(now))
-	}
-	if r.seen(now.Add(interval), "x", "adverts") {
-		t.Error("the last advert of the node that gave way counts as a second master")
-	}
-	if !r.seen(now.Add(2*interval), "x", "adverts") || r.seen(now.Add(3*interval), "x", "adverts") {
-		t.Error("a second master is news once")
-	}
-	if r.over(r.expiry().Add(-1)) || !r.over(r.expiry()) || r.over(r.expiry()) {
-		t.Error("it is over when nothing was seen for some time, and once")
-	}
-
-	r = fresh()
-	r.suspect(now)
-	if at := r.next(); at.Sub(now) != 2*interval {
-		t.Errorf("asked %v after a claim at the takeover, want when it is settled", at.Sub(now))
-	}
-	r.queryStarted(1)
-	r.queryEnded(now.Add(time.Second), "", 1)
-	later := now.Add(5 * time.Second)
-	r.suspect(later)
-	if at := r.next(); at.Sub(later) != interval/2 {
-		t.Errorf("asked %v after a claim, want half an interval", at.Sub(later))
-	}
-	r.queryStarted(1)
-	if r.queryEnded(later, "", 1) {
-		t.Error("a query without an answer is reported as a change")
-	}
-	if at := r.next(); at.Sub(later) != queryEvery {
-		t.Errorf("next question after %v, want %v", at.Sub(later), queryEvery)
-	}
-
-	r.stoppedAnswering(later, "x")
-	r.seen(later, "x", "arp")
-	for n := range 3 {
-		if r.over(later.Add(time.Second)) {
-			t.Errorf("it is over after %d queries without an answer, want 3", n)
-		}
-		r.stoppedAnswering(later.Add(time.Second), "")
-	}
-	if !r.over(later.Add(time.Second)) {
-		t.Error("it is not over after 3 queries without an answer")
-	}
-
-	r.seen(later, "x", "adverts")
-	late := r.expiry()
-	r.reported(later.Add(-time.Minute), later.Add(time.Millisecond))
-	if early := r.expiry(); late.Sub(early) != forgetAfter-endedForgetAfter {
-		t.Errorf("it ends %v earlier if it reports that it gave way, want %v", late.Sub(early), forgetAfter-endedForgetAfter)
-	}
-	r.enter(desired.Role{State: vrrp.Backup, Since: later}, interval)
-	if !r.over(later) {
-		t.Error("it is not over although this node gave way")
-	}
-	if at := r.next(); !at.IsZero() {
-		t.Error("a backup has something to ask")
-	}
-	resigned := &otherMaster{}
-	resigned.enter(desired.Role{State: vrrp.Master, Since: now, MasterSince: now, Reason: vrrp.ReasonMasterResigned}, interval)
-	if at := resigned.next(); at.Sub(now) <= desired.ReleaseBound {
-		t.Errorf("asked %v after a handover, while the other may still have the address", at.Sub(now))
-	}
-}
-
 // Without an address to probe, the loop must not retry all the time.
 func TestMasterWithoutAddressesIsIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *node) {
+		n := alone(t, func(n *testNode) {
 			n.config = configtest.Pair("lvs1")
 			n.config.VRRP[0].Addresses, n.config.Services = nil, nil
 		})

@@ -19,7 +19,7 @@ import (
 func TestTimeoutsAreKeptAndRestored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		before := ipvsctl.Timeouts{TCP: 15 * time.Minute, TCPFin: 2 * time.Minute, UDP: 5 * time.Minute}
-		n := alone(t, func(n *node) {
+		n := alone(t, func(n *testNode) {
 			n.config.Timeouts = config.Timeouts{TCP: time.Hour}
 			n.host.ConnTimeouts = before
 		})
@@ -65,7 +65,7 @@ func TestZeroIsForTheServicesOfTheConfiguration(t *testing.T) {
 		n.host.FakeTable.Traffic(configtest.WebKey, dest("12"), 7)
 		_, last := n.events(0)
 		ctx := api.WithCaller(t.Context(), func() api.Caller { return api.Caller{User: "alice"} })
-		result, err := n.director.Zero(ctx, api.ZeroRequest{Service: "web"})
+		result, err := n.director.backend.Zero(ctx, api.ZeroRequest{Service: "web"})
 		if err != nil || len(result.Services) != 1 || result.Services[0].Before == nil || result.Services[0].Before.Connections != 7 || result.Services[0].Problem != "" {
 			t.Fatalf("Zero = %+v, %v, want one service that had 7 connections", result, err)
 		}
@@ -79,7 +79,7 @@ func TestZeroIsForTheServicesOfTheConfiguration(t *testing.T) {
 			t.Errorf("the counters are %d and, for another program's service, %d; want 0 and 5", web.Stats.Conns, other.Stats.Conns)
 		}
 		n.wantEvents("the order", last, "operator zero: web, by alice")
-		if _, err := n.director.Zero(ctx, api.ZeroRequest{Service: "wbe"}); !errors.Is(err, api.ErrInvalid) {
+		if _, err := n.director.backend.Zero(ctx, api.ZeroRequest{Service: "wbe"}); !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("zeroing an unknown service = %v, want %v", err, api.ErrInvalid)
 		}
 	})

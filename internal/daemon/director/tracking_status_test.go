@@ -19,14 +19,14 @@ func TestStatusShowsTrackersAndWhatTheyDo(t *testing.T) {
 		defer two.end()
 		next := notifying(trackedBy("lvs1", uplink, weighted(scripted, -20)))
 		one.file(next, nil)
-		if _, err := one.director.Reload(t.Context()); err != nil {
+		if _, err := one.director.backend.Reload(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		begin := time.Now()
 		one.judge(scripted.Target(), healthcheck.Down)
 		settle(500 * time.Millisecond)
 		look := func() (api.Status, api.RouterStatus) {
-			s, err := one.director.Status(t.Context())
+			s, err := one.director.backend.Status(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -54,13 +54,13 @@ func TestStatusShowsTrackersAndWhatTheyDo(t *testing.T) {
 		}
 		want(`virtual router "edge": script /uplink is down (priority 130 instead of 150)`, true)
 
-		one.director.event(netif.Event{Kind: netif.LinkDown, Link: link("eth1")})
+		one.director.watchKernel(netif.Event{Kind: netif.LinkDown, Link: link("eth1")})
 		settle(10 * time.Millisecond)
 		if _, r = look(); r.Ineligible != "tracker down" || r.Trackers[0].Effect != "not eligible" {
 			t.Errorf("ineligible %q, tracker %+v", r.Ineligible, r.Trackers[0])
 		}
 		want(`virtual router "edge": interface eth1 is down: not eligible`, true)
-		one.director.event(netif.Event{Kind: netif.LinkUp, Link: link("eth1")})
+		one.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link("eth1")})
 		one.judge(scripted.Target(), healthcheck.Up)
 		settle(10 * time.Millisecond)
 		want(`virtual router "edge": interface eth1 is down: not eligible`, false)
@@ -70,7 +70,7 @@ func TestStatusShowsTrackersAndWhatTheyDo(t *testing.T) {
 
 func TestStatusShowsUnknownTrackers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *node) {
+		n := alone(t, func(n *testNode) {
 			n.config = trackedBy("lvs1", scripted)
 			n.config.SyncGroups = []config.SyncGroup{{Name: "both", Members: []string{"edge", "inside"}, Track: []config.Tracker{uplink}}}
 		})
@@ -81,7 +81,7 @@ func TestStatusShowsUnknownTrackers(t *testing.T) {
 			t.Fatal(err)
 		}
 		settle(10 * time.Millisecond)
-		s, err := n.director.Status(t.Context())
+		s, err := n.director.backend.Status(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}

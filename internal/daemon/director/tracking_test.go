@@ -37,7 +37,7 @@ func trackedBy(node string, trackers ...config.Tracker) *config.Config {
 }
 
 // why returns the state of the router and the reason of its last transition.
-func (n *node) why() (vrrp.State, vrrp.Reason) {
+func (n *testNode) why() (vrrp.State, vrrp.Reason) {
 	var role desired.Role
 	if err := n.director.do(n.t.Context(), func() { role = n.director.roles.of["edge"] }); err != nil {
 		n.t.Fatal(err)
@@ -46,7 +46,7 @@ func (n *node) why() (vrrp.State, vrrp.Reason) {
 }
 
 // standing returns the effective priority of the router.
-func (n *node) standing() (s track.EffectivePriority) {
+func (n *testNode) standing() (s track.EffectivePriority) {
 	if err := n.director.do(n.t.Context(), func() { s = n.director.tracking.priorities["edge"] }); err != nil {
 		n.t.Fatal(err)
 	}
@@ -59,24 +59,24 @@ func weighted(t config.Tracker, weight int) config.Tracker {
 }
 
 // trackingPair starts lvs1 and lvs2 with the same trackers, all up, and waits until lvs1 is master.
-func trackingPair(t *testing.T, trackers ...config.Tracker) (one, two *node) {
+func trackingPair(t *testing.T, trackers ...config.Tracker) (one, two *testNode) {
 	_, one, two = twins(t)
 	messages := newWire()
-	for _, n := range []*node{one, two} {
+	for _, n := range []*testNode{one, two} {
 		n.config.VRRP[0].Track = trackers
 		n.peers = end{messages, netip.MustParseAddr(addressOf[n.config.Node])}
 		n.start()
 	}
 	settle(time.Second)
-	for _, n := range []*node{one, two} {
+	for _, n := range []*testNode{one, two} {
 		for _, tracker := range trackers {
 			if id := tracker.Target(); id != "" {
 				n.judge(id, healthcheck.Up)
 			}
 		}
-		n.director.event(netif.Event{Kind: netif.LinkUp, Link: link("eth0")})
-		n.director.event(netif.Event{Kind: netif.LinkUp, Link: link("eth1")})
-		n.director.event(netif.Event{Kind: netif.Synced})
+		n.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link("eth0")})
+		n.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link("eth1")})
+		n.director.watchKernel(netif.Event{Kind: netif.Synced})
 	}
 	settle(election)
 	if state, _ := one.role(); state != vrrp.Master {
@@ -136,14 +136,14 @@ func TestUplinkDownHandsOverAfterItsDelay(t *testing.T) {
 		one, two := trackingPair(t, delayed)
 		defer one.end()
 		defer two.end()
-		one.director.event(netif.Event{Kind: netif.LinkDown, Link: link("eth1")})
+		one.director.watchKernel(netif.Event{Kind: netif.LinkDown, Link: link("eth1")})
 		settle(900 * time.Millisecond)
-		one.director.event(netif.Event{Kind: netif.LinkUp, Link: link("eth1")})
+		one.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link("eth1")})
 		settle(10 * time.Second)
 		if state, _ := one.role(); state != vrrp.Master {
 			t.Errorf("%v after a flap, want master", state)
 		}
-		one.director.event(netif.Event{Kind: netif.LinkGone, Link: link("eth1")})
+		one.director.watchKernel(netif.Event{Kind: netif.LinkGone, Link: link("eth1")})
 		settle(1100 * time.Millisecond)
 		if state, reason := one.why(); state != vrrp.Leaving || reason != vrrp.ReasonTracker {
 			t.Errorf("lvs1 is %v (%s), want leaving because of the tracker", state, reason)
@@ -153,7 +153,7 @@ func TestUplinkDownHandsOverAfterItsDelay(t *testing.T) {
 
 func TestNodeDoesNotTakePartBeforeItsTrackersWereChecked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *node) { n.config = trackedBy("lvs1", scripted) })
+		n := alone(t, func(n *testNode) { n.config = trackedBy("lvs1", scripted) })
 		defer n.end()
 		settle(time.Minute)
 		if state, reason := n.why(); state != vrrp.Init || reason != vrrp.ReasonWaiting {
@@ -170,9 +170,9 @@ func TestNodeDoesNotTakePartBeforeItsTrackersWereChecked(t *testing.T) {
 // A tracker with a weight that stays unknown must not keep a node out of the election forever.
 func TestUnknownWeightFinallyCountsAsWorst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *node) { n.config = trackedBy("lvs1", weighted(scripted, -60)) })
+		n := alone(t, func(n *testNode) { n.config = trackedBy("lvs1", weighted(scripted, -60)) })
 		defer n.end()
-		settle(firstCheckBound - time.Second)
+		settle(firstCheckTimeout - time.Second)
 		if state, _ := n.role(); state != vrrp.Init {
 			t.Errorf("state %v within the bound, want init", state)
 		}
@@ -190,7 +190,7 @@ func TestUnknownTrackerCostsNoRole(t *testing.T) {
 		defer n.end()
 		settle(election)
 		n.file(trackedBy("lvs1", scripted, weighted(uplink, -60)), nil)
-		if result, err := n.director.Reload(t.Context()); err != nil || !result.Applied {
+		if result, err := n.director.backend.Reload(t.Context()); err != nil || !result.Applied {
 			t.Fatalf("reload: %+v, %v", result, err)
 		}
 		settle(time.Minute)
@@ -218,7 +218,7 @@ func TestTrackerThatWasNeverUpTakesNoAddress(t *testing.T) {
 		defer n.end()
 		settle(election)
 		n.file(trackedBy("lvs1", listening), nil)
-		if result, err := n.director.Reload(t.Context()); err != nil || !result.Applied {
+		if result, err := n.director.backend.Reload(t.Context()); err != nil || !result.Applied {
 			t.Fatalf("reload: %+v, %v", result, err)
 		}
 		want := func(when string, state vrrp.State, priority uint8) {
@@ -230,7 +230,7 @@ func TestTrackerThatWasNeverUpTakesNoAddress(t *testing.T) {
 		}
 		n.judge(listening.Target(), healthcheck.Down)
 		want("after the first judgement", vrrp.Master, track.LastResort)
-		status, err := n.director.Status(t.Context())
+		status, err := n.director.backend.Status(t.Context())
 		if problems := strings.Join(status.Problems, "\n"); err != nil || !strings.Contains(problems, "tcp 127.0.0.1:80 was never up here") {
 			t.Errorf("problems %q, error %v, want the tracker", problems, err)
 		}
@@ -240,7 +240,7 @@ func TestTrackerThatWasNeverUpTakesNoAddress(t *testing.T) {
 		want("after the director's death", vrrp.Master, track.LastResort)
 		n.judge(listening.Target(), healthcheck.Up)
 		want("while it is up", vrrp.Master, 150)
-		settle(2 * cacheEvery) // until it is saved
+		settle(2 * cacheInterval) // until it is saved
 		n.killDirector()
 		n.startDirector()
 		settle(time.Second)
@@ -257,11 +257,11 @@ func TestNodeWithTheTrackerUpRelievesTheOther(t *testing.T) {
 				one, two := trackingPair(t)
 				defer one.end()
 				defer two.end()
-				for _, n := range []*node{one, two} {
+				for _, n := range []*testNode{one, two} {
 					c := trackedBy(n.config.Node, listening)
 					c.VRRP[0].Preempt = preempt
 					n.file(c, nil)
-					if result, err := n.director.Reload(t.Context()); err != nil || !result.Applied {
+					if result, err := n.director.backend.Reload(t.Context()); err != nil || !result.Applied {
 						t.Fatalf("reload: %+v, %v", result, err)
 					}
 				}
@@ -285,7 +285,7 @@ func TestNodeWithTheTrackerUpRelievesTheOther(t *testing.T) {
 func TestNodeStaysOutWhileTrackerIsDownFromTheStart(t *testing.T) {
 	for _, tracker := range []config.Tracker{scripted, checked} {
 		synctest.Test(t, func(t *testing.T) {
-			n := alone(t, func(n *node) { n.config = trackedBy("lvs1", tracker) })
+			n := alone(t, func(n *testNode) { n.config = trackedBy("lvs1", tracker) })
 			defer n.end()
 			n.judge(tracker.Target(), healthcheck.Down)
 			settle(time.Minute)
@@ -299,15 +299,15 @@ func TestNodeStaysOutWhileTrackerIsDownFromTheStart(t *testing.T) {
 // The node stops before the first regular save.
 func TestStopSavesThatTrackerWasUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		first := alone(t, func(n *node) { n.config = trackedBy("lvs1", listening) })
+		first := alone(t, func(n *testNode) { n.config = trackedBy("lvs1", listening) })
 		defer first.end()
 		began := time.Now()
 		first.judge(listening.Target(), healthcheck.Up)
 		settle(10 * time.Millisecond)
-		if err := first.stopDirector(); err != nil || time.Since(began) >= cacheEvery {
+		if err := first.stopDirector(); err != nil || time.Since(began) >= cacheInterval {
 			t.Fatalf("the stop took %v: %v", time.Since(began), err)
 		}
-		second := alone(t, func(n *node) { n.config, n.state = trackedBy("lvs1", listening), first.state })
+		second := alone(t, func(n *testNode) { n.config, n.state = trackedBy("lvs1", listening), first.state })
 		defer second.end()
 		second.judge(listening.Target(), healthcheck.Down)
 		settle(time.Minute)
@@ -327,7 +327,7 @@ func TestStandingOutlivesProcesses(t *testing.T) {
 		settle(time.Second)
 		want := func(when string) {
 			t.Helper()
-			status, err := one.director.Status(t.Context())
+			status, err := one.director.backend.Status(t.Context())
 			if err != nil || status.Routers[0].Priority != 110 {
 				t.Errorf("priority %d %s (%v), want 110", status.Routers[0].Priority, when, err)
 			}
@@ -348,7 +348,7 @@ func TestStandingOutlivesProcesses(t *testing.T) {
 
 func TestNumberInAFileIsAddedToThePriority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *node) { n.config = trackedBy("lvs1", shift) })
+		n := alone(t, func(n *testNode) { n.config = trackedBy("lvs1", shift) })
 		defer n.end()
 		say := func(v healthcheck.Verdict) {
 			v.ID, v.Status, v.Checked = shift.Target(), healthcheck.Up, time.Now()
@@ -379,7 +379,7 @@ func TestNumberInAFileIsAddedToThePriority(t *testing.T) {
 
 func TestPoolsHealthMovesTheAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *node) { n.config = trackedBy("lvs1", pool) })
+		n := alone(t, func(n *testNode) { n.config = trackedBy("lvs1", pool) })
 		defer n.end()
 		settle(time.Second)
 		n.judge(configtest.Web1, healthcheck.Down)

@@ -8,9 +8,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -38,18 +40,17 @@ func TestWaitingTransitionsNeedOneUpdate(t *testing.T) {
 		link.transition(t, []vrrp.State{vrrp.Backup, vrrp.Master}[i%2])
 	}
 	d := stopped(t, configtest.Pair("lvs1"), Options{Speaker: link})
-	d.openNotifier()
-	defer d.closeNotifier()
 
 	d.handleSpeakerMessages(<-link)
+	d.reconcile(time.Now())
 
-	if len(link) != 0 || d.generation != 1 {
-		t.Errorf("%d messages are left and the host got %d desired states, want 0 and 1", len(link), d.generation)
+	if len(link) != 0 || d.host.generation != 1 {
+		t.Errorf("%d messages are left and the host got %d desired states, want 0 and 1", len(link), d.host.generation)
 	}
 	if got := d.roles.of["edge"]; got.State != vrrp.Master {
 		t.Errorf("the role is %v, want that of the last message", got.State)
 	}
-	if got := d.desired.Addresses; len(got) != 1 {
+	if got := d.host.desired.Addresses; len(got) != 1 {
 		t.Errorf("the host is to have %+v, want the address of the last role", got)
 	}
 }
@@ -84,7 +85,6 @@ func TestReplacedTransitionIsReported(t *testing.T) {
 			v := vrrp.Transition{Router: "edge", From: from, To: to, Reason: reason, At: time.Now(), Master: netip.MustParseAddr("192.0.2.2")}
 			if err := n.director.do(t.Context(), func() {
 				n.director.recordTransition(v)
-				n.director.applyTransitions()
 			}); err != nil {
 				t.Fatal(err)
 			}
@@ -115,10 +115,10 @@ func TestTransitionKeepsItsReason(t *testing.T) {
 				v.At = time.Now()
 				d.recordTransition(v)
 			}
-			for _, t := range d.roles.transitions {
-				moved = append(moved, t.Reason)
+			events, _ := d.journal.After(0, time.Now())
+			for _, e := range slicesx.Filter(events, func(e journal.Event) bool { return e.Kind == journal.KindTransition }) {
+				moved = append(moved, vrrp.Reason(e.Reason))
 			}
-			d.applyTransitions()
 		}); err != nil {
 			t.Fatal(err)
 		}

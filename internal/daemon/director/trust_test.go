@@ -1,9 +1,9 @@
 package director
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,7 +13,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
-	"github.com/haldir-lb/haldir/vrrp"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
 
@@ -45,7 +46,7 @@ func TestForgedMessageExpires(t *testing.T) {
 		if weight() != 0 {
 			t.Error("the other director is a real server, has the table too, and gets new connections")
 		}
-		settle(silentBound)
+		settle(silentTimeout)
 		if weight() == 0 {
 			t.Error("it still gets nothing long after the last message")
 		}
@@ -61,14 +62,14 @@ func TestForgedMessageDoesNotPreventHandover(t *testing.T) {
 		n.peers = link
 		n.start()
 		settle(election)
-		says := func(from, run string, seq uint64, state, why string) (problems []api.Handover) {
+		says := func(from, run string, seq uint64, state, why string) []api.Handover {
 			link.hearFrom(t, from, peer.Message{Node: "lvs2", Run: run, Seq: seq, Routers: []peer.Router{{Name: "edge", State: state, Priority: 100, Why: why}}})
-			if err := n.director.do(t.Context(), func() { _, problems = n.director.withSuccessor(n.director.config.VRRP) }); err != nil {
-				t.Fatal(err)
-			}
-			return problems
+			result, err := n.director.backend.Failover(t.Context(), api.FailoverRequest{})
+			testenv.Must(t, err)
+			// If nothing speaks against an attempt, it fails, because there is no second speaker.
+			return slicesx.Filter(result.Handovers, func(h api.Handover) bool { return !strings.HasPrefix(h.Problem, "no other director took over") })
 		}
-		says("192.0.2.2", "a", 1, "backup", "")
+		link.hearFrom(t, "192.0.2.2", peer.Message{Node: "lvs2", Run: "a", Seq: 1, Routers: []peer.Router{{Name: "edge", State: "backup", Priority: 100}}})
 		if got := says("192.0.2.66", "b", 1, "init", "made up"); len(got) > 0 {
 			t.Errorf("a forged message from another address counts: %+v", got)
 		}
@@ -98,21 +99,11 @@ func TestRepliesToChangedMessagesAreLimited(t *testing.T) {
 		}
 		settle(2 * peer.Every)
 		var served []netip.Addr
-		if err := n.director.do(t.Context(), func() { served = n.director.otherDirectors(time.Now()) }); err != nil {
+		if err := n.director.do(t.Context(), func() { served = n.director.cluster.Directors(time.Now()) }); err != nil {
 			t.Fatal(err)
 		}
 		if want := netip.AddrFrom4([4]byte{192, 0, 2, byte((100*seconds - 1) % 256)}); !slices.Contains(served, want) {
 			t.Errorf("in the end the director serves at %v, want %s", served, want)
 		}
 	})
-}
-
-func TestAdvertsAreRememberedOfTheLatestMasters(t *testing.T) {
-	var p peers
-	for i := range 3 * maxMasters {
-		p.recordMasters([]vrrp.RouterStatus{{}, {Heard: &vrrp.Heard{From: netip.MustParseAddr(fmt.Sprint("192.0.2.", i+1))}}})
-	}
-	if want := netip.MustParseAddr(fmt.Sprint("192.0.2.", 3*maxMasters)); len(p.masters) != maxMasters || p.masters[maxMasters-1] != want {
-		t.Errorf("masters %v, want %d up to %s", p.masters, maxMasters, want)
-	}
 }

@@ -41,7 +41,7 @@ func newSystemd() *fakeSystemd {
 }
 
 // of returns the answers of the service manager of one node.
-func (s *fakeSystemd) of(n *node) func(script.Command) script.Result {
+func (s *fakeSystemd) of(n *testNode) func(script.Command) script.Result {
 	host := n.config.Node
 	return func(c script.Command) script.Result {
 		s.mu.Lock()
@@ -127,7 +127,7 @@ func TestUnitsRunWhereTheAddressIs(t *testing.T) {
 		s.runs["lvs2"]["wg.service"] = true // left from a crash
 		segment := &applytest.Segment{}
 		const both = "dhcpd.service wg.service"
-		p := startPairWith(t, func(n *node) {
+		p := startPairWith(t, func(n *testNode) {
 			n.config.VRRP[0].Units = []string{"wg.service", "dhcpd.service"}
 			n.host.Segment, n.takes, n.answer = segment, time.Second, s.of(n)
 		})
@@ -135,7 +135,7 @@ func TestUnitsRunWhereTheAddressIs(t *testing.T) {
 		s.want(t, "at first", both, "")
 		s.bare = nil
 
-		result, err := p.nodes["lvs1"].director.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
+		result, err := p.nodes["lvs1"].director.backend.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
 		if err != nil || !result.Done {
 			t.Errorf("failover: %+v, %v", result, err)
 		}
@@ -144,7 +144,7 @@ func TestUnitsRunWhereTheAddressIs(t *testing.T) {
 		if one, two := p.nodes["lvs1"].waiting.Load(), p.nodes["lvs2"].waiting.Load(); !one || two {
 			t.Errorf("refusals are dropped on the backup: %v, on the master: %v", one, two)
 		}
-		if _, err := p.nodes["lvs1"].director.Failback(t.Context()); err != nil {
+		if _, err := p.nodes["lvs1"].director.backend.Failback(t.Context()); err != nil {
 			t.Error(err)
 		}
 		settle(10 * time.Second)
@@ -213,14 +213,16 @@ func TestMasterStopsUnitsBeforeItYields(t *testing.T) {
 		s, segment := newSystemd(), &applytest.Segment{}
 		const unit = "wg.service"
 		shifted := weighted(checked, -60)
-		p := startPairWith(t, func(n *node) {
+		p := startPairWith(t, func(n *testNode) {
 			v := &n.config.VRRP[0]
 			v.Units, v.Track = []string{unit}, []config.Tracker{scripted, shifted}
 			n.host.Segment, n.takes, n.answer = segment, time.Second, s.of(n)
 		})
 		defer p.end()
 		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
-		judge := func(n *node, tracker config.Tracker, status healthcheck.Status) { n.judge(tracker.Target(), status) }
+		judge := func(n *testNode, tracker config.Tracker, status healthcheck.Status) {
+			n.judge(tracker.Target(), status)
+		}
 		for _, n := range p.nodes {
 			judge(n, scripted, healthcheck.Up)
 			judge(n, shifted, healthcheck.Up)
@@ -304,7 +306,7 @@ func TestWaitingNodeGetsTheRoleFromAMasterWithUnits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, segment := newSystemd(), &applytest.Segment{}
 		const unit = "wg.service"
-		p := startPairWith(t, func(n *node) {
+		p := startPairWith(t, func(n *testNode) {
 			v := &n.config.VRRP[0]
 			v.Units, v.Track, v.KeepIfAllDown, v.PreemptDelay = []string{unit}, []config.Tracker{scripted}, true, time.Minute
 			n.host.Segment, n.takes, n.answer = segment, time.Second, s.of(n)
@@ -326,7 +328,7 @@ func TestWaitingNodeGetsTheRoleFromAMasterWithUnits(t *testing.T) {
 		settle(time.Minute)
 		s.want(t, "after the delay", unit, "")
 
-		result, err := one.director.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{On: true, Force: true})
+		result, err := one.director.backend.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{On: true, Force: true})
 		if err != nil || !result.Done {
 			t.Errorf("forced maintenance: %+v, %v", result, err)
 		}
@@ -337,7 +339,7 @@ func TestWaitingNodeGetsTheRoleFromAMasterWithUnits(t *testing.T) {
 		s.mu.Lock()
 		s.gone = true
 		s.mu.Unlock()
-		status, err := one.director.Status(t.Context())
+		status, err := one.director.backend.Status(t.Context())
 		if want := "units of systemd: cannot ask systemd: Failed to connect to bus"; err != nil || !slices.Contains(status.Unknown, want) {
 			t.Errorf("unknown: %q, %v, want %q", status.Unknown, err, want)
 		}
@@ -349,18 +351,18 @@ func TestMasterOfLastResortWithUnitsIsRelieved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, segment := newSystemd(), &applytest.Segment{}
 		const unit = "wg.service"
-		p := startPairWith(t, func(n *node) {
+		p := startPairWith(t, func(n *testNode) {
 			v := &n.config.VRRP[0]
 			v.Units, v.Track, v.KeepIfAllDown = []string{unit}, []config.Tracker{scripted}, true
 			n.host.Segment, n.takes, n.answer = segment, time.Second, s.of(n)
 		})
 		defer p.end()
 		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
-		judge := func(n *node, status healthcheck.Status) {
+		judge := func(n *testNode, status healthcheck.Status) {
 			n.judge(scripted.Target(), status)
 			settle(3 * election)
 		}
-		master := func(what string, want *node) {
+		master := func(what string, want *testNode) {
 			t.Helper()
 			for _, n := range p.nodes {
 				if state, _ := n.role(); (state == vrrp.Master) != (n == want) || n.holds() != (n == want) {
@@ -380,7 +382,7 @@ func TestMasterOfLastResortWithUnitsIsRelieved(t *testing.T) {
 		judge(one, healthcheck.Up)
 		judge(two, healthcheck.Up)
 
-		result, err := one.director.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
+		result, err := one.director.backend.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
 		if err != nil || !result.Done {
 			t.Errorf("failover: %+v, %v", result, err)
 		}
@@ -425,7 +427,7 @@ func TestAddressWaitsForUnitsWithoutAnotherMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, segment := newSystemd(), &applytest.Segment{}
 		const unit = "wg.service"
-		p := startPairWith(t, func(n *node) {
+		p := startPairWith(t, func(n *testNode) {
 			n.config.VRRP[0].Units = []string{unit}
 			n.host.Segment, n.takes, n.answer = segment, time.Second, s.of(n)
 		})
@@ -433,7 +435,7 @@ func TestAddressWaitsForUnitsWithoutAnotherMaster(t *testing.T) {
 		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
 		s.want(t, "at first", unit, "")
 
-		one.director.event(netif.Event{Kind: netif.LinkDown, Link: link("eth0")})
+		one.director.watchKernel(netif.Event{Kind: netif.LinkDown, Link: link("eth0")})
 		settle(1900 * time.Millisecond) // two programs run, for a second each
 		if state, _ := one.role(); state != vrrp.Init || !one.holds() {
 			t.Errorf("while the unit stops, lvs1 is %v and has the address: %v", state, one.holds())
@@ -444,7 +446,7 @@ func TestAddressWaitsForUnitsWithoutAnotherMaster(t *testing.T) {
 		}
 		settle(election)
 		s.want(t, "without a link", "", unit)
-		one.director.event(netif.Event{Kind: netif.LinkUp, Link: link("eth0")})
+		one.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link("eth0")})
 		settle(3 * election)
 		s.want(t, "after the return of the link", unit, "")
 		s.orderly(t)
@@ -469,7 +471,7 @@ func TestAddressWaitsForUnitsWithoutAnotherMaster(t *testing.T) {
 // systemd reads the units of this node again only if they have changed.
 func TestShutdownIsOrderedAfterTheConfiguredUnits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *node) {
+		n := alone(t, func(n *testNode) {
 			n.unitDir, n.config.VRRP[0].Units = t.TempDir(), []string{"wg.service"}
 		})
 		defer n.end()
@@ -501,7 +503,7 @@ func TestNodeWithoutTheUnitGivesTheRoleBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSystemd()
 		s.lacks = "lvs2"
-		p := startPairWith(t, func(n *node) {
+		p := startPairWith(t, func(n *testNode) {
 			n.config.VRRP[0].Units, n.answer = []string{"wg.service"}, s.of(n)
 		})
 		defer p.end()
@@ -522,7 +524,7 @@ func TestFailedUnitIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSystemd()
 		s.fails = "dhcpd.service"
-		p := startPairWith(t, func(n *node) {
+		p := startPairWith(t, func(n *testNode) {
 			n.config.VRRP[0].Units, n.config.Services = []string{"dhcpd.service"}, nil
 			n.answer = s.of(n)
 		})
@@ -546,7 +548,7 @@ func TestFailedUnitIsReported(t *testing.T) {
 func TestMasterWhoseUnitFailsHandsOverOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSystemd()
-		p := startPairWith(t, func(n *node) {
+		p := startPairWith(t, func(n *testNode) {
 			n.config.VRRP[0].Units, n.config.Services, n.answer = []string{"wg.service"}, nil, s.of(n)
 		})
 		defer p.end()
@@ -560,7 +562,7 @@ func TestMasterWhoseUnitFailsHandsOverOnce(t *testing.T) {
 		if got := one.problems(); !strings.Contains(got, "wg.service has failed") {
 			t.Errorf("problems at once: %q", got)
 		}
-		settle(unitsEvery + time.Second)
+		settle(unitsInterval + time.Second)
 		if got := p.verdicts(); !strings.HasPrefix(got, "Not served: lvs1 has") {
 			t.Errorf("verdict %q", got)
 		}
@@ -569,9 +571,9 @@ func TestMasterWhoseUnitFailsHandsOverOnce(t *testing.T) {
 
 		breakOn("lvs2")
 		settle(10 * desired.MoveBound)
-		for _, n := range []*node{one, two} {
-			status, err := n.director.Status(t.Context())
-			if want := map[*node]uint64{one: 2, two: 1}[n]; err != nil || status.Routers[0].Transitions["master"] != want {
+		for _, n := range []*testNode{one, two} {
+			status, err := n.director.backend.Status(t.Context())
+			if want := map[*testNode]uint64{one: 2, two: 1}[n]; err != nil || status.Routers[0].Transitions["master"] != want {
 				t.Errorf("%s: %v, %v; want to be master %d times", status.Node, status.Routers[0].Transitions, err, want)
 			}
 		}

@@ -12,7 +12,7 @@ import (
 )
 
 // supervisorMessages returns the kinds of the messages to the supervisor since the last call, without repetitions.
-func (n *node) supervisorMessages() []string {
+func (n *testNode) supervisorMessages() []string {
 	var kinds []string
 	for {
 		synctest.Wait()
@@ -59,7 +59,7 @@ func TestUpgradeNeedsConsentOfNextProgram(t *testing.T) {
 		defer n.end()
 		n.supervisorMessages()
 		n.director.Examine = func(context.Context) error { return errors.New("colour is unknown") }
-		result, err := n.director.Upgrade(t.Context())
+		result, err := n.director.backend.Upgrade(t.Context())
 		if got := n.supervisorMessages(); err != nil || result.Refused != "colour is unknown" || len(got) > 0 {
 			t.Errorf("result %+v, %v, and the supervisor got %q; want a refusal, and no message", result, err, got)
 		}
@@ -67,7 +67,7 @@ func TestUpgradeNeedsConsentOfNextProgram(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		// The supervisor would answer by ending the director, but not in this test.
-		result, err = n.director.Upgrade(ctx)
+		result, err = n.director.backend.Upgrade(ctx)
 		if got := n.supervisorMessages(); !errors.Is(err, context.DeadlineExceeded) || result.Refused != "" || !slices.Equal(got, []string{supervisor.KindReady, supervisor.KindUpgrade}) {
 			t.Errorf("result %+v, %v, and the supervisor got %q; want a ready director to request an upgrade", result, err, got)
 		}

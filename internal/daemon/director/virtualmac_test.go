@@ -22,7 +22,7 @@ func TestVirtualMACMoves(t *testing.T) {
 		hosts := []*applytest.Host{applytest.NewHost(), applytest.NewHost()}
 		// The interface is left from a crash.
 		hosts[1].VirtualLinks = []netif.VirtualLink{{Name: vlink, Up: true}}
-		var nodes []*node
+		var nodes []*testNode
 		for i, name := range []string{"lvs1", "lvs2"} {
 			hosts[i].Segment = wire
 			c := configtest.VirtualMAC(name)

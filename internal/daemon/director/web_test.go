@@ -27,7 +27,7 @@ func TestOneNodeAnswersAsMaster(t *testing.T) {
 		masters := func() (all []string) {
 			for name, n := range p.nodes {
 				w := httptest.NewRecorder()
-				web.Handler(n.director).ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/master/edge", nil))
+				web.Handler(n.director.backend).ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/master/edge", nil))
 				if w.Code == http.StatusOK {
 					all = append(all, name)
 				}
@@ -39,9 +39,9 @@ func TestOneNodeAnswersAsMaster(t *testing.T) {
 			ask      func(context.Context) (api.FailoverResult, error)
 		}{
 			{"failover", "lvs2", func(ctx context.Context) (api.FailoverResult, error) {
-				return p.nodes["lvs1"].director.Failover(ctx, api.FailoverRequest{})
+				return p.nodes["lvs1"].director.backend.Failover(ctx, api.FailoverRequest{})
 			}},
-			{"failback", "lvs1", p.nodes["lvs1"].director.Failback},
+			{"failback", "lvs1", p.nodes["lvs1"].director.backend.Failback},
 		} {
 			ended := make(chan bool, 1)
 			go func() {
@@ -75,28 +75,9 @@ func TestMetricsAreServedWhereTheConfigurationSays(t *testing.T) {
 		defer func() { _ = l.Close() }()
 		return netip.MustParseAddrPort(l.Addr().String())
 	}
-	d := New(Options{Log: quiet()})
-	d.config = configtest.Pair("lvs1")
-	ctx, stop := context.WithCancel(context.Background())
-	d.background = ctx
-	defer func() { stop(); d.parts.Wait() }()
-	loop := make(chan struct{})
-	defer close(loop)
-	go func() {
-		for {
-			select {
-			case command := <-d.commands:
-				command()
-			case <-loop:
-				return
-			}
-		}
-	}()
-	serve := func(at netip.AddrPort) { _ = d.do(ctx, func() { d.serveWeb(at) }) }
-	problem := func() (text string) {
-		_ = d.do(ctx, func() { text = d.web.problem.Text() })
-		return text
-	}
+	d := stopped(t, configtest.Pair("lvs1"), Options{})
+	serve := d.listeners.web.serve
+	problem := func() string { return strings.Join(d.env.Problems.List(), "\n") }
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 5 * time.Second}
 	answers := func(at netip.AddrPort) bool {
 		response, err := client.Get("http://" + at.String() + "/")

@@ -46,12 +46,9 @@ func (v *View) problems(s *api.Status) []string {
 	addIf("%s", v.renamed())
 	addIf("the last upgrade was undone: %s", s.UpgradeProblem)
 	addIf("events are kept only in memory: %s", v.JournalProblem)
-	addIf("metrics are not available: %s", v.WebProblem)
 	addIf("%s", v.KeyProblem)
 	addIf("%s", v.Ignored...)
-	addIf("cannot save the cleanup plan: %s. If this node crashes, the backup takes over only when its timer expires", v.CleanupProblem)
-	addIf("%s", v.Lost...)
-	addIf("cannot tell whether this node is in maintenance: %s", v.MaintenanceProblem)
+	addIf("%s", v.Standing...)
 	for _, r := range s.Routers {
 		v.routerProblems(addf, r)
 	}

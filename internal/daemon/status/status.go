@@ -56,21 +56,18 @@ type View struct {
 	Claims     map[netip.Addr]Claim
 	Tracking   Tracking
 
-	MaintenanceProblem string
-	Lost               []string // further problems, such as the consequences of damaged files; entries can be empty
-	CleanupProblem     string
-	Overrides          desired.Overrides
-	Records            desired.Overrides // see desired.Overrides.Split
-	Removed            []desired.RemovedDest
-	KeyProblem         string              // why the pair key is not used
-	Ignored            []string            // problems with senders whose messages do not count
-	CopyKey            string              // see verdict.Facts
-	Partners           []api.Partnership   // empty without a pair key
-	Different          map[string][]string // how the configurations of partners differ, by node
-	OtherWaits         bool                // a change waits to be confirmed on a partner
-	JournalProblem     string
-	EventsLost         uint64
-	WebProblem         string
+	Standing       []string // see problems.Set
+	Overrides      desired.Overrides
+	Records        desired.Overrides // see desired.Overrides.Split
+	Removed        []desired.RemovedDest
+	KeyProblem     string              // why the pair key is not used
+	Ignored        []string            // problems with senders whose messages do not count
+	CopyKey        string              // see verdict.Facts
+	Partners       []api.Partnership   // empty without a pair key
+	Different      map[string][]string // how the configurations of partners differ, by node
+	OtherWaits     bool                // a change waits to be confirmed on a partner
+	JournalProblem string
+	EventsLost     uint64
 
 	// The following fields were read for this status report.
 	HostName    string // empty if the name of this node does not depend on the host name
@@ -234,7 +231,7 @@ func (v *View) service(s config.Service, listen netip.AddrPort) api.ServiceStatu
 	}
 	pool := v.Pools[desired.ServiceKey(s, listen)]
 	out.Pool = api.PoolStatus{
-		State: string(cmp.Or(pool.State, desired.PoolUndecided)), Quorum: s.Pool.Quorum, Up: Hundredths(pool.Up), All: Hundredths(pool.All),
+		State: string(cmp.Or(pool.State, desired.PoolUndecided)), Quorum: s.Pool.Quorum, Up: desired.Hundredths(pool.Up), All: desired.Hundredths(pool.All),
 	}
 	for i, real := range s.Real {
 		r := v.real(s, real, v.Probes.TargetsAt(&s, i, listen), listen, live)
@@ -290,9 +287,6 @@ func (v *View) removed() []api.RemovedStatus {
 	}
 	return out
 }
-
-// Hundredths converts a sum of weights, which is kept in hundredths, to a number to show.
-func Hundredths(n uint64) float64 { return float64(n) / 100 }
 
 func (v *View) real(s config.Service, real config.Real, targets []healthcheck.Target, listen netip.AddrPort, live ipvsctl.LiveService) api.RealStatus {
 	key := desired.DestKey(real, listen)

@@ -224,7 +224,7 @@ func TestStatusNamesEveryProblem(t *testing.T) {
 		"address refused": {func(v *View) {
 			v.Applied.Addresses.Failed = []*netif.ChangeError{netif.NewAddressError(configtest.VIP, "adding", applytest.ErrTest)}
 		}, "adding address 192.0.2.100/24 on eth0: refused by the test"},
-		"several errors": {func(v *View) { v.CleanupProblem = errors.Join(applytest.ErrTest, applytest.ErrTest).Error() },
+		"several errors": {func(v *View) { v.Standing = []string{errors.Join(applytest.ErrTest, applytest.ErrTest).Error()} },
 			"refused by the test; refused by the test"},
 		"operation refused": {func(v *View) {
 			op := ipvsctl.Op{Kind: ipvsctl.AddService, Service: ipvsctl.Service{Key: configtest.WebKey}}

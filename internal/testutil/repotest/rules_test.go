@@ -68,10 +68,11 @@ func TestClockIsReadInLoopsOnly(t *testing.T) {
 		"lab", "internal/supervisor", "internal/daemon/director", "internal/daemon/apply", "internal/daemon/speaker", "internal/api", "internal/daemon/notify",
 		"internal/linux/netif", "internal/api/journal", "internal/util/statefile", "ipvsctl/ipvsnl", "vrrp/vrrpsock", "vrrp/vrrptest", "realserver",
 		"internal/drill/probe", "internal/util/syncx", "internal/testutil/testenv",
+		"internal/daemon/handover", "internal/daemon/reload", "internal/daemon/partner",
 	}
 	pure := map[string]bool{
-		"internal/daemon/director/roles.go": true, "internal/daemon/director/removed_router.go": true, "internal/daemon/director/splitbrain_evidence.go": true,
-		"internal/daemon/director/tracking.go": true, "internal/daemon/director/notify_events.go": true,
+		"internal/daemon/director/roles.go": true, "internal/daemon/director/removed_router.go": true, "internal/daemon/director/reconcile.go": true,
+		"internal/daemon/director/tracking.go": true, "internal/daemon/director/lacks.go": true,
 		"internal/drill/probe/account.go": true, "internal/supervisor/backoff.go": true,
 		"internal/linux/netif/address_plan.go": true,
 	}

@@ -1,4 +1,4 @@
-// Package syncx provides a sleep that a context interrupts, and sends on a channel that never block.
+// Package syncx provides waits that a context can end, and sends on a channel that never block.
 package syncx
 
 import (

@@ -1,0 +1,78 @@
+package cluster
+
+import (
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+)
+
+// sharedKinds are the kinds of events that other directors can request. These are the events that can affect clients.
+var sharedKinds = []journal.Kind{
+	journal.KindStart, journal.KindStop, journal.KindTransition, journal.KindHealth, journal.KindProcess, journal.KindPool,
+	journal.KindIPVS, journal.KindDrift, journal.KindAddress, journal.KindRouting, journal.KindNotify,
+}
+
+// WantEvents asks the other directors for their events since the given time, until it is called with the zero time.
+func (t *Table) WantEvents(since, now time.Time) {
+	if t.out.wants.IsZero() && !since.IsZero() {
+		t.due = now
+	}
+	t.out.wants = since
+}
+
+// EventsOfOthers returns the events that the other directors have sent. They send the age of each event, so that their clocks do not
+// matter. The result complete is true if all of them have answered since the time asked.
+func EventsOfOthers(v node.View, asked time.Time) (all []api.OtherEvents, complete bool) {
+	complete = true
+	for _, p := range v.Alive() {
+		complete = complete && p.Tells > 0 && !p.At.Before(asked)
+		if p.Tells > 0 {
+			all = append(all, api.OtherEvents{Node: p.Node, Events: eventsOf(p)})
+		}
+	}
+	return all, complete
+}
+
+// eventsOf returns the events of another director, with their times converted to this node's clock.
+func eventsOf(p peer.Peer) []journal.Event {
+	events := []journal.Event{}
+	for _, e := range p.Events {
+		events = append(events, journal.Event{
+			At: p.At.Add(-time.Duration(e.Ago) * time.Microsecond), Kind: journal.Kind(e.Kind),
+			Subject: e.Subject, From: e.From, To: e.To, Reason: e.Reason, Detail: e.Detail,
+		})
+	}
+	return events
+}
+
+// addEvents adds the events that other directors have requested to a message. It also adds this node's own request for
+// events.
+func (t *Table) addEvents(m *peer.Message, v node.View, own *Own, now time.Time) {
+	if since := t.out.wants; !since.IsZero() {
+		m.Wants = min(max(now.Sub(since).Milliseconds(), 1), peer.MaxWants)
+	}
+	var since time.Time // the earliest time that a director has requested
+	for _, p := range v.Alive() {
+		if p.Wants > 0 {
+			since = desired.Earlier(since, p.At.Add(-time.Duration(p.Wants)*time.Millisecond))
+		}
+	}
+	if since.IsZero() {
+		return
+	}
+	m.Tells = min(max(now.Sub(since).Milliseconds(), 1), peer.MaxWants)
+	events := slices.DeleteFunc(own.Events(since), func(e journal.Event) bool { return !slices.Contains(sharedKinds, e.Kind) })
+	for _, e := range events[max(0, len(events)-peer.MaxEvents):] {
+		text := func(s string) string { return safetext.Line(s, peer.MaxReason) }
+		m.Events = append(m.Events, peer.Event{
+			Ago: now.Sub(e.At).Microseconds(), Kind: string(e.Kind),
+			Subject: text(e.Subject), From: text(e.From), To: text(e.To), Reason: text(e.Reason), Detail: text(e.Detail),
+		})
+	}
+}

@@ -1,0 +1,217 @@
+package cluster
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/track"
+	"github.com/haldir-lb/haldir/internal/util/retry"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+const (
+	// While the state does not change, only the first datagram of the message is sent each second, because a
+	// thousand routers fill many datagrams. The whole message is repeated after repeatAfter, for directors
+	// that have lost a datagram, and then after twice as long each time, up to maxRepeat.
+	repeatAfter = 5 * peer.Every / 2
+	maxRepeat   = 8 * repeatAfter
+	// maxUrgent is how many messages a second may report a change at once. Further changes, such as those of a flapping tracker, wait
+	// for the next tick.
+	maxUrgent = 20
+	// ledTime is how long a former master keeps reporting the duration of its mastership to the other directors.
+	ledTime = 10 * time.Second
+	// countExpiry is the greatest age of a count of connections in a message.
+	countExpiry = 3 * CountInterval
+)
+
+// CountInterval is how often Own.Count should be renewed.
+const CountInterval = 5 * time.Second
+
+// outbox is what this director has sent.
+type outbox struct {
+	seq       uint64
+	sent      peer.Message
+	sentAt    time.Time     // zero if another director lacks the message
+	valid     time.Duration // how long after sentAt the whole message is repeated
+	datagrams [][]byte      // the encoded form of sent
+	encoding  retry.LastError
+
+	periodic bool      // a sign of life is due
+	urgent   allowance // of messages between two ticks
+	wants    time.Time // this node asks for the events since then; zero if it does not
+}
+
+// Own is the state of this director that the others learn, besides the view of the node. Publish does not keep it.
+type Own struct {
+	Release  string
+	Probes   *desired.Probes
+	Health   map[string]healthcheck.Verdict
+	Claims   map[netip.Addr]status.Claim
+	Orders   desired.Overrides
+	Present  []netif.PresentAddress // the addresses of the host
+	Firewall vrrp.Blocked
+	Count    Count
+	// Examined is true once Lacking is complete. The maps are keyed by block name.
+	Examined bool
+	Lacking  map[string]track.Lack
+	Moves    map[string]status.Moved
+	Units    map[string]string // see peer.Router
+	// Events returns the events of the journal since a time.
+	Events func(since time.Time) []journal.Event
+}
+
+// Count is a count of the kernel's connections.
+type Count struct {
+	At                   time.Time
+	*api.SyncConnections // nil if there is none
+}
+
+// Publish returns the datagrams to send now, signed if there is a key. A change that others wait for, such as the end of a mastership,
+// is sent at once. All other changes are sent at the next tick.
+func (t *Table) Publish(v node.View, own *Own) [][]byte {
+	out := &t.out
+	periodic, valid := out.periodic, repeatAfter
+	out.periodic = false
+	switch {
+	case out.sentAt.IsZero():
+	case !periodic:
+		if !t.urgent(v, own) || !out.urgent.take(maxUrgent, v.Now) {
+			return nil
+		}
+	default:
+		if m := t.message(v, own, out.sentAt); m.Equal(&out.sent) {
+			if v.Now.Sub(out.sentAt) < out.valid {
+				return t.sign(out.datagrams[:1], v.Now)
+			}
+			valid = min(2*out.valid, maxRepeat)
+		}
+	}
+	out.seq++
+	m := t.message(v, own, v.Now)
+	datagrams, err := peer.Encode(m)
+	if err != nil {
+		if out.encoding.Record(err) {
+			t.log.Error("cannot encode the message to the other directors", "error", err)
+		}
+		return nil
+	}
+	out.sent, out.sentAt, out.valid, out.datagrams = m, v.Now, valid, datagrams
+	return t.sign(datagrams, v.Now)
+}
+
+// urgent reports whether the last message is outdated in a part that other directors act on.
+func (t *Table) urgent(v node.View, own *Own) bool {
+	sent := &t.out.sent
+	if sent.Config != v.Config.Digest() || len(sent.Routers) != len(v.Routers) || sent.Wants == 0 && !t.out.wants.IsZero() {
+		return true
+	}
+	for i := range sent.Routers {
+		told := &sent.Routers[i]
+		// If our successor was already master, the end of our mastership makes it announce its addresses again. Once the master knows that
+		// its backup has left the election, it accepts a reload that the backup lacks. A link that has just come up delays a handover.
+		role := v.Roles[told.Name]
+		matters := role.Led > 0 || role.State == vrrp.Init || role.Reason == vrrp.ReasonLinkUp
+		if matters && (role.State.String() != told.State || role.Since.After(t.out.sentAt)) {
+			return true
+		}
+		// Resources move when the other node reports them.
+		if (told.Units != "" || told.Move.State != "") && routerOf(v, own, &v.Routers[i], t.out.sentAt) != *told {
+			return true
+		}
+	}
+	return false
+}
+
+func (t *Table) sign(datagrams [][]byte, now time.Time) [][]byte {
+	if len(t.keys.used) == 0 {
+		return datagrams
+	}
+	return t.signer.Sign(now, messageKey(t.keys.used[0]), datagrams)
+}
+
+// message returns the state of this director. Its ages refer to the time at, so that it can be compared with an earlier message.
+func (t *Table) message(v node.View, own *Own, at time.Time) peer.Message {
+	m := peer.Message{
+		Node: v.Config.Node, Run: t.run, Seq: t.out.seq, Release: own.Release, Config: v.Config.Digest(), Routers: make([]peer.Router, len(v.Routers)),
+		Targets: len(own.Probes.Users) - len(own.Probes.Reached), Serves: servesOf(v, own.Present), Orders: own.Orders.PeerOrders(),
+		DropsReceived: own.Firewall.In, DropsSent: own.Firewall.Out,
+	}
+	for i := range v.Routers {
+		m.Routers[i] = routerOf(v, own, &v.Routers[i], at)
+	}
+	if c := own.Count; c.SyncConnections != nil && at.Sub(c.At) <= countExpiry {
+		m.Connections = &peer.Connections{Own: uint32(c.Own), Learned: uint32(c.Learned), More: c.More, Ago: at.Sub(c.At).Milliseconds()}
+	}
+	if k := &t.keys; len(k.used) > 0 {
+		m.Keys, m.Signs = proofs(k.file[:min(len(k.file), peer.MaxKeys)], m.Node), proofs(k.used[:1], m.Node)[0]
+	}
+	if v.Maintenance != nil {
+		m.Maintenance, m.Reason = true, safetext.Line(v.Maintenance.Reason, peer.MaxReason)
+	}
+	unserved := desired.Unserved(v.Config, v.Pools, v.Roles)
+	m.Unserved = unserved[:min(len(unserved), peer.MaxUnserved)]
+	if slices.ContainsFunc(v.Heard, func(p peer.Peer) bool { return p.Config != m.Config && !p.Silent(at) }) {
+		if all := v.Config.VIPs(); len(all) <= peer.MaxAddresses {
+			m.Addresses = all
+		}
+	}
+	t.addEvents(&m, v, own, at)
+	for address, c := range own.Claims {
+		m.Heard = append(m.Heard, peer.Heard{Address: address, MAC: c.MAC, Ago: at.Sub(c.At).Milliseconds()})
+	}
+	slices.SortFunc(m.Heard, func(a, b peer.Heard) int { return a.Address.Compare(b.Address) })
+	for id := range own.Probes.Users {
+		if h := own.Health[id]; h.Status != healthcheck.Up && !own.Probes.Reached[id] {
+			m.NotUp = append(m.NotUp, peer.NotUp{ID: id, Status: string(cmp.Or(h.Status, healthcheck.Unknown)), Reason: string(h.Reason)})
+		}
+	}
+	slices.SortFunc(m.NotUp, func(a, b peer.NotUp) int { return cmp.Compare(a.ID, b.ID) })
+	return m
+}
+
+// routerOf returns a virtual router for a message.
+func routerOf(v node.View, own *Own, router *config.VRRP, at time.Time) peer.Router {
+	role, effective, block := v.Roles[router.Name], v.Priorities[router.Name], config.Block(router.Name)
+	lack := own.Lacking[block]
+	r := peer.Router{
+		Name: router.Name, State: role.State.String(), Priority: cmp.Or(effective.Priority, router.Priority), For: at.Sub(role.Since).Milliseconds(),
+		Why:   safetext.Line(desired.Hindrance(v.Config, router.Name, v.Roles, effective), peer.MaxReason),
+		Lacks: cmp.Or(lack.What, safetext.Line(effective.Unserved, peer.MaxReason)), Without: lack.Address, Units: own.Units[block],
+	}
+	if at.Sub(role.Since) < ledTime {
+		r.Led = role.Led.Milliseconds()
+	}
+	if role.State == vrrp.Master {
+		r.For = at.Sub(role.MasterSince).Milliseconds()
+	}
+	if r.Lacks == "" && own.Examined {
+		r.Lacks = peer.Nothing
+	}
+	if move, moves := own.Moves[block]; moves {
+		r.Move = move.Message(at)
+	}
+	return r
+}
+
+// servesOf returns the addresses of this host that the configuration lists as real servers.
+func servesOf(v node.View, present []netif.PresentAddress) (all []netip.Addr) {
+	for _, a := range present {
+		if address := a.Prefix.Addr(); v.Reals[address] && !slices.Contains(all, address) {
+			all = append(all, address)
+		}
+	}
+	slices.SortFunc(all, netip.Addr.Compare)
+	return all[:min(len(all), peer.MaxServes)]
+}

@@ -1,0 +1,203 @@
+// Package cluster owns what this director knows of the other directors, and what it tells them. It decides whose messages count,
+// when to send a message, and which keys sign messages and adverts while the pair key is being replaced.
+//
+// The Table is a state machine: it has no goroutine, clock or file.
+package cluster
+
+import (
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+const (
+	// maxReplies is how many immediate replies to other directors are sent in each second. Without a limit,
+	// forged messages could keep this director busy.
+	maxReplies = 4
+	// maxMasters is how many source addresses of adverts are remembered.
+	maxMasters = 8
+	// silentTimeout is how long a silent director still affects the IPVS table, unless it has sent adverts or is a
+	// configured peer. It limits the effect of a forged message. A director that has crashed restarts sooner than that.
+	silentTimeout = 30 * time.Second
+)
+
+// Table holds the last message of each other director.
+type Table struct {
+	log   *slog.Logger
+	index *node.Index
+	run   string // identifies this process
+
+	signer   *peer.Signer
+	book     *peer.Book   // holds the messages that count
+	unproven *peer.Book   // holds the messages that do not count; see Receive
+	masters  []netip.Addr // the source addresses of adverts, the latest last
+	keys     advertKeys
+
+	due       time.Time    // see Next
+	news      bool         // a director has appeared or changed since the last call of Advance
+	replies   allowance    // of immediate replies
+	directors []netip.Addr // the result of Directors at the last call of Advance
+	out       outbox
+}
+
+// New returns an empty table. The text run identifies this process.
+func New(run string, x *node.Index, log *slog.Logger) *Table {
+	t := &Table{log: log, index: x, run: run, signer: peer.NewSigner(run), book: peer.NewBook(run), unproven: peer.NewBook(run)}
+	t.book.Expects = func(name string, from netip.Addr) bool {
+		return slices.Contains(t.index.Nodes, name) || status.Proven(t.index.Config, t.masters, from)
+	}
+	t.unproven.Expects = t.book.Expects
+	return t
+}
+
+// Configure replaces the configuration.
+func (t *Table) Configure(x *node.Index) { t.index = x }
+
+// Next returns when Advance and Publish have work. Zero means never.
+func (t *Table) Next() time.Time { return t.due }
+
+// Tick must be called every peer.Every. It makes the next call of Publish send a sign of life.
+func (t *Table) Tick(now time.Time) { t.due, t.out.periodic = now, true }
+
+// Advance draws the conclusions from the messages so far. It reports whether the other directors have changed, as far as the desired
+// state and the exchange of orders depend on them.
+func (t *Table) Advance(now time.Time) (changed bool) {
+	if !node.Reached(t.due, now) {
+		return false
+	}
+	if t.news {
+		t.out.sentAt = time.Time{} // a director that has just started needs the whole message
+	}
+	t.renewKeys(now)
+	directors := t.Directors(now)
+	changed = t.news || !slices.Equal(directors, t.directors)
+	t.due, t.news, t.directors = time.Time{}, false, directors
+	return changed
+}
+
+// Receive adds a datagram of another director. It reports whether a message that counts is now complete, and returns the messages
+// from before it.
+//
+// The keys of the adverts also sign these messages. With hmac = "enforce", a message counts only if it proves that a director with
+// the key has just sent it. Messages without this proof are kept apart, so that they cannot displace the messages that count. They
+// serve only to show which director has which key.
+func (t *Table) Receive(datagram peer.Datagram, now time.Time) (before []peer.Peer, complete bool) {
+	unsigned, proof, answer := t.signer.Verify(now, slicesx.Map(t.keys.used, messageKey), datagram.Payload)
+	datagram.Payload = unsigned
+	switch {
+	case proof == peer.Live || !t.index.Enforces:
+		before = t.book.Peers(now)
+		complete = t.book.Hear(now, datagram)
+		answer = answer || complete && needsReply(before, t.book.Peers(now), now)
+	case proof == peer.Unproven:
+		// During the replacement of a key, the sender may accept only the new one.
+		if t.unproven.Hear(now, datagram) && t.renewKeys(now) {
+			answer, t.due = true, now
+		}
+	}
+	if answer {
+		t.news = true
+		if t.replies.take(maxReplies, now) { // otherwise the next tick replies
+			t.due = now
+		}
+	}
+	return before, complete
+}
+
+// needsReply reports whether a director has just started, was silent or has changed its addresses. This director then replies and
+// updates the IPVS table at once. Otherwise, during a handover, two directors that do not know each other might forward the same
+// request back and forth. It also replies if the sender's keys have changed, because each director waits for the other then.
+func needsReply(before, after []peer.Peer, now time.Time) bool {
+	return !slices.EqualFunc(before, after, func(a, b peer.Peer) bool {
+		return a.Run == b.Run && a.From == b.From && a.Silent(now) == b.Silent(now) && slices.Equal(a.Serves, b.Serves) &&
+			a.Signs == b.Signs && slices.Equal(a.Keys, b.Keys)
+	})
+}
+
+// messageKey derives the key that signs messages from an advert key.
+func messageKey(k vrrp.HMACKey) []byte { return derive(k, "messages") }
+
+// allowance counts what has happened within one second.
+type allowance struct {
+	from time.Time
+	used int
+}
+
+// take reports whether something may happen now, if it may happen limit times a second.
+func (a *allowance) take(limit int, now time.Time) bool {
+	if now.Sub(a.from) >= time.Second {
+		*a = allowance{from: now}
+	}
+	a.used++
+	return a.used <= limit
+}
+
+// HearMaster records the source address of an advert.
+func (t *Table) HearMaster(from netip.Addr) {
+	if from = from.WithZone(""); !from.IsValid() || slices.Contains(t.masters, from) {
+		return
+	}
+	t.masters = append(slices.Clone(t.masters[max(0, len(t.masters)+1-maxMasters):]), from) // a view may still have the previous slice
+}
+
+// HearAdverts records the senders and the keys of the last adverts, as the speaker has reported them at the given time.
+func (t *Table) HearAdverts(routers []vrrp.RouterStatus, at time.Time) {
+	for _, r := range routers {
+		if r.Heard != nil {
+			t.HearMaster(r.Heard.From)
+		}
+	}
+	t.keys.hear(routers, at)
+}
+
+// Masters returns the source addresses of adverts.
+func (t *Table) Masters() []netip.Addr { return t.masters }
+
+// Peers returns the last message of each sender whose messages count, and those of them that may influence this node.
+func (t *Table) Peers(now time.Time) (heard, trusted []peer.Peer) {
+	if heard = t.book.Peers(now); len(heard) == 0 {
+		return nil, nil
+	}
+	return heard, status.Trusted(t.index.Config, t.masters, heard)
+}
+
+// Directors returns the addresses of the other directors, including the addresses at which they are real servers.
+// These addresses get no new connections while their director might have the IPVS services too.
+func (t *Table) Directors(now time.Time) (all []netip.Addr) {
+	_, trusted := t.Peers(now)
+	for _, other := range trusted {
+		if now.Sub(other.Last) < silentTimeout || status.Proven(t.index.Config, t.masters, other.From) {
+			all = append(append(all, other.From.Unmap()), other.Serves...)
+		}
+	}
+	return all
+}
+
+// ignored returns the senders that claim to belong to this cluster, and whose messages do not count.
+func (t *Table) ignored(now time.Time) []peer.Peer {
+	counted := t.book.Peers(now)
+	return slices.DeleteFunc(t.unproven.Peers(now), func(p peer.Peer) bool {
+		return node.HeardIn(counted, p, now) || p.Silent(now) || !status.Concerns(t.index.Config, t.masters, p)
+	})
+}
+
+// IgnoredProblems returns a problem for each address whose messages do not count.
+func (t *Table) IgnoredProblems(now time.Time) []string {
+	return slices.Compact(slicesx.Map(t.ignored(now), func(p peer.Peer) string {
+		from := status.AddressText(p.From)
+		if slices.Contains(proofs(t.keys.used, p.Node), p.Signs) {
+			return fmt.Sprintf("%s at %s does not receive the messages of this node, so its own may be recordings and are ignored "+
+				"(remedy: open UDP port %d there; haldir check --director shows how)", p.Node, from, peer.Port)
+		}
+		return fmt.Sprintf("messages from %s in the name of %s are ignored, because they are not signed with the pair key "+
+			"(remedy: if that is a director, check its pair.key and hmac)", from, p.Node)
+	}))
+}

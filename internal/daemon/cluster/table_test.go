@@ -1,0 +1,72 @@
+package cluster
+
+import (
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+var (
+	noon  = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
+	other = netip.MustParseAddr("192.0.2.2")
+)
+
+func newTable() *Table {
+	return New("run of lvs1", node.NewIndex(configtest.Pair("lvs1")), slog.New(slog.DiscardHandler))
+}
+
+// hear gives a table a message of lvs2.
+func hear(t *testing.T, table *Table, m peer.Message, now time.Time) {
+	t.Helper()
+	datagrams, err := peer.Encode(m)
+	testenv.Must(t, err)
+	for _, payload := range datagrams {
+		table.Receive(peer.Datagram{From: other, Interface: "eth0", Payload: payload}, now)
+	}
+}
+
+func TestAdvertsAreRememberedOfTheLatestMasters(t *testing.T) {
+	table := newTable()
+	for i := range 3 * maxMasters {
+		table.HearAdverts([]vrrp.RouterStatus{{}, {Heard: &vrrp.Heard{From: netip.MustParseAddr(fmt.Sprint("192.0.2.", i+1))}}}, noon)
+	}
+	got := table.Masters()
+	if want := netip.MustParseAddr(fmt.Sprint("192.0.2.", 3*maxMasters)); len(got) != maxMasters || got[maxMasters-1] != want {
+		t.Errorf("masters %v, want %d up to %s", got, maxMasters, want)
+	}
+}
+
+func TestOtherDirectorsIncludeTheirServerAddresses(t *testing.T) {
+	table, six := newTable(), netip.MustParseAddr("2001:db8::2")
+	hear(t, table, peer.Message{Node: "lvs2", Run: "x", Seq: 1, Serves: []netip.Addr{six}}, noon)
+	if got := table.Directors(noon); !slices.Equal(got, []netip.Addr{other, six}) {
+		t.Errorf("directors %v, want where it was heard from, and %s", got, six)
+	}
+}
+
+// Each new process of another director gets a reply at once, but a flood of them waits for the tick.
+func TestRepliesAreLimited(t *testing.T) {
+	table, replies := newTable(), 0
+	for i := range 3 * maxReplies {
+		hear(t, table, peer.Message{Node: "lvs2", Run: fmt.Sprint(i), Seq: 1}, noon.Add(time.Duration(i)))
+		if table.Advance(noon.Add(time.Duration(i))) {
+			replies++
+		}
+	}
+	if replies != maxReplies {
+		t.Errorf("%d replies within a moment, want %d", replies, maxReplies)
+	}
+	tick := noon.Add(peer.Every)
+	if table.Tick(tick); !table.Advance(tick) {
+		t.Error("the tick does not pass on the remaining news")
+	}
+}

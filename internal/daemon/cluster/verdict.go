@@ -1,0 +1,64 @@
+package cluster
+
+import (
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/peer"
+)
+
+const (
+	// minSteady is the minimum time that a verdict must last before it is reported: roles change in steps, and an
+	// election takes several intervals.
+	minSteady = 2 * peer.Every
+	// idleInterval is how often the verdict is computed while nothing changes.
+	idleInterval = 5 * time.Second
+)
+
+// VerdictWatch finds each lasting change of the verdict on the pair.
+type VerdictWatch struct {
+	reported verdict.State
+	latest   verdict.State
+	changed  time.Time // when the field latest last changed
+	checked  time.Time // when the verdict was last computed
+
+	generation uint64    // of the latest desired state
+	open       time.Time // until then, the verdict is computed every second: the new state might change it
+}
+
+// Due reports whether Record needs a new verdict. It is called every second, with the generation of the desired state. While nothing
+// changes, the verdict is computed less often, as there may be a thousand virtual routers.
+func (w *VerdictWatch) Due(v node.View, generation uint64) bool {
+	if generation != w.generation {
+		w.generation, w.open = generation, v.Now.Add(steadyAfter(v.Config)+peer.Silence)
+	}
+	news := slices.ContainsFunc(v.Heard, func(p peer.Peer) bool { return !p.At.Before(w.checked) || p.Silent(v.Now) })
+	return news || w.latest != w.reported || !v.Now.After(w.open) || v.Now.Sub(w.checked) >= idleInterval
+}
+
+// Record records the present verdict. It returns an event if a new verdict has lasted long enough.
+func (w *VerdictWatch) Record(v node.View, present verdict.Verdict) (journal.Event, bool) {
+	w.checked = v.Now
+	if present.State != w.latest {
+		w.latest, w.changed = present.State, v.Now
+	}
+	if present.State == w.reported || v.Now.Sub(w.changed) < steadyAfter(v.Config) {
+		return journal.Event{}, false
+	}
+	e := journal.Event{Kind: journal.KindPair, From: string(w.reported), To: string(present.State), Reason: present.Text}
+	w.reported = present.State
+	return e, true
+}
+
+func steadyAfter(c *config.Config) time.Duration {
+	steady := minSteady
+	for i := range c.VRRP {
+		steady = max(steady, status.SteadyIntervals*c.VRRP[i].Interval)
+	}
+	return steady
+}

@@ -1,0 +1,112 @@
+package director
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/daemon/handover"
+	"github.com/haldir-lb/haldir/internal/daemon/reload"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+)
+
+// backend implements api.Backend. It decides which procedure a request needs, and answers the requests that only read.
+type backend struct {
+	*handover.Procedures // for Failover and Failback
+	d                    *Director
+}
+
+// Reload implements api.Backend.
+func (b backend) Reload(ctx context.Context) (api.ReloadResult, error) {
+	return b.Reconfigure(ctx, api.ReconfigureRequest{})
+}
+
+// reloadBySignal handles SIGHUP, which the supervisor passes on to the director.
+func (b backend) reloadBySignal(ctx context.Context) {
+	if _, err := b.Reload(api.WithCaller(ctx, func() api.Caller { return api.Caller{User: "SIGHUP"} })); err != nil {
+		b.d.Log.Error("reload failed", "error", err)
+	}
+}
+
+// Reconfigure implements api.Backend: a reload, a rollback, or a dry run of either. They run
+// one after the other.
+func (b backend) Reconfigure(ctx context.Context, request api.ReconfigureRequest) (api.ReloadResult, error) {
+	if wait := request.Confirm.Duration(); wait != 0 && (wait < api.MinConfirm || wait > api.MaxConfirm) {
+		return api.ReloadResult{}, fmt.Errorf("%w: the time to confirm a change must be %v to %v, not %v", api.ErrInvalid, api.MinConfirm, api.MaxConfirm, wait)
+	}
+	if c := request.Change; c != nil && (!request.DryRun || request.Pair || request.Previous || len(c.Files) == 0) {
+		return api.ReloadResult{}, api.Invalid("change: needs files, and dry_run without pair and previous")
+	}
+	if request.Pair {
+		return b.d.pair.Reload(ctx, request)
+	}
+	if request.Previous && !request.DryRun {
+		return b.d.pair.RollBack(ctx, request)
+	}
+	return b.d.reloader.Reconfigure(ctx, request, reload.ThisNode)
+}
+
+// Confirm implements api.Backend.
+func (b backend) Confirm(ctx context.Context) (api.ConfirmResult, error) {
+	return b.d.pair.Confirm(ctx)
+}
+
+// Maintenance implements api.Backend.
+func (b backend) Maintenance(ctx context.Context, request api.MaintenanceRequest) (api.MaintenanceResult, error) {
+	if request.Node != "" && request.Node != b.d.reloader.State().Config.Node {
+		return b.d.pair.OrderMaintenance(ctx, request)
+	}
+	return b.Procedures.Maintenance(ctx, request)
+}
+
+// Readers implements api.Backend. It returns the last group even after the group was removed from the
+// configuration, because its members may still be connected.
+func (b backend) Readers(ctx context.Context) (group string, err error) {
+	err = b.d.do(ctx, func() { group = b.d.listeners.socket.readers })
+	return group, err
+}
+
+// Upgrade implements api.Backend. If the new program accepts the configuration, the supervisor
+// ends this director, and the client gets no answer.
+func (b backend) Upgrade(ctx context.Context) (api.UpgradeResult, error) {
+	d := b.d
+	var result api.UpgradeResult
+	by := api.CallerOf(ctx).String()
+	release, err := b.TakeTurn(ctx)
+	if err != nil {
+		return result, err
+	}
+	defer release()
+	d.Log.Info("upgrade", "by", by)
+	d.record(journal.Event{Kind: journal.KindOperator, Subject: "upgrade", By: by})
+	if err := d.Examine(ctx); err != nil {
+		result.Refused = err.Error()
+		return result, nil
+	}
+	if b.leavesSecrets() {
+		result.Refused = "the files do not have the secrets of the running configuration any more: run haldir reload first"
+		return result, nil
+	}
+	// Messages to the speaker must not be lost with this director. When the speaker answers a request, it has received
+	// all earlier messages.
+	if _, err := d.speakerState(ctx); err != nil {
+		return result, err
+	}
+	if err := d.doUnlessStopping(ctx, func() error { return d.Supervisor.Send(supervisor.KindUpgrade, "", nil) }); err != nil {
+		return result, err
+	}
+	<-ctx.Done()
+	return result, fmt.Errorf("waiting for the new program: %w", ctx.Err())
+}
+
+// leavesSecrets reports whether the running configuration has secrets while the files on disk have none. An earlier
+// version of haldir would accept these files, and leak Options.Memory, which holds the secrets, to the programs it runs.
+func (b backend) leavesSecrets() bool {
+	running := b.d.reloader.State().Config
+	if len(running.Secrets) == 0 {
+		return false
+	}
+	files, err := b.d.Load(running, nil)
+	return err == nil && len(files.Secrets) == 0 // if loading fails, rely on the new program's check
+}

@@ -1,0 +1,86 @@
+package director
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"strconv"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/checker"
+	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// checkerTimeout is how long a request waits for an answer of the checker.
+const checkerTimeout = 2 * time.Second
+
+// Checks implements api.Backend. It gets the verdicts from the director, and the recent results from the checker.
+func (b backend) Checks(ctx context.Context, real string) (api.ChecksReport, error) {
+	d := b.d
+	wanted, err := parseReal(real)
+	if err != nil {
+		return api.ChecksReport{}, fmt.Errorf("%w: %w", api.ErrInvalid, err)
+	}
+	var health map[string]healthcheck.Verdict
+	var users map[string][]string
+	var targets []healthcheck.Target
+	err = d.do(ctx, func() {
+		health, users = maps.Clone(d.health.verdicts), d.health.probes.Users
+		targets = d.health.probes.TargetsOfAddress(d.roles.effective(), wanted)
+	})
+	if err != nil {
+		return api.ChecksReport{}, fmt.Errorf("asking the director: %w", err)
+	}
+	if len(targets) == 0 {
+		return api.ChecksReport{}, fmt.Errorf("%w: no service checks a real server %s", api.ErrInvalid, real)
+	}
+	history, err := d.checker.requests.await(ctx, &d.eventLoop, "checker", checkerTimeout, func() uint64 {
+		id := d.checker.requests.next()
+		request := checker.HistoryRequest{ID: id, Targets: slicesx.Map(targets, func(t healthcheck.Target) string { return t.ID })}
+		send(d.Checker, d.Log, checker.KindHistoryRequest, strconv.FormatUint(id, 10), request)
+		return id
+	})
+	report := api.ChecksReport{At: time.Now()}
+	if errors.Is(err, errNoAnswer) {
+		report.Unknown = err.Error()
+	} else if err != nil {
+		return api.ChecksReport{}, err
+	}
+	for _, t := range targets {
+		records := append([]api.CheckRecord{}, slicesx.Map(history.Records[t.ID], checkRecord)...) // never null in JSON
+		check := status.Check(t, health[t.ID], report.At)
+		report.Checks = append(report.Checks, api.CheckReport{CheckStatus: check, Services: users[t.ID], History: records})
+	}
+	return report, nil
+}
+
+func checkRecord(r healthcheck.Record) api.CheckRecord {
+	outcome := "could not be made"
+	switch {
+	case r.Passed:
+		outcome = "passed"
+	case r.Failed:
+		outcome = "failed"
+	}
+	return api.CheckRecord{
+		First: r.First, Last: r.Last, Count: r.Count, Outcome: outcome, Health: string(r.Status), Reason: string(r.Reason),
+		Detail: r.Detail, Output: r.Output, Warning: r.Warning, Longest: api.Of(r.Longest),
+	}
+}
+
+// parseReal reads an address, or an address with a port.
+func parseReal(text string) (netip.AddrPort, error) {
+	if at, err := netip.ParseAddrPort(text); err == nil {
+		return at, nil
+	}
+	address, err := netip.ParseAddr(text)
+	if err != nil {
+		return netip.AddrPort{}, errors.New("real: not the address of a real server, with or without a port")
+	}
+	return netip.AddrPortFrom(address, 0), nil
+}

@@ -1,0 +1,81 @@
+package director
+
+import (
+	"context"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/daemon/cluster"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
+)
+
+const (
+	// recallTimeout is how long a request waits until the journal has read its earlier events.
+	recallTimeout = 2 * time.Second
+	// othersTimeout is how long to wait for the events of other directors. Each one sends a message
+	// every second, and some may be lost.
+	othersTimeout = 3 * time.Second
+	// othersInterval is how often to check whether these events have arrived.
+	othersInterval = 50 * time.Millisecond
+)
+
+// Events implements api.Backend.
+func (b backend) Events(ctx context.Context, request api.EventsRequest) (api.EventsResult, error) {
+	d := b.d
+	select {
+	case <-d.journal.Recalled():
+	case <-time.After(recallTimeout):
+	case <-ctx.Done():
+		return api.EventsResult{}, ctx.Err()
+	}
+	wait := time.After(request.Wait)
+	var others []api.OtherEvents
+	if request.Others {
+		others = b.eventsOfOthers(ctx, request.Since)
+	}
+	for {
+		events, changed := d.journal.After(request.After, request.Since)
+		if events == nil {
+			events = []journal.Event{}
+		}
+		if len(events) > 0 || request.Wait == 0 {
+			return api.EventsResult{Events: events, Others: others}, nil
+		}
+		select {
+		case <-changed:
+		case <-wait:
+			return api.EventsResult{Events: events}, nil
+		case <-ctx.Done():
+			return api.EventsResult{}, ctx.Err()
+		}
+	}
+}
+
+// eventsOfOthers asks the other directors for their events since the given time.
+func (b backend) eventsOfOthers(ctx context.Context, since time.Time) (all []api.OtherEvents) {
+	d, asked := b.d, time.Now()
+	ctx, cancel := context.WithTimeout(ctx, othersTimeout)
+	defer cancel()
+	defer func() { _ = d.do(d.env.Background, func() { d.cluster.WantEvents(time.Time{}, time.Now()) }) }()
+	for {
+		complete := false
+		err := d.do(ctx, func() {
+			now := time.Now()
+			d.cluster.WantEvents(since, now) // again, because another request may have ended
+			all, complete = cluster.EventsOfOthers(d.view(now), asked)
+		})
+		if complete || err != nil || syncx.Sleep(ctx, othersInterval) != nil {
+			return all
+		}
+	}
+}
+
+// NoteDrill implements api.Backend.
+func (b backend) NoteDrill(ctx context.Context, note api.DrillNote) (api.DrillNote, error) {
+	if note.Fault == "" || note.What == "" {
+		return note, api.Invalid("a drill note needs fault and what")
+	}
+	b.d.record(journal.Event{Kind: journal.KindDrill, Subject: note.Fault, To: note.What, Detail: note.Detail, By: api.CallerOf(ctx).String()})
+	return note, nil
+}

@@ -1,0 +1,142 @@
+package director
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/ipvsctl"
+)
+
+const (
+	// orderTimeout is how long an order waits for the kernel.
+	orderTimeout = 20 * time.Second
+	// saveTimeout is how long an operator waits until an order is saved.
+	saveTimeout = 5 * time.Second
+)
+
+// Order implements api.Backend. It applies an order before it saves it, so that a disk that does
+// not answer cannot keep a server in the pool.
+func (b backend) Order(ctx context.Context, order api.Order) (api.Server, error) {
+	d, by := b.d, api.CallerOf(ctx).String()
+	order.Reason = safetext.Line(order.Reason, api.MaxReason)
+	changed := false
+	err := d.doErr(ctx, func() error {
+		if d.pair.Keyed() {
+			by += " on " + d.index.Config.Node
+		}
+		events, err := d.orders.Apply(d.view(time.Now()), order, by)
+		for _, e := range events {
+			changed = true
+			d.record(e)
+		}
+		return err
+	})
+	var others []api.Partnership
+	if changed && !order.Here {
+		others = d.pair.ExchangeAll(ctx)
+	}
+	if changed {
+		err = b.awaitOrder(ctx)
+	}
+	if err != nil {
+		return api.Server{}, fmt.Errorf("%s: %w", order.Action, err)
+	}
+	server, err := b.Server(ctx, order.Service, order.Real)
+	server.Changed, server.Others = changed, others
+	return server, err
+}
+
+// awaitOrder waits until the disk and the kernel have the present orders.
+func (b backend) awaitOrder(ctx context.Context) error {
+	saving, cancel := context.WithTimeout(ctx, saveTimeout)
+	defer cancel()
+	if err := cmp.Or(b.d.files.records.Wait(saving), b.d.files.overrides.Wait(saving)); err != nil {
+		return fmt.Errorf("done, but it will not survive a restart: %w", err)
+	}
+	ctx, cancel = context.WithTimeout(ctx, orderTimeout)
+	defer cancel()
+	outcome, err := b.d.awaitHost(ctx)
+	if err = errors.Join(err, outcome.TableErr); err != nil {
+		return fmt.Errorf("accepted, but the kernel has not followed: %w", err)
+	}
+	return nil
+}
+
+// Server implements api.Backend.
+func (b backend) Server(ctx context.Context, service, real string) (api.Server, error) {
+	d := b.d
+	var s config.Service
+	var r config.Real
+	var out api.Server
+	err := d.doErr(ctx, func() (err error) {
+		if s, r, err = desired.FindReal(d.index.Config, service, real); err == nil {
+			out = api.Server{Service: s.Name, Real: r.String(), Master: desired.HoldsAny(s, r, d.roles.of), Overrides: d.orders.Active().Of(s.Name, r)}
+		}
+		return err
+	})
+	if err != nil {
+		return out, err
+	}
+	live, err := readServices(ctx, d.Host, desired.ServiceKeys(s))
+	if err != nil {
+		return out, fmt.Errorf("reading the server from the kernel: %w", err)
+	}
+	count := desired.CountReal(s, r, live)
+	out.Loaded, out.Listeners, out.At = count.Dests, len(desired.ListenersOf(s, r)), time.Now()
+	out.Weight, out.Active, out.Inactive = count.Weight, count.Active, count.Inactive
+	return out, nil
+}
+
+// Zero implements api.Backend. Services of other programs keep their counters.
+func (b backend) Zero(ctx context.Context, request api.ZeroRequest) (api.ZeroResult, error) {
+	d := b.d
+	by := api.CallerOf(ctx)
+	var services []config.Service
+	var names []string
+	err := d.do(ctx, func() {
+		names = slicesx.Map(d.index.Config.Services, func(s config.Service) string { return s.Name })
+		services = slicesx.Filter(d.index.Config.Services, func(s config.Service) bool { return request.Service == "" || request.Service == s.Name })
+		if len(services) > 0 {
+			d.Log.Info("zero", "service", request.Service, "by", by.String())
+			d.record(journal.Event{Kind: journal.KindOperator, Subject: "zero", To: request.Service, By: by.String()})
+		}
+	})
+	if err == nil && request.Service != "" && len(services) == 0 {
+		err = fmt.Errorf("%w: there is no service %q; there are: %s", api.ErrInvalid, request.Service, safetext.List(names))
+	}
+	result := api.ZeroResult{By: by, Services: []api.ZeroedService{}}
+	if err != nil || len(services) == 0 {
+		return result, err
+	}
+	kernel, cancel := context.WithTimeout(ctx, kernelTimeout)
+	defer cancel()
+	live, err := d.Host.IPVS().ReadServices(kernel, slices.Concat(slicesx.Map(services, desired.ServiceKeys)...))
+	if err != nil {
+		return result, fmt.Errorf("reading the counters: %w", err)
+	}
+	for _, s := range services {
+		for _, listen := range s.Listen {
+			key := desired.ServiceKey(s, listen)
+			zeroed := api.ZeroedService{Service: s.Name, Listen: desired.ListenerName(s, listen)}
+			if before, loaded := live.Find(key); loaded {
+				zeroed.Before = status.StatsOf(before.Stats)
+				if err := d.Host.IPVS().Zero(kernel, key); err != nil && !errors.Is(err, ipvsctl.ErrNoService) {
+					zeroed.Problem = err.Error()
+				}
+			}
+			result.Services = append(result.Services, zeroed)
+		}
+	}
+	return result, nil
+}

@@ -1,0 +1,119 @@
+package director
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/drill/history"
+	"github.com/haldir-lb/haldir/internal/peer"
+)
+
+// Status implements api.Backend. It requests the roles and peers from the speaker, and reads the
+// addresses and the IPVS table from the kernel.
+func (b backend) Status(ctx context.Context) (api.Status, error) {
+	d := b.d
+	v := status.View{Path: d.Path, Release: d.Release}
+	var paths []peer.Path
+	if err := d.do(ctx, func() { paths = b.viewLoop(&v) }); err != nil {
+		return api.Status{}, fmt.Errorf("asking the director: %w", err)
+	}
+	history, partners := d.reloader.State(), d.pair.Report()
+	v.UndoneAt, v.RolledBack, v.Reload = history.Until, history.RolledBack, history.Last
+	v.Partners, v.Different, v.OtherWaits = partners.Partners, partners.Different, partners.OtherWaits
+	v.KeyProblem, v.CopyKey = b.whereIsKey(cmp.Or(v.KeyProblem, partners.KeyProblem)), b.whereIsKey(v.CopyKey)
+	v.Standing = d.env.Problems.List()
+	if v.Config.NamedByHost {
+		v.HostName, _ = load.ShortHostname() // without it, a different name is not reported
+	}
+	var fetching sync.WaitGroup
+	fetching.Go(func() { v.Speaker = status.ResultOf(d.speakerState(ctx)) })
+	kernel, cancel := context.WithTimeout(ctx, kernelTimeout)
+	defer cancel()
+	v.Addresses = status.ResultOf(d.Host.Addresses(kernel))
+	if slices.ContainsFunc(v.Config.VRRP, func(r config.VRRP) bool { return r.VMAC }) {
+		v.Links = status.ResultOf(d.Host.Links(kernel))
+	}
+	if len(v.Config.Services) > 0 {
+		v.Table = status.ResultOf(d.Host.IPVS().Read(kernel))
+	}
+	if v.Config.Sync != nil {
+		v.SyncDaemons = status.ResultOf(d.Host.IPVS().SyncDaemons(kernel))
+		v.SyncBacklog = status.ResultOf(d.Host.SyncBacklog(v.Config.Sync.Port))
+		if v.SyncDaemons.Err == nil {
+			v.SyncCounts = status.ResultOf(countLearned(kernel, d.Host))
+		}
+	}
+	systemd, stop := context.WithTimeout(kernel, time.Second) // systemd might be busy, and haldir status waits for only 2 s
+	v.Units = status.ResultOf(d.resources.units.States(systemd, v.Config))
+	stop()
+	if v.FirewallMatters() {
+		v.OpenFirewall = status.ResultOf(d.howToOpen(kernel, paths, v.Firewall.Out && !v.Firewall.In))
+	}
+	v.Announced = status.ResultOf(d.Host.Announced(kernel))
+	v.Applied, v.Ours = d.host.applier.Outcome(), d.host.applier.Owned()
+	v.JournalProblem, v.EventsLost = d.journal.Trouble()
+	fetching.Wait()
+	v.Now = time.Now()
+	s := v.Status()
+	addDrills(&s, d.StateDir, d.RunDir)
+	return s, nil
+}
+
+// viewLoop copies what the loop owns into a view. It runs on the loop, and returns the paths to the other directors.
+func (b backend) viewLoop(v *status.View) []peer.Path {
+	d, now := b.d, time.Now()
+	v.Pair, v.Loaded, v.Children = d.pairOf(d.view(now).Clone()), d.tracking.loaded, d.children
+	v.Overrides, v.Records, v.Removed = d.orders.Active(), d.orders.Records(), d.drains.removed // never changed, only replaced
+	v.Health, v.Claims, v.Probes = maps.Clone(d.health.verdicts), maps.Clone(d.roles.claims), d.health.probes
+
+	readings, _ := d.trackerStates(now)
+	readings.Health, readings.Numbers = v.Health, maps.Clone(readings.Numbers)
+	v.Tracking = status.Tracking{Readings: readings, Since: make(map[desired.InterfaceTracker]time.Time), Reports: d.hooks.notifier.Reports()}
+	for key, link := range d.tracking.links {
+		v.Tracking.Since[key] = link.Since()
+	}
+
+	_, unsaved := d.files.keys.LastWrite()
+	v.KeyProblem, v.Ignored = d.cluster.KeyProblem(unsaved, now), d.cluster.IgnoredProblems(now)
+	_, v.CopyKey = d.cluster.OtherKey(now)
+	return d.index.Paths
+}
+
+// whereIsKey adds a note to a text about pair.key if the key comes from a credential instead of that file.
+func (b backend) whereIsKey(text string) string {
+	if b.d.KeyIsCredential {
+		return strings.Replace(text, "pair.key", "pair.key (here a credential, which haldir reads only at a restart)", 1)
+	}
+	return text
+}
+
+// addDrills adds the drills of this node to a status.
+func addDrills(s *api.Status, stateDir, runDir string) {
+	h, err := history.Load(stateDir)
+	if err == nil {
+		s.Drill, err = h.Status(runDir)
+	}
+	if err != nil {
+		s.Unknown = append(s.Unknown, fmt.Sprintf("drills: %v", err))
+	}
+	if s.Drill == nil {
+		return
+	}
+	if u := s.Drill.Underway; u != nil && u.Abandoned {
+		s.Problems = append(s.Problems, fmt.Sprintf("the processes of the drill %q are dead, but its fault is still in effect: haldir drill restore undoes it", u.Fault))
+	}
+	if f := s.Drill.Failed; f != nil {
+		s.Problems = append(s.Problems, fmt.Sprintf("the drill %q of %s has failed: haldir drill report shows it, haldir drill accept acknowledges it", f.Fault, f.At.Local().Format(time.DateTime)))
+	}
+}

@@ -1,0 +1,95 @@
+package director
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/daemon/cluster"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/resource"
+	"github.com/haldir-lb/haldir/internal/daemon/resource/units"
+	"github.com/haldir-lb/haldir/internal/daemon/splitbrain"
+	"github.com/haldir-lb/haldir/internal/track"
+	"github.com/haldir-lb/haldir/internal/util/problems"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
+)
+
+// files holds the state files of the loop. Package reload has the running configuration, package handover the maintenance, and package
+// partner the confirmed change.
+type files struct {
+	run, state *statefile.Folder
+
+	// The director that follows a crash reads these.
+	removed   *statefile.File[[]desired.RemovedDest]
+	lacks     *statefile.File[map[string]track.Lack]
+	taken     *statefile.File[map[string]resource.Taken]
+	planStale bool // the cleanup plan has to be saved even if the speaker keeps its configuration
+
+	// These outlive a reboot.
+	records, overrides *statefile.File[desired.Overrides]
+	directors          *statefile.File[map[string]splitbrain.Location]
+	keys               *statefile.File[cluster.SavedKeys]
+	health             *statefile.File[healthCache]
+	healthSaved        cacheSchedule
+}
+
+var planUnsaved = problems.Kind{
+	Log: "cannot save the cleanup plan for a crash of this node; retrying", Level: slog.LevelError,
+	Before: "cannot save the cleanup plan: ", After: ". If this node crashes, the backup takes over only when its timer expires",
+}
+
+func newFiles(runDir, stateDir string, p *problems.Set) files {
+	unsaved := func(level slog.Level, what string) problems.Kind {
+		return problems.Kind{Log: "cannot save " + what, Level: level, Quiet: true}
+	}
+	run, state := statefile.RunFolder(runDir, p), statefile.StateFolder(stateDir, p)
+	return files{
+		run: run, state: state,
+		removed:   statefile.NewFile[[]desired.RemovedDest](run, "leaving.json", unsaved(slog.LevelError, "which removed servers still drain")),
+		lacks:     statefile.NewFile[map[string]track.Lack](run, "lacks.json", unsaved(slog.LevelError, "what this host lacks")),
+		taken:     statefile.NewFile[map[string]resource.Taken](run, "taken.json", unsaved(slog.LevelError, "which addresses of a cloud are here")),
+		records:   statefile.NewFile[desired.Overrides](state, "orders.json", unsaved(slog.LevelError, "the orders for other directors")),
+		overrides: statefile.NewFile[desired.Overrides](state, "overrides.json", unsaved(slog.LevelError, "the orders of operators")),
+		directors: statefile.NewFile[map[string]splitbrain.Location](state, "directors.json", unsaved(slog.LevelWarn, "the addresses of the other directors")),
+		keys:      statefile.NewFile[cluster.SavedKeys](state, "advert-keys.json", unsaved(slog.LevelError, "the keys for adverts")),
+		health:    statefile.NewFile[healthCache](state, "health.json", unsaved(slog.LevelWarn, "the health of the real servers")),
+	}
+}
+
+// syncFiles saves what has changed. It waits only for the run directory.
+func (d *Director) syncFiles(v node.View) {
+	f := &d.files
+	// The loop handles no new role before the plan is saved, so the plan covers every address on the host.
+	if _, changed := d.speakerSettings(v); changed || f.planStale {
+		routers := routersFor(v, d.resources.Set)
+		for i := range routers {
+			routers[i].Authentication = v.Config.Secrets.Hide(routers[i].Authentication)
+		}
+		d.env.Problems.Set(planUnsaved, apply.SavePlan(d.RunDir, routers, units.Names(v.Config)))
+		f.planStale = false
+	}
+	f.removed.Set(d.drains.removed)
+	f.lacks.Set(d.tracking.lacks.counting())
+	if !v.Stopping {
+		f.taken.Set(d.resources.Taken(v))
+	}
+
+	f.records.Set(d.orders.Records()) // first, so that a crash cannot bring a revoked order back
+	f.overrides.Set(d.orders.Active())
+	f.directors.Set(d.splitBrain.Directors())
+	f.keys.Set(d.cluster.SavedKeys(d.KeyIsCredential))
+	if took, err := f.health.LastWrite(); f.healthSaved.take(v.Now, d.health.changes+d.tracking.proofs, took, err) {
+		f.health.Replace(d.healthCache(v.Now))
+	}
+}
+
+// flush waits for the disk of the state directory, for a limited time.
+func (f *files) flush(log *slog.Logger) {
+	ctx, cancel := context.WithTimeout(context.Background(), flushTimeout)
+	defer cancel()
+	if err := f.state.Wait(ctx); err != nil {
+		log.Warn("cannot save the last state", "error", err)
+	}
+}

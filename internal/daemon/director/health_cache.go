@@ -1,0 +1,69 @@
+package director
+
+import (
+	"maps"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+)
+
+const (
+	// cacheInterval is the shortest time between two saves of changed verdicts. Unchanged verdicts are
+	// saved every cacheRefresh, because the age of the file is the age of the verdicts.
+	cacheInterval = 5 * time.Second
+	cacheRefresh  = time.Minute
+	// cacheShare limits the time spent on saving to 1/cacheShare of all time.
+	cacheShare = 50
+	// cacheLimit is the maximum age of saved verdicts that a starting node still uses.
+	cacheLimit = 10 * time.Minute
+)
+
+// healthCache is the file with the verdicts of the real servers, and with other values that the next start of the
+// node needs.
+type healthCache struct {
+	At     time.Time                      `json:"at"`
+	Health map[string]healthcheck.Verdict `json:"health"`
+	// Proven holds the trackers that have ever been up; see tracking.proven.
+	Proven map[string]bool `json:"proven,omitempty"`
+	// Adverts holds the sequence numbers of signed adverts; see supervisor.Numbers.
+	Adverts map[uint64]uint64 `json:"adverts,omitempty"`
+}
+
+// healthCache returns the present content of the file.
+func (d *Director) healthCache(now time.Time) healthCache {
+	return healthCache{At: now, Health: maps.Clone(d.health.verdicts), Proven: d.tracking.proven, Adverts: d.speaker.numbers.all()}
+}
+
+// recall takes the verdicts of the real servers from a node that was restarted within cacheLimit, unless the checker has already sent
+// newer ones. They are marked as Known until the first check. Verdicts of trackers are left out, because after a reboot a server on this
+// host may not be ready yet.
+func (h *health) recall(cache healthCache, now time.Time) {
+	if age := now.Sub(cache.At); age < 0 || age > cacheLimit {
+		return
+	}
+	for id, v := range cache.Health {
+		if config.TrackerOf(id) == "" && h.verdicts[id].Status == "" && (v.Status == healthcheck.Up || v.Status == healthcheck.Down) {
+			v.ID, v.Known = id, true
+			h.verdicts[id] = v
+		}
+	}
+}
+
+// cacheSchedule decides when the health cache is saved.
+type cacheSchedule struct {
+	first, last time.Time // the start of the director, and the last save
+	changes     uint64    // at the last save
+}
+
+// take reports whether a save is due, and if so records it. The other arguments are the number of changes so far, and the duration and
+// the error of the last write.
+func (s *cacheSchedule) take(now time.Time, changes uint64, took time.Duration, err error) bool {
+	pause := min(cacheRefresh, max(cacheInterval, cacheShare*took))
+	if now.Sub(desired.Later(s.first, s.last)) < pause || changes == s.changes && err == nil && now.Sub(s.last) < cacheRefresh {
+		return false
+	}
+	s.last, s.changes = now, changes
+	return true
+}

@@ -1,0 +1,95 @@
+package director
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/handover"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/notify"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
+)
+
+// hooksTimeout is how long a stop waits for the last notifications.
+const hooksTimeout = 10 * time.Second
+
+// hooks passes the events of the watcher to the notifier.
+type hooks struct {
+	*notify.Watcher
+	notifier *notify.Notifier
+}
+
+// open creates the notifier, which loads the states that the previous director delivered.
+func (h *hooks) open(o Options, run *statefile.Folder, record func(journal.Event)) {
+	done := func(e notify.Event, r notify.Report) {
+		record(journal.Event{
+			At: r.At, Kind: journal.KindNotify, Subject: e.Subject.String(), To: string(r.State), Reason: r.Problem,
+			Detail: fmt.Sprintf("sent to %s in %v", strings.Join(r.To, ", "), r.Took.Round(time.Millisecond)),
+		})
+	}
+	h.Watcher = notify.NewWatcher()
+	h.notifier = notify.New(notify.Options{Path: run.Path("notify.json"), Run: o.RunProgram, Post: o.Post, Done: done, Log: o.Log})
+	run.SetAsideDamaged("hooks may run again for an unchanged role", h.notifier.Lost)
+}
+
+// syncHooks queues the events for the hooks. The argument derived is true if the desired state is new.
+func (d *Director) syncHooks(v node.View, derived bool) {
+	n := d.hooks.notifier
+	in := notify.Inputs{LinkUp: d.links.up, Health: d.health.verdicts, Told: n.Told}
+	if derived {
+		in.Probes = d.health.probes
+	}
+	work := d.hooks.Advance(v, in)
+	for _, e := range work.Removed {
+		n.Tell(e, nil)
+	}
+	if work.Hooks != nil {
+		n.Set(work.Hooks)
+	}
+	for _, e := range work.Events {
+		var ready func(context.Context) // the hooks of a stop run at once, while a master still has its addresses
+		if e.State == notify.Master || e.State == notify.Backup {
+			ready = func(ctx context.Context) { d.awaitSettled(ctx, e.Subject) }
+		}
+		n.Tell(e, ready)
+	}
+}
+
+// awaitSettled waits until the host is in its desired state and, on a master, the pulled resources of a subject have arrived. After
+// settleTimeout it returns anyway; the status shows the reason.
+func (d *Director) awaitSettled(ctx context.Context, s notify.Subject) {
+	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
+	defer cancel()
+	_, err := d.awaitHost(ctx)
+	for arriving := true; arriving && err == nil; {
+		var seen node.View
+		err = d.do(ctx, func() {
+			seen.Changed = d.changed
+			arriving = slices.ContainsFunc(s.Blocks(d.index.Config), func(name string) bool { return d.resources.Report(name).Arriving })
+		})
+		if arriving && err == nil {
+			err = seen.AwaitChange(ctx)
+		}
+	}
+}
+
+// close waits for the last notifications of a stop, for a limited time. After a crash the next director delivers the rest.
+func (h *hooks) close(c *config.Config, stopping bool) {
+	timeout := time.Duration(0)
+	if stopping {
+		timeout = min(hooksTimeout, stopBudget-handover.Timeout(c.VRRP))
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	h.notifier.Close(ctx)
+	if stopping {
+		if err := statefile.Remove(h.notifier.Path); err != nil {
+			h.notifier.Log.Warn("cannot remove the list of delivered notifications", "error", err)
+		}
+	}
+}

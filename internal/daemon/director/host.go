@@ -1,0 +1,132 @@
+package director
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/ipvsctl"
+)
+
+// kernelTimeout is how long a request waits for a reading of the kernel.
+const kernelTimeout = 3 * time.Second
+
+// host holds the desired state of the host.
+type host struct {
+	applier    *apply.Applier // safe for concurrent use
+	desired    desired.State
+	generation uint64      // of desired
+	work       *apply.Work // what the applier has not got yet; nil if it has all
+
+	stale  bool      // see Director.touch
+	orders uint64    // the revision of the orders in desired
+	due    time.Time // when desired changes by itself, as in a slow start
+}
+
+// deriveState computes the desired state of the host.
+func (d *Director) deriveState(now time.Time) {
+	h, c := &d.host, d.roles.effective()
+	d.health.configure(c, d.index, len(d.roles.removed))
+	in := desired.Inputs{
+		Config: c, Roles: d.roles.of, Health: d.health.verdicts, Risen: d.health.risen, Pools: h.desired.Pools, Probes: d.health.probes,
+		Served: d.drains.served.seen, Overrides: d.orders.Active(), Removed: d.drains.removed, Directors: d.cluster.Directors(now), Now: now,
+	}
+	if c == d.index.Config {
+		in.Routers = d.index.Routers
+	}
+	state, draining, changed := in.ComputeNext(h.desired.Table)
+	if changed {
+		d.drains.removed = draining
+	}
+	d.drains.watch(d.orders.Draining(d.index.Config), state.Pools)
+	reportPools(d.env, c.Services, h.desired.Pools, state.Pools)
+
+	h.generation++
+	h.desired, h.due, h.orders, h.stale, d.roles.stale = state, state.Next, d.orders.Revision(), false, false
+	h.work = &apply.Work{
+		State: state, Configured: ownServices(c, d.health.probes, d.drains.removed), Generation: h.generation,
+		Sysctls: d.index.Sysctls, Timeouts: desired.Timeouts(d.index.Config), Schedulers: d.index.Schedulers,
+	}
+	if !d.stop.finished {
+		h.work.Sync = desired.SyncDaemons(d.index.Config)
+	}
+}
+
+// syncHost passes a new desired state to the applier.
+func (d *Director) syncHost() {
+	if h := &d.host; h.work != nil {
+		h.applier.Set(*h.work)
+		h.work = nil
+	}
+}
+
+// awaitHost waits until the host has the present desired state. It must not run on the loop.
+func (d *Director) awaitHost(ctx context.Context) (apply.Outcome, error) {
+	var generation uint64
+	if err := d.do(ctx, func() { generation = d.host.generation }); err != nil {
+		return apply.Outcome{}, err
+	}
+	return d.host.applier.Wait(ctx, generation)
+}
+
+// mightHave reports whether the host might have an address of a router. The host has none if the router was master so
+// briefly that its addresses were never added.
+func (h *host) mightHave(router *config.VRRP) bool {
+	if h.generation == 0 {
+		return true // a previous director might have added the addresses
+	}
+	return slices.ContainsFunc(h.desired.Addresses, func(a netif.Address) bool { return slices.Contains(router.Addresses, a.Prefix) })
+}
+
+// readServices reads services from the kernel. It must not run on the loop.
+func readServices(ctx context.Context, host apply.Host, keys []ipvsctl.ServiceKey) (ipvsctl.LiveTable, error) {
+	ctx, cancel := context.WithTimeout(ctx, kernelTimeout)
+	defer cancel()
+	return host.IPVS().ReadServices(ctx, keys)
+}
+
+// ownServices returns the keys of all services that the applier may change.
+func ownServices(effective *config.Config, probes *desired.Probes, removed []desired.RemovedDest) map[ipvsctl.ServiceKey]bool {
+	own := make(map[ipvsctl.ServiceKey]bool, len(effective.Services))
+	for listen, s := range config.Listeners(effective.Services) {
+		own[desired.ServiceKey(*s, listen)] = true
+	}
+	for _, path := range probes.Paths {
+		own[path.Key] = true
+	}
+	for _, p := range removed {
+		own[p.Service.Key] = true
+	}
+	return own
+}
+
+// reportPools logs each pool whose state has changed, and adds the change to the journal.
+func reportPools(env node.Env, services []config.Service, old, next map[ipvsctl.ServiceKey]desired.Pool) {
+	quiet := func(s desired.PoolState) bool { return s == "" || s == desired.PoolUndecided }
+	for listen, s := range config.Listeners(services) {
+		key := desired.ServiceKey(*s, listen)
+		before, now := old[key], next[key]
+		if before.State == now.State {
+			continue
+		}
+		up, all := desired.Hundredths(now.Up), desired.Hundredths(now.All)
+		env.Log.Info("pool", "service", s.Name, "listen", listen, "from", before.State, "to", now.State, "up", up, "of", all, "quorum", s.Pool.Quorum)
+		if quiet(now.State) || quiet(before.State) && now.State == desired.PoolOK {
+			continue
+		}
+		e := journal.Event{
+			Kind: journal.KindPool, Subject: s.Name, To: string(now.State), Reason: listen.String(), Detail: fmt.Sprintf("weight %v of %v is up", up, all),
+		}
+		if !quiet(before.State) {
+			e.From = string(before.State)
+		}
+		env.Record(e)
+	}
+}

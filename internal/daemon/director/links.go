@@ -1,0 +1,205 @@
+package director
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/speaker"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// links holds the state of the interfaces of this host.
+type links struct {
+	up     map[string]bool  // an interface has no entry while its state is unknown
+	exist  map[string]bool  // every interface that the watcher has reported
+	synced bool             // the watcher has reported all interfaces
+	events chan netif.Event // the events that the loop has not handled yet
+	news   map[string]bool  // the interfaces whose state the speaker has to hear
+}
+
+func newLinks() links {
+	return links{up: make(map[string]bool), exist: make(map[string]bool), events: make(chan netif.Event, batchLimit), news: make(map[string]bool)}
+}
+
+// changedLink is the change of an interface.
+type changedLink struct {
+	state   netif.EventKind // LinkUp, LinkDown, LinkGone, or empty if unchanged
+	gone    bool            // it does not exist any more
+	renewed bool            // sockets and daemons that are bound to it may need a restart
+}
+
+// watchKernel handles an event in the goroutine of the watcher. If the queue is full, the watcher waits. If the kernel then
+// drops events, the watcher reads the state of all interfaces again.
+func (d *Director) watchKernel(e netif.Event) {
+	if e.Link.Virtual && (e.Kind == netif.LinkDown || e.Kind == netif.LinkGone) {
+		d.host.applier.Kick()
+	}
+	switch {
+	case e.Kind == netif.RoutingGone:
+		d.host.applier.Kick()
+	case !e.Address.Ours:
+		select {
+		case d.links.events <- e:
+		case <-d.env.Background.Done():
+		}
+	case e.Kind == netif.AddressGone:
+		d.Log.Debug("one of our addresses was removed", "address", e.Address.String())
+		d.host.applier.Kick()
+	}
+}
+
+// handleLinkEvents handles an event and those that wait behind it. Only the latest state of each interface counts. A
+// LinkNew event does not contain the state, so it leaves the state unchanged: a wrong guess could cost this node a
+// role.
+func (d *Director) handleLinkEvents(first netif.Event) {
+	latest, synced := make(map[string]changedLink), false
+	handleBatch(first, d.links.events, func(e netif.Event) {
+		if e.Kind == netif.Synced {
+			synced = true
+			return
+		}
+		link := latest[e.Link.Name]
+		if e.Kind == netif.LinkUp || e.Kind == netif.LinkDown || e.Kind == netif.LinkGone {
+			link.state = e.Kind
+		}
+		link.gone = e.Kind == netif.LinkGone
+		link.renewed = link.renewed || e.Renews() || e.Kind == netif.AddressNew || e.Kind == netif.AddressGone
+		latest[e.Link.Name] = link
+	})
+	c, changed := d.index.Config, false
+	for name, link := range latest {
+		d.recordChange(name, link)
+		changed = changed || link.state != ""
+	}
+	// The kernel drops the routes of an interface that goes down.
+	if changed && slices.ContainsFunc(c.VRRP, func(v config.VRRP) bool { return len(v.Routes) > 0 }) {
+		d.host.applier.Kick()
+	}
+	if synced { // all other interfaces are down or missing
+		d.links.synced = true
+		for i := range c.VRRP {
+			if _, known := d.links.up[c.VRRP[i].Interface]; !known {
+				d.recordLink(c.VRRP[i].Interface, false)
+			}
+		}
+		d.touch()
+	}
+}
+
+// recordChange records the change of one interface.
+func (d *Director) recordChange(name string, link changedLink) {
+	l, c := &d.links, d.index.Config
+	hasRouter, up := hasRouter(c, name), link.state == netif.LinkUp
+	if link.gone == l.exist[name] {
+		if l.exist[name] = true; link.gone {
+			delete(l.exist, name)
+		}
+		used := hasForeignAddress(d.index, name)
+		if used {
+			d.touch()
+		}
+		if !link.gone && (used || hasRouter) {
+			d.tracking.lacks.tryAgain(c)
+		}
+	}
+	if link.state != "" {
+		if isTracked(c, name) {
+			d.touch()
+		}
+		if up && hasRouter && l.synced { // an interface that was up at the start already has its kernel parameters
+			d.host.applier.LinkCameUp()
+		}
+		if up && hasRoute(c, name) {
+			d.tracking.lacks.tryAgain(c)
+			d.touch()
+		}
+		d.recordLink(name, up)
+		if link.state == netif.LinkGone && !hasRouter {
+			delete(l.up, name)
+		}
+	}
+	// The sockets of the speaker and of the sync daemon are bound to the interface and its addresses. The events before links.synced
+	// describe the interfaces as they were at the start of this process, and the sync daemons already run on those.
+	if _, known := l.up[name]; link.renewed && known && hasRouter {
+		l.news[name] = true
+	}
+	if link.renewed && c.Sync != nil && c.Sync.Interface == name && l.synced {
+		d.host.applier.RestartSync()
+	}
+}
+
+// recordLink records the state of an interface.
+func (d *Director) recordLink(name string, up bool) {
+	before, known := d.links.up[name]
+	d.links.up[name] = up
+	if known && before == up || !hasRouter(d.index.Config, name) {
+		return
+	}
+	d.Log.Info("link", "interface", name, "up", up)
+	d.links.news[name] = true
+	for i := range d.index.Routers {
+		if v := &d.index.Routers[i]; v.Interface == name && up {
+			d.roles.change(v.Name, desired.RoleEvent{LinkUp: true}, time.Now())
+		}
+	}
+}
+
+// repeat prepares a whole configuration of the speaker. It returns the interfaces of the routers that are down. Those that are up become
+// news, because they may have come up while no router was on them.
+func (l *links) repeat(routers []vrrp.RouterConfig) (down []string) {
+	for i := range routers {
+		name := routers[i].Interface
+		if up, known := l.up[name]; up {
+			l.news[name] = true
+		} else if known || l.synced {
+			down = slicesx.Include(down, name)
+		}
+	}
+	return down
+}
+
+// takeNews returns what the speaker has to hear, and forgets it.
+func (l *links) takeNews() (news []speaker.Link) {
+	for name := range l.news {
+		news = append(news, speaker.Link{Interface: name, Up: l.up[name]})
+	}
+	clear(l.news)
+	return news
+}
+
+// hasRouter reports whether a virtual router is on an interface.
+func hasRouter(c *config.Config, name string) bool {
+	return slices.ContainsFunc(c.VRRP, func(v config.VRRP) bool { return v.Interface == name })
+}
+
+// hasForeignAddress reports whether a virtual router on a different interface has addresses on this one.
+func hasForeignAddress(x *node.Index, name string) bool {
+	for _, all := range x.Elsewhere {
+		if slices.ContainsFunc(all, func(a netif.Address) bool { return a.Interface == name }) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasRoute reports whether a route of a virtual router uses an interface.
+func hasRoute(c *config.Config, name string) bool {
+	return slices.ContainsFunc(c.VRRP, func(v config.VRRP) bool {
+		return slices.ContainsFunc(v.Routes, func(r config.Route) bool { return cmp.Or(r.Interface, v.Interface) == name })
+	})
+}
+
+// isTracked reports whether a router's priority depends on an interface.
+func isTracked(c *config.Config, name string) bool {
+	return slices.ContainsFunc(c.VRRP, func(v config.VRRP) bool {
+		return slices.ContainsFunc(c.Trackers(v), func(t config.Tracker) bool {
+			return t.Kind == config.TrackInterface && t.Subject == name
+		})
+	})
+}

@@ -1,0 +1,109 @@
+package director
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"net"
+	"os"
+
+	"github.com/haldir-lb/haldir/arp"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/util/problems"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
+)
+
+// listeners holds the sockets on which the director listens, besides those for other directors.
+type listeners struct {
+	config *config.Config // which they follow; nil at the start
+	socket apiSocket
+	web    webServer
+	claims claimListener
+}
+
+func (l *listeners) init(d *Director) {
+	l.socket = apiSocket{env: d.env, listen: d.Listen, run: d.files.run, backend: d.backend}
+	l.web = webServer{env: d.env, node: d.backend, end: func() {}}
+	l.claims = claimListener{host: d.Host, env: d.env, received: make(chan arp.Claim, 64), on: make(map[string]bool)}
+}
+
+// syncListeners makes the listeners follow a new configuration.
+func (d *Director) syncListeners() {
+	if l, c := &d.listeners, d.index.Config; l.config != c {
+		l.config = c
+		l.web.serve(c.API.Listen)
+		l.socket.setGroup(c.API.Group)
+		l.claims.configure(d.roles.effective())
+	}
+}
+
+var (
+	socketRemoved = problems.Kind{
+		Log: "another program has removed the socket of the API; opening it again", Level: slog.LevelError,
+		After: ": if it has emptied the run directory, the next stop will not restore kernel parameters (haldir upgrade ends this report)",
+	}
+	socketUnopened = problems.Kind{Log: "cannot open the socket of the API again; retrying", Level: slog.LevelError, Quiet: true}
+)
+
+// apiSocket is the socket of the API.
+type apiSocket struct {
+	env     node.Env
+	listen  func(path string) (net.Listener, error)
+	run     *statefile.Folder
+	backend api.Backend
+
+	configured string // the path according to the configuration
+	path       string // according to the listener
+	group      string // whose members may read
+	readers    string // the last group that was given access, or empty
+}
+
+// pathOf returns the path of the socket according to a configuration.
+func (s *apiSocket) pathOf(c *config.Config) string {
+	return cmp.Or(c.API.Socket, s.run.Path(api.SocketName))
+}
+
+// open opens the socket. If a file at the default path is not a socket, it is renamed. A file at a configured path stays, because it may
+// belong to another program.
+func (s *apiSocket) open(c *config.Config) (net.Listener, error) {
+	s.configured = s.pathOf(c)
+	if info, err := os.Lstat(s.configured); err == nil && info.Mode().Type() != fs.ModeSocket && s.configured == s.run.Path(api.SocketName) {
+		s.run.SetAsideDamaged("the socket of the API takes its place", &statefile.Damaged{Path: s.configured, Err: errors.New("it is not a socket")})
+	}
+	listener, err := s.listen(s.configured)
+	if err == nil {
+		s.path = listener.Addr().String()
+		s.setGroup(c.API.Group)
+	}
+	return listener, err
+}
+
+// setGroup gives a group access to the socket, in place of the previous one.
+func (s *apiSocket) setGroup(group string) {
+	if group == s.group {
+		return
+	}
+	if err := api.Share(s.configured, group); err != nil {
+		s.env.Log.Error("cannot share the API socket; only root can read the status", "group", group, "error", err)
+	}
+	s.group, s.readers = group, cmp.Or(group, s.readers)
+}
+
+// restore opens the socket again if it is gone. Without it, commands would report that haldir is not running.
+func (s *apiSocket) restore() {
+	if _, err := os.Lstat(s.path); s.path == "" || !errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+	s.env.Problems.Set(socketRemoved, errors.New("another program has removed the socket of the API"))
+	listener, err := s.listen(s.path)
+	if s.env.Problems.Set(socketUnopened, err); err != nil {
+		return
+	}
+	group := s.group
+	s.group = ""
+	s.setGroup(group)
+	s.env.Go(func() { _ = api.Serve(s.env.Background, listener, s.backend, s.env.Log) })
+}

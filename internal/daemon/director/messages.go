@@ -1,0 +1,97 @@
+package director
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+)
+
+// The director exchanges messages with the supervisor, the speaker and the checker.
+
+var errUnknownKind = errors.New("unknown kind")
+
+// errNoAnswer is the end of the error about a process that has not answered in time.
+var errNoAnswer = errors.New("does not answer")
+
+func send(to supervisor.Link, log *slog.Logger, kind, key string, body any) {
+	if err := to.Send(kind, key, body); err != nil {
+		log.Warn("cannot send to another process", "kind", kind, "error", err)
+	}
+}
+
+// logRefused logs a message that could not be handled, if err is not nil.
+func logRefused(log *slog.Logger, from string, m supervisor.Message, err error) {
+	if err != nil {
+		log.Warn("message refused", "from", from, "kind", m.Kind, "error", err)
+	}
+}
+
+// requests holds the requests that wait for an answer of another process.
+type requests[T any] struct {
+	waiting map[uint64]chan T
+	last    uint64
+}
+
+// next returns the number of a new request.
+func (r *requests[T]) next() uint64 {
+	r.last++
+	return r.last
+}
+
+// answer passes an answer to the goroutine that waits for it, if there is one.
+func (r *requests[T]) answer(id uint64, answer T) {
+	if waiter, ok := r.waiting[id]; ok {
+		delete(r.waiting, id)
+		waiter <- answer
+	}
+}
+
+// await sends a request to another process and waits for its answer. It calls the function request on the loop, which returns the number
+// of the request.
+func (r *requests[T]) await(ctx context.Context, l *eventLoop, process string, timeout time.Duration, request func() uint64) (answer T, err error) {
+	to := make(chan T, 1)
+	var id uint64
+	err = l.do(ctx, func() {
+		if id = request(); r.waiting == nil {
+			r.waiting = make(map[uint64]chan T)
+		}
+		r.waiting[id] = to
+	})
+	if err != nil {
+		return answer, fmt.Errorf("asking the director: %w", err)
+	}
+	select {
+	case answer = <-to:
+		return answer, nil
+	case <-time.After(timeout):
+		// Remove the request even if the client has disconnected.
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
+		defer cancel()
+		_ = l.do(ctx, func() { delete(r.waiting, id) })
+		return answer, fmt.Errorf("the %s %w", process, errNoAnswer)
+	}
+}
+
+// handleSupervisorMessage records the processes of this node, and adds their new restarts to the journal.
+func (d *Director) handleSupervisorMessage(m supervisor.Message) {
+	if m.Kind != supervisor.KindChildren {
+		logRefused(d.Log, "supervisor", m, errUnknownKind)
+		return
+	}
+	logRefused(d.Log, "supervisor", m, supervisor.Handle(m, func(now supervisor.Children) {
+		for _, c := range now.Children {
+			if last := d.children.Of(c.Role); !last.Since.IsZero() && c.Restarts > last.Restarts {
+				d.record(journal.Event{
+					At: c.Since, Kind: journal.KindProcess, Subject: string(c.Role), To: "restarted", Reason: c.LastExit,
+					Detail: fmt.Sprintf("it was down for %v", c.Down.Round(time.Millisecond)),
+				})
+			}
+		}
+		d.children = now
+	}))
+}

@@ -1,0 +1,82 @@
+package director
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/daemon/handover"
+	"github.com/haldir-lb/haldir/internal/daemon/resource"
+	"github.com/haldir-lb/haldir/internal/daemon/speaker"
+)
+
+// handoverNode implements handover.Node.
+type handoverNode struct{ d *Director }
+
+func (n handoverNode) Snapshot(ctx context.Context) (s handover.Snapshot, err error) {
+	d := n.d
+	err = d.do(ctx, func() {
+		v := d.view(time.Now()).Clone()
+		s = handover.Snapshot{View: v, Pair: d.pairOf(v).Believing(), Resources: d.resources.Reports(), Announced: make(map[string]time.Time)}
+		for i := range v.Routers {
+			s.Announced[v.Routers[i].Name] = d.roles.announced(&v.Routers[i], v.Now)
+		}
+	})
+	return s, err
+}
+
+func (n handoverNode) Leave(ctx context.Context, blocks []string, l resource.Leave) (stay func(), err error) {
+	d := n.d
+	stay = func() { _ = d.do(d.env.Background, func() { d.resources.Stay(blocks, l.Cause, time.Now()) }) }
+	return stay, d.do(ctx, func() { d.resources.Leave(d.view(time.Now()), blocks, l) })
+}
+
+func (n handoverNode) Resign(ctx context.Context, routers []string) error {
+	return n.request(ctx, speaker.KindHandover, routers, func() {})
+}
+
+func (n handoverNode) Reclaim(ctx context.Context, routers []string) error {
+	return n.request(ctx, speaker.KindReclaim, routers, func() { n.d.roles.reclaim(routers) })
+}
+
+// request records a request with the function record, and passes it on to the speaker.
+func (n handoverNode) request(ctx context.Context, kind string, routers []string, record func()) error {
+	err := n.d.doUnlessStopping(ctx, func() error {
+		record()
+		return n.d.Speaker.Send(kind, "", speaker.Handover{Routers: routers})
+	})
+	if err != nil {
+		return fmt.Errorf("sending a request to the speaker: %w", err)
+	}
+	return nil
+}
+
+func (n handoverNode) Exclude(ctx context.Context, m *api.Maintenance) error {
+	d, by := n.d, api.CallerOf(ctx).String()
+	return d.doUnlessStopping(ctx, func() error {
+		now := time.Now()
+		record := api.Override{By: by, At: now, Ended: now}
+		e := journal.Event{Kind: journal.KindOperator, Subject: "maintenance", To: "off", By: by}
+		if m != nil {
+			record.Reason, record.Until = m.Reason, m.Until
+			e.To, e.Detail = "on", m.Reason
+		}
+		d.maintenance = m
+		d.orders.RecordMaintenance(d.index.Config.Node, m != nil, record)
+		d.pair.Wake()
+		d.record(e)
+		d.Log.Warn("maintenance", "on", m != nil, "by", by)
+		return nil
+	})
+}
+
+func (n handoverNode) AwaitHost(ctx context.Context) (apply.Outcome, error) {
+	return n.d.awaitHost(ctx)
+}
+
+func (n handoverNode) SpeakerState(ctx context.Context) (speaker.State, error) {
+	return n.d.speakerState(ctx)
+}

@@ -1,0 +1,78 @@
+package director
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/reload"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// reloadNode implements reload.Node.
+type reloadNode struct{ d *Director }
+
+func (n reloadNode) Preview(ctx context.Context, running, next *config.Config) (p reload.Preview, err error) {
+	d := n.d
+	if was, now := d.listeners.socket.pathOf(running), d.listeners.socket.pathOf(next); was != now {
+		return p, fmt.Errorf("api.socket cannot change while running: restart haldir to move it from %s to %s", was, now)
+	}
+	if p.Keys, err = readAdvertKeys(next, d.AdvertKeys); err != nil {
+		return p, err
+	}
+	// The real servers of changed services may have no verdict yet. On a kernel without ip_vs the read fails, so a reload that adds the
+	// first service is refused.
+	if _, changed := config.Different(running, next); len(changed) > 0 {
+		if p.Live, err = readServices(ctx, d.Host, slices.Concat(slicesx.Map(changed, desired.ServiceKeys)...)); err != nil {
+			return p, err
+		}
+	}
+	err = d.doUnlessStopping(ctx, func() error {
+		p.Pair = d.pairOf(d.view(time.Now()).Clone()).Believing()
+		return nil
+	})
+	return p, err
+}
+
+func (n reloadNode) Activate(ctx context.Context, next reload.Candidate) (dropped []string, err error) {
+	d, x := n.d, node.NewIndex(next.Config)
+	err = d.doUnlessStopping(ctx, func() error {
+		if err := changeSysctls(d.Host, d.index.Sysctls, x.Sysctls); err != nil {
+			return err
+		}
+		now, before, old := time.Now(), d.index.Config, d.roles.effective()
+		d.roles.keepRemoved(before, x.Config)
+		d.configure(x, now)
+		d.cluster.ReadKeys(next.Keys, nil, now)
+		d.drains.removed = slices.Concat(d.drains.removed, desired.Removed(d.host.desired.Table, old, d.roles.effective(), d.roles.of, now))
+		dropped = d.orders.DropUnconfigured(x.Config)
+		if len(next.Live) > 0 {
+			_, changed := config.Different(before, x.Config)
+			desired.NewProbes(x.Config).AdoptPool(changed, next.Live, d.health.verdicts, now)
+		}
+		return nil
+	})
+	return dropped, err
+}
+
+func (n reloadNode) AwaitHost(ctx context.Context) (apply.Outcome, error) { return n.d.awaitHost(ctx) }
+
+// changeSysctls sets the kernel parameters of the next configuration. No other change to the host can make a reload fail.
+// If the kernel refuses a parameter, changeSysctls restores the previous parameters.
+func changeSysctls(host apply.Host, before, next []netif.Sysctl) error {
+	if slices.Equal(before, next) {
+		return nil
+	}
+	err := host.SetSysctls(next)
+	if err != nil {
+		err = errors.Join(err, host.SetSysctls(before))
+	}
+	return err
+}

@@ -1,0 +1,122 @@
+package director
+
+import (
+	"context"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/resource"
+	"github.com/haldir-lb/haldir/internal/daemon/resource/cloud"
+	"github.com/haldir-lb/haldir/internal/daemon/resource/units"
+	"github.com/haldir-lb/haldir/internal/linux/systemd"
+	"github.com/haldir-lb/haldir/internal/util/problems"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
+)
+
+// settleTimeout is how long a resource or a hook waits until the host is in the desired state of the new role.
+const settleTimeout = 5 * time.Second
+
+// resources runs the jobs of the set.
+type resources struct {
+	*resource.Set
+	units    *units.Driver
+	ordered  *config.Config                // whose units systemd stops after haldir
+	running  map[uint64]context.CancelFunc // by the ID of the job
+	refusals refusals
+}
+
+func (r *resources) init(o Options, env node.Env) {
+	r.units = &units.Driver{Systemd: systemd.Systemd{Run: o.RunProgram}, Log: o.Log}
+	r.Set = resource.NewSet(append([]resource.Driver{&cloud.Driver{RunProgram: o.RunProgram, Log: o.Log}, r.units}, o.Drivers...)...)
+	r.running = make(map[uint64]context.CancelFunc)
+	r.refusals.drop, r.refusals.problems = o.DropRefusals, env.Problems
+	r.refusals.changes = syncx.Rounds[error]{Run: r.refusals.apply, Start: env.Go}
+}
+
+// syncResources starts the jobs that are due, and interrupts those whose result is no longer wanted.
+func (d *Director) syncResources(v node.View) {
+	r := &d.resources
+	if r.ordered != v.Config {
+		r.ordered = v.Config
+		r.units.OrderShutdown(d.env, d.UnitDir, v.Config)
+	}
+	work := r.Advance(v, d.splitBrain.Ongoing)
+	r.refusals.set(r.Closed())
+	for _, id := range work.Interrupt {
+		r.running[id]()
+	}
+	for _, j := range work.Start {
+		ctx, interrupt := context.WithCancel(d.env.Background)
+		r.running[j.ID] = interrupt
+		d.parts.Go(func() {
+			defer interrupt()
+			d.runJob(ctx, j)
+		})
+	}
+}
+
+// runJob runs a job outside the loop, and records its end. It first waits for the kernel, but the resource matters more.
+func (d *Director) runJob(ctx context.Context, j resource.Job) {
+	r := &d.resources
+	settling, cancel := context.WithTimeout(ctx, settleTimeout)
+	defer cancel()
+	if j.Action == resource.Apply && j.Goal == resource.Here {
+		_, _ = d.awaitHost(settling) // clients might connect as soon as the job has ended
+	} else if j.Spec.Mode == resource.Exclusive {
+		_, _ = r.refusals.changes.Wait(settling, settleTimeout) // this also restores rules that another program has removed
+	}
+	err := j.Driver.Run(ctx, j)
+	_ = d.do(d.env.Background, func() {
+		delete(r.running, j.ID)
+		if outcome, wanted := r.Done(j, err, time.Now()); wanted {
+			for _, e := range j.Driver.Report(j, outcome) {
+				d.record(e)
+			}
+		}
+	})
+}
+
+var refusing = problems.Kind{Log: "clients may be refused while units move to another node", Level: slog.LevelWarn, Quiet: true}
+
+// refusals keeps clients from failing while exclusive resources move to another node: this host drops the packets that would refuse
+// connections to the addresses of resource.Set.Closed.
+type refusals struct {
+	drop     func([]netip.Addr) error
+	problems *problems.Set
+	changes  syncx.Rounds[error]
+	dropped  atomic.Pointer[[]netip.Addr] // nil if there never were any
+}
+
+func (r *refusals) addresses() []netip.Addr {
+	if all := r.dropped.Load(); all != nil {
+		return *all
+	}
+	return nil
+}
+
+// set changes the addresses, in the background.
+func (r *refusals) set(addresses []netip.Addr) {
+	if !slices.Equal(addresses, r.addresses()) {
+		r.dropped.Store(&addresses)
+		r.changes.Request()
+	}
+}
+
+// apply passes the latest addresses to the kernel. Only refusals.changes calls it.
+func (r *refusals) apply() error {
+	err := r.drop(r.addresses())
+	r.problems.Set(refusing, err)
+	return err
+}
+
+// end removes the rules at the end of the node.
+func (r *refusals) end() {
+	if r.dropped.Load() != nil {
+		_ = r.drop(nil) // apply has logged why the kernel does not support them
+	}
+}

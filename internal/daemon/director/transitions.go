@@ -1,0 +1,150 @@
+package director
+
+import (
+	"context"
+	"os"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/speaker"
+	"github.com/haldir-lb/haldir/internal/linux/firewall"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/track"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// handleSpeakerMessages handles a message of the speaker and those that wait behind it. If a
+// peer dies, hundreds of routers change their state at once.
+func (d *Director) handleSpeakerMessages(first supervisor.Message) {
+	handleBatch(first, d.Speaker.Receive(), func(m supervisor.Message) { logRefused(d.Log, "speaker", m, d.handleSpeakerMessage(m)) })
+}
+
+// handleSpeakerMessage handles one message of the speaker.
+func (d *Director) handleSpeakerMessage(m supervisor.Message) error {
+	s := &d.speaker
+	switch m.Kind {
+	case supervisor.KindHello:
+		return supervisor.Handle(m, func(hello supervisor.Hello) {
+			// A new speaker continues with the roles of the one that died, and tests the firewall again.
+			clear(s.blocked)
+			s.told, s.resume = nil, d.roles.resume(hello, time.Now())
+			d.touch()
+		})
+	case speaker.KindTransition:
+		return supervisor.Handle(m, d.recordTransition)
+	case speaker.KindBlocked:
+		return supervisor.Handle(m, d.recordBlocked)
+	case speaker.KindForeseen:
+		return nil
+	case speaker.KindState:
+		return supervisor.Handle(m, d.adopt)
+	case speaker.KindStatus:
+		return supervisor.Handle(m, func(state speaker.State) {
+			// Until the speaker has the latest configuration, neither process may be replaced: the message would reach a new process that
+			// does not know the roles.
+			if state.Configured && s.told != nil && state.ID >= s.proof {
+				send(d.Supervisor, d.Log, supervisor.KindReady, "", supervisor.Ready{Director: os.Getpid(), Speaker: state.PID})
+			}
+			d.cluster.HearAdverts(state.Routers, state.At)
+			d.roles.recordMasters(state.Routers)
+			s.requests.answer(state.ID, state)
+		})
+	case speaker.KindStopped:
+		s.stopped = true
+		return nil
+	}
+	return errUnknownKind
+}
+
+// adopt takes the roles and priorities from a speaker that was running before this director.
+func (d *Director) adopt(s speaker.State) {
+	if !s.Configured {
+		return
+	}
+	d.cluster.HearAdverts(s.Routers, s.At)
+	priorities := make(map[string]track.EffectivePriority)
+	for _, r := range s.Routers {
+		d.roles.adopt(r, time.Now())
+		d.splitBrain.Adopt(r.Name, d.roles.of[r.Name], d.roles.router(r.Name).Interval)
+		d.speaker.blocked[r.Name] = r.Blocked
+		priorities[r.Name] = track.EffectivePriority{
+			Priority: r.Priority, Eligible: r.Ineligible != vrrp.ReasonTracker && r.Ineligible != vrrp.ReasonWaiting, LastResort: r.Priority == track.LastResort,
+		}
+	}
+	d.tracking.priorities = priorities // replaced, because a view may still have the previous map
+}
+
+// recordTransition changes the role of a router as the speaker reports.
+func (d *Director) recordTransition(t vrrp.Transition) {
+	now, before := time.Now(), d.roles.of[t.Router]
+	d.touch()
+	if t.Reason != vrrp.ReasonRival {
+		d.hooks.Transition(t)
+		if t.From != t.To {
+			d.record(transitionEvent(t))
+		}
+	} else if before.State != vrrp.Master {
+		// An older speaker reports only the latest message about a router, and the report of the takeover is lost. So
+		// record the takeover first. The second master is then the previous one, which has sent a last advert.
+		took := t
+		took.From, took.Reason = before.State, vrrp.ReasonPreempted
+		d.recordTransition(took)
+		before = d.roles.of[t.Router]
+	}
+	if t.To == vrrp.Master && t.From != vrrp.Master {
+		d.roles.dropRemoved(t.Router)
+	}
+	d.roles.change(t.Router, desired.RoleEvent{Transition: &t, Held: before.Holds() && d.host.mightHave(d.roles.router(t.Router))}, now)
+	if t.To == vrrp.Backup || t.Reason == vrrp.ReasonRival {
+		d.cluster.HearMaster(t.Master)
+	}
+	if t.Reason == vrrp.ReasonRival {
+		// A second master of one router is also a second master of every router in its sync group.
+		for _, name := range d.index.ByGroup[d.roles.router(t.Router).Group] {
+			d.roles.change(name, desired.RoleEvent{Reannounce: true}, now)
+		}
+	}
+	d.splitBrain.Transition(t, d.roles.of[t.Router], d.roles.router(t.Router).Interval, now)
+	d.Log.Debug("vrrp", "router", t.Router, "from", t.From, "to", t.To, "reason", string(t.Reason), "master", t.Master)
+}
+
+func transitionEvent(t vrrp.Transition) journal.Event {
+	e := journal.Event{At: t.At, Kind: journal.KindTransition, Subject: t.Router, From: t.From.String(), To: t.To.String(), Reason: string(t.Reason)}
+	if t.Master.IsValid() && t.To != vrrp.Master {
+		e.Detail = "master " + t.Master.String()
+	}
+	return e
+}
+
+// recordBlocked records what the speaker reports, and adds an event if the state of the firewall has changed.
+func (d *Director) recordBlocked(b speaker.Blocked) {
+	before := d.speaker.drops()
+	d.speaker.blocked[b.Router] = b.Blocked
+	now, paths, name := d.speaker.drops(), d.index.Paths, d.index.Config.Node
+	if now == before {
+		return
+	}
+	at := time.Now()
+	d.parts.Go(func() {
+		e := journal.Event{At: at, Kind: journal.KindFirewall, Subject: name, To: "accepts adverts"}
+		if now != (vrrp.Blocked{}) {
+			e.To, e.Reason = "drops VRRP adverts", "IP protocol 112"
+			if remedy, err := d.howToOpen(d.env.Background, paths, now.Out); err != nil {
+				d.Log.Warn("cannot read the rules of the firewall", "error", err)
+			} else if remedy != "" {
+				e.Detail = "remedy: " + remedy
+			}
+		}
+		d.record(e)
+	})
+}
+
+// howToOpen returns a command that makes the firewall of this host accept packets between directors
+// on these paths. The command covers outgoing packets if the argument sent is true, and incoming packets otherwise.
+func (o *Options) howToOpen(ctx context.Context, paths []peer.Path, sent bool) (string, error) {
+	all := slicesx.Map(paths, func(p peer.Path) firewall.Path { return firewall.Path{Interface: p.Interface, IPv6: p.IPv6, Out: sent} })
+	return o.HowToOpen(ctx, all...)
+}

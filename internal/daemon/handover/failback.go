@@ -1,0 +1,115 @@
+package handover
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/resource"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// Failback implements api.Backend. This node hands over the routers that prefer another node. It takes
+// back the routers that prefer this node, if it has handed them over on request.
+func (p *Procedures) Failback(ctx context.Context) (api.FailoverResult, error) {
+	return p.carryOut(ctx, journal.Event{Subject: "failback", To: "done"}, func(s *Snapshot) (plan, error) { return s.misplacedRouters(), nil })
+}
+
+// preferredNode returns the node with the highest priority for a router, or for the first router of its group. It
+// is empty if there is none.
+func (s *Snapshot) preferredNode(v config.VRRP) string {
+	if group := s.ByGroup[v.Group]; len(group) > 0 {
+		v = *s.Router(slices.Min(group))
+	}
+	return desired.Favourite(v.Priorities)
+}
+
+// misplacedRouters returns what a failback moves.
+func (s *Snapshot) misplacedRouters() (p plan) {
+	for _, v := range s.Routers {
+		role, preferred, why := s.Roles[v.Name], s.preferredNode(v), ""
+		switch {
+		case preferred == "":
+		case role.State == vrrp.Master && preferred != s.Config.Node:
+			if why = cmp.Or(whyNoSuccessor(&s.Pair, v, preferred), s.whyOutranked(v, preferred)); why == "" {
+				p.give = append(p.give, v)
+			}
+		case preferred != s.Config.Node || role.State.Holds():
+		case role.Ceded:
+			p.take = append(p.take, v)
+		default:
+			why = cmp.Or(s.whyNotMaster(v), "another node is master: run haldir failback there")
+		}
+		if why != "" {
+			p.problems = append(p.problems, api.Handover{Router: v.Name, Problem: why})
+		}
+	}
+	if len(p.give)+len(p.take)+len(p.problems) == 0 {
+		p.refused = "nothing to do: as far as this node can tell, each virtual router is on its preferred node"
+	}
+	return p
+}
+
+// whyOutranked returns why another node would not take a router over: its trackers have reduced its priority below
+// the priority of this node. It returns an empty string if that is not the case, or if it is unknown.
+func (s *Snapshot) whyOutranked(v config.VRRP, other string) string {
+	ours := s.Priorities[v.Name].Priority
+	for _, p := range s.Alive() {
+		theirs, found := slicesx.Find(p.Routers, func(r peer.Router) bool { return r.Name == v.Name })
+		if found && p.Node == other && theirs.Priority < min(v.Priorities.For(other), ours) {
+			return fmt.Sprintf("%s has priority %d now, and this node %d", other, theirs.Priority, ours)
+		}
+	}
+	return ""
+}
+
+// whyNotMaster returns why this node is not master of a router that prefers it; empty if that is unknown.
+func (s *Snapshot) whyNotMaster(v config.VRRP) string {
+	effective := s.Priorities[v.Name]
+	if why := desired.Hindrance(s.Config, v.Name, s.Roles, effective); why != "" {
+		return "this node cannot take it now: " + why
+	}
+	if effective.Priority < v.Priority && effective.Why != "" {
+		return fmt.Sprintf("this node has priority %d now instead of %d: %s", effective.Priority, v.Priority, effective.Why)
+	}
+	return ""
+}
+
+// reclaim makes this node preempt the master of routers that it has handed over.
+func (p *Procedures) reclaim(ctx context.Context, routers []config.VRRP, resources map[string]resource.Report) ([]api.Handover, error) {
+	began, timeout := time.Now(), time.Duration(0)
+	for _, v := range routers {
+		timeout = max(timeout, vrrp.HandoverBound(v.Interval)+v.PreemptDelay)
+	}
+	if slices.ContainsFunc(slices.Collect(maps.Values(resources)), func(r resource.Report) bool { return r.Exclusive }) {
+		timeout += desired.MoveBound + slack // the master stops them first
+	}
+	if err := p.node.Reclaim(ctx, namesOf(routers)); err != nil {
+		return nil, fmt.Errorf("taking over: %w", err)
+	}
+	taken, _, err := p.awaitMoves(ctx, routers, timeout, func(r desired.Role) bool { return r.State == vrrp.Master })
+	if err != nil && !errors.Is(err, context.DeadlineExceeded) {
+		return nil, fmt.Errorf("taking over: %w", err)
+	}
+	s, err := p.node.Snapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return slicesx.Map(routers, func(v config.VRRP) api.Handover {
+		if at, over := taken[v.Name]; over {
+			return api.Handover{Router: v.Name, Taken: true, Took: api.Of(at.Sub(began))}
+		}
+		late := fmt.Sprintf("this node did not become master within %v: run haldir failback on the master", timeout)
+		return api.Handover{Router: v.Name, Problem: cmp.Or(s.whyNotMaster(v), late)}
+	}), nil
+}

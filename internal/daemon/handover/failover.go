@@ -1,0 +1,123 @@
+package handover
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// Failover implements api.Backend. Backups are silent, so only an attempt shows whether one takes over. The
+// addresses stay here in the meantime, and a router without a successor remains master. There is no
+// attempt if all other nodes report that they cannot take over.
+func (p *Procedures) Failover(ctx context.Context, request api.FailoverRequest) (api.FailoverResult, error) {
+	success := journal.Event{Subject: "failover", To: "handed over", Detail: strings.Join(request.Routers, ", ")}
+	return p.carryOut(ctx, success, func(s *Snapshot) (plan, error) {
+		masters, refused, err := s.mastersToHandOver(request.Routers)
+		ready, problems := s.withSuccessor(masters)
+		return plan{give: ready, problems: problems, refused: refused}, err
+	})
+}
+
+// plan is what a request of an operator moves.
+type plan struct {
+	give, take []config.VRRP  // the routers that this node hands over, and that it takes back
+	problems   []api.Handover // of the routers that cannot move now
+	refused    string         // why nothing is tried
+}
+
+// carryOut handles a request of an operator, and reports its result. The argument e is the event to record if all routers have moved.
+func (p *Procedures) carryOut(ctx context.Context, e journal.Event, choose func(*Snapshot) (plan, error)) (api.FailoverResult, error) {
+	result := api.FailoverResult{By: api.CallerOf(ctx), Handovers: []api.Handover{}}
+	release, err := p.TakeTurn(ctx)
+	if err != nil {
+		return result, err
+	}
+	defer release()
+	s, err := p.running(ctx)
+	if err != nil {
+		return result, err
+	}
+	plan, err := choose(&s)
+	if result.Refused = plan.refused; err != nil || plan.refused != "" {
+		return result, err
+	}
+	var given, taken []api.Handover
+	if len(plan.give) > 0 {
+		given, err = p.handOver(ctx, plan.give)
+	}
+	if len(plan.take) > 0 && err == nil {
+		taken, err = p.reclaim(ctx, plan.take, s.Resources)
+	}
+	result.Handovers = append(result.Handovers, slices.Concat(plan.problems, given, taken)...)
+	result.Done = err == nil && allDone(result.Handovers)
+	switch {
+	case ctx.Err() != nil:
+		e.To = "interrupted" // the client did not wait for the result
+	case !result.Done:
+		e.To = "not " + e.To
+	}
+	e.Kind, e.By = journal.KindOperator, result.By.String()
+	p.env.Record(e)
+	p.env.Log.Info(e.Subject, "by", e.By, "done", result.Done)
+	return result, err
+}
+
+// mastersToHandOver returns the routers for which this node is master. If any names are given, it returns only those
+// routers. If they cannot be handed over, it returns the reason.
+func (s *Snapshot) mastersToHandOver(names []string) (masters []config.VRRP, refused string, err error) {
+	wanted := make(map[string]bool)
+	for _, name := range names {
+		if s.Router(name) == nil && s.ByBlock[name] == nil {
+			return nil, "", fmt.Errorf("%w: unknown virtual router %q (known: %s)", api.ErrInvalid, name, strings.Join(namesOf(s.Routers), ", "))
+		}
+		wanted[config.Block(name)] = true // the two families of a dual-stack router move together
+	}
+	masters = slicesx.Filter(s.Routers, func(v config.VRRP) bool { return s.IsMaster(v) && (len(names) == 0 || wanted[config.Block(v.Name)]) })
+	single := namesOf(slicesx.Filter(masters, func(v config.VRRP) bool { return v.Priorities.All == 0 && len(v.Priorities.ByNode) < 2 }))
+	switch {
+	case len(masters) == 0 && len(names) > 0:
+		return nil, fmt.Sprintf("this node is not master of %s: there is nothing to hand over", strings.Join(names, ", ")), nil
+	case len(masters) == 0:
+		return nil, "this node is master of no virtual router: there is nothing to hand over", nil
+	case len(single) > 0:
+		return nil, fmt.Sprintf("no other node can take over: the priority of %s lists only this node", strings.Join(single, ", ")), nil
+	}
+	return masters, "", nil
+}
+
+// withSuccessor returns the routers that another node might be able to take over, and a problem for each remaining
+// router.
+func (s *Snapshot) withSuccessor(routers []config.VRRP) (ready []config.VRRP, problems []api.Handover) {
+	for _, v := range routers {
+		others := slices.DeleteFunc(v.Priorities.Nodes(), func(name string) bool { return name == s.Config.Node })
+		if why := whyNoSuccessor(&s.Pair, v, others...); why != "" {
+			problems = append(problems, api.Handover{Router: v.Name, Problem: why})
+			continue
+		}
+		ready = append(ready, v)
+	}
+	return ready, problems
+}
+
+// whyNoSuccessor returns why none of the given nodes can take a router over, according to their own reports. The result
+// is empty if any of the nodes might be able to take over.
+func whyNoSuccessor(pair *status.Pair, v config.VRRP, nodes ...string) string {
+	var all []string
+	for _, name := range nodes {
+		why := pair.Hindrance(name, v)
+		incomplete := slices.ContainsFunc(pair.Peers, func(p peer.Peer) bool { return p.Node == name && p.Partial })
+		if why == "" || incomplete {
+			return ""
+		}
+		all = append(all, fmt.Sprintf("%s cannot take it now: %s", name, why))
+	}
+	return strings.Join(all, "; ")
+}

@@ -1,0 +1,175 @@
+package handover
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/resource"
+	"github.com/haldir-lb/haldir/internal/daemon/splitbrain"
+	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// Offer hands routers over in the background, without a request of an operator.
+func (p *Procedures) Offer(routers []config.VRRP) {
+	p.env.Go(func() {
+		release, err := p.TakeTurn(p.env.Background)
+		if err != nil {
+			return
+		}
+		defer release()
+		handovers, err := p.handOver(p.env.Background, routers)
+		p.env.Log.Info("offered virtual routers to a better node", "done", err == nil && allDone(handovers), "result", handovers, "error", err)
+	})
+}
+
+// PrepareStop moves the resources of the given routers away before the node stops. It returns when that is done, or when ctx ends.
+func (p *Procedures) PrepareStop(ctx context.Context, routers []config.VRRP) {
+	_, _, _, _ = p.leave(ctx, routers, resource.Shutdown) // the node stops anyway
+}
+
+// handOver hands routers over, and reads the result back.
+func (p *Procedures) handOver(ctx context.Context, routers []config.VRRP) ([]api.Handover, error) {
+	if err := p.awaitSettled(ctx, routers); err != nil {
+		return nil, fmt.Errorf("waiting for a successor: %w", err)
+	}
+	routers, problems, stay, err := p.leave(ctx, routers, resource.Planned)
+	defer stay()
+	if err != nil {
+		return nil, fmt.Errorf("preparing the handover: %w", err)
+	}
+	if len(routers) == 0 {
+		return problems, nil
+	}
+	began := time.Now()
+	if err := p.node.Resign(ctx, namesOf(routers)); err != nil {
+		return nil, fmt.Errorf("handing over: %w", err)
+	}
+	ended, last, err := p.awaitMoves(ctx, routers, Timeout(routers)+desired.ReleaseBound+slack, func(r desired.Role) bool { return hasEnded(r, began) })
+	if err != nil {
+		return nil, fmt.Errorf("handing over: %w", err)
+	}
+	results, err := p.readBack(ctx, routers, last.Roles, began)
+	if err != nil {
+		return nil, fmt.Errorf("reading back the handover: %w", err)
+	}
+	for i := range results {
+		results[i].Took = api.Of(ended[results[i].Router].Sub(began))
+	}
+	return append(problems, results...), nil
+}
+
+// leave waits until the resources of the routers have moved, or until the deadline of the leave. It returns the routers that can be
+// handed over now, and a problem for each remaining one. The function stay is never nil.
+func (p *Procedures) leave(
+	ctx context.Context, routers []config.VRRP, cause resource.Cause,
+) (ready []config.VRRP, problems []api.Handover, stay func(), err error) {
+	s, err := p.node.Snapshot(ctx)
+	if err != nil || len(s.Resources) == 0 {
+		return routers, nil, func() {}, err
+	}
+	l, blocks := resource.NewLeave(cause, s.Now), s.MovingWith(routers...)
+	if stay, err = p.node.Leave(ctx, blocks, l); err != nil {
+		return nil, nil, func() {}, err
+	}
+	limited, cancel := context.WithDeadline(ctx, l.Deadline)
+	defer cancel()
+	_, err = p.await(limited, func(s Snapshot) bool {
+		return !slices.ContainsFunc(blocks, func(name string) bool { return s.Resources[name].Untaken+s.Resources[name].Unstopped != "" })
+	})
+	if err == nil || ctx.Err() != nil || !l.Refusable() {
+		return routers, nil, stay, ctx.Err()
+	}
+	if s, err = p.node.Snapshot(ctx); err != nil {
+		return nil, nil, stay, err
+	}
+	for _, v := range routers {
+		if why := s.whyStays(v); why != "" {
+			problems = append(problems, api.Handover{Router: v.Name, Problem: why + ": this node stays master"})
+		} else {
+			ready = append(ready, v)
+		}
+	}
+	return ready, problems, stay, nil
+}
+
+// whyStays returns what keeps a router here after the deadline of its leave; empty if nothing does. A master of last resort hands over
+// even if its resources have not stopped.
+func (s *Snapshot) whyStays(v config.VRRP) string {
+	var untaken, unstopped string
+	for _, name := range s.MovingWith(v) {
+		untaken, unstopped = cmp.Or(untaken, s.Resources[name].Untaken), cmp.Or(unstopped, s.Resources[name].Unstopped)
+	}
+	if s.Priorities[v.Name].LastResort {
+		return untaken
+	}
+	return cmp.Or(untaken, unstopped)
+}
+
+// hasEnded reports whether a handover that began at the given time has ended, with or without success.
+func hasEnded(r desired.Role, began time.Time) bool {
+	releasing := r.State == vrrp.Backup && r.Release.Pending // until the successor has announced the addresses
+	return !r.Since.Before(began) && r.State != vrrp.Leaving && !releasing
+}
+
+// readBack reads the result of a handover from the speaker, the host and the network.
+func (p *Procedures) readBack(ctx context.Context, routers []config.VRRP, roles map[string]desired.Role, began time.Time) ([]api.Handover, error) {
+	state, stateErr := p.node.SpeakerState(ctx)
+	addresses, addressErr := p.host.Addresses(ctx)
+	s, err := p.node.Snapshot(ctx)
+	if err := errors.Join(stateErr, addressErr, err); err != nil {
+		return nil, err
+	}
+	return slicesx.Map(routers, func(v config.VRRP) api.Handover {
+		h := api.Handover{Router: v.Name, Problem: whyNotHandedOver(v, roles[v.Name], addresses)}
+		if h.Problem == "" && s.Announced[v.Name].Before(began) {
+			h.Problem = p.whyUnanswered(ctx, v)
+		}
+		for _, r := range state.Routers {
+			if r.Name == v.Name && r.Heard != nil && r.Heard.From == roles[v.Name].Master {
+				h.To, h.Priority, h.Age = status.AddressText(r.Heard.From), r.Heard.Priority, api.Of(r.Heard.Age)
+			}
+		}
+		if h.Problem == "" && h.To == "" {
+			h.Problem = "no advert of a successor was heard"
+		}
+		return h
+	}), nil
+}
+
+// whyNotHandedOver returns the problem with a handover; empty if the router is a backup without addresses.
+func whyNotHandedOver(v config.VRRP, r desired.Role, present []netif.PresentAddress) string {
+	switch {
+	case r.State == vrrp.Master && r.Reason == vrrp.ReasonHandoverTimeout:
+		return fmt.Sprintf("no other director took over within %v: this node stays master", vrrp.HandoverBound(v.Interval))
+	case r.State != vrrp.Backup:
+		return fmt.Sprintf("this node is %s: %s", r.State, r.Reason)
+	}
+	for _, p := range present {
+		if p.Ours && slices.Contains(v.Addresses, p.Prefix) {
+			return fmt.Sprintf("%s is still on %s", p.Prefix, p.Interface)
+		}
+	}
+	return ""
+}
+
+// whyUnanswered returns a problem if no other host answers for the addresses of a router.
+func (p *Procedures) whyUnanswered(ctx context.Context, v config.VRRP) string {
+	for _, prefix := range v.Addresses {
+		who, err := p.host.Claimants(ctx, v.InterfaceOf(prefix.Addr()), []netip.Addr{prefix.Addr()}, splitbrain.MaxQueryTimeout)
+		if err == nil && who[prefix.Addr()] == "" {
+			return fmt.Sprintf("the other director is master, but no host answers for %s", prefix.Addr())
+		}
+	}
+	return ""
+}

@@ -1,0 +1,232 @@
+package handover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// StillNeeded is the reason to refuse a maintenance if no other node can take over.
+const StillNeeded = "this node is still needed"
+
+// Validate returns a request with a reason that is safe to store, or why the request is wrong.
+func Validate(request api.MaintenanceRequest) (api.MaintenanceRequest, error) {
+	if len(request.Reason) > api.MaxReason {
+		return request, fmt.Errorf("%w: the reason has %d octets, more than %d", api.ErrInvalid, len(request.Reason), api.MaxReason)
+	}
+	if request.For < 0 || !request.On && request.For != 0 {
+		return request, fmt.Errorf("%w: only a maintenance that is switched on can have a duration, which must be positive", api.ErrInvalid)
+	}
+	request.Reason = safetext.Line(request.Reason, api.MaxReason)
+	return request, nil
+}
+
+// Maintenance switches the maintenance of this node on or off.
+func (p *Procedures) Maintenance(ctx context.Context, request api.MaintenanceRequest) (api.MaintenanceResult, error) {
+	request, err := Validate(request)
+	if err != nil {
+		return api.MaintenanceResult{}, err
+	}
+	release, err := p.TakeTurn(ctx)
+	if err != nil {
+		return api.MaintenanceResult{}, err
+	}
+	defer release()
+	if request.On {
+		return p.maintenanceOn(ctx, request)
+	}
+	return p.maintenanceOff(ctx)
+}
+
+// EndOverdue ends a maintenance whose time is over, in the background. It must be called once a second, so that a failed attempt is
+// repeated.
+func (p *Procedures) EndOverdue(m *api.Maintenance, now time.Time) {
+	if m == nil || !node.Reached(m.Until, now) || p.Busy() {
+		return
+	}
+	p.env.Go(func() {
+		if _, err := p.Maintenance(p.env.As("haldir, because its time is over"), api.MaintenanceRequest{}); err != nil {
+			p.env.Log.Error("cannot end the maintenance; retrying", "error", err)
+		}
+	})
+}
+
+// maintenanceOn hands over all virtual routers, and then excludes this node from the election. The file is written before the
+// handover, so that a full disk changes nothing. It takes effect only afterwards: if the director crashes before, the node stays in
+// the election.
+func (p *Procedures) maintenanceOn(ctx context.Context, request api.MaintenanceRequest) (result api.MaintenanceResult, err error) {
+	s, err := p.awaitElection(ctx, request.Force)
+	if err != nil {
+		return result, err
+	}
+	next := &api.Maintenance{Since: s.Now, By: api.CallerOf(ctx), Reason: request.Reason}
+	if request.For > 0 {
+		next.Until = next.Since.Add(request.For.Duration())
+	}
+	if s.Maintenance != nil {
+		next.Since = s.Maintenance.Since // only the reason and the end change
+	}
+	careful := !request.Force && s.Maintenance == nil
+	var masters []config.VRRP
+	if careful && slices.ContainsFunc(s.Routers, s.IsMaster) {
+		if masters, result.Refused, _ = s.mastersToHandOver(nil); result.Refused != "" {
+			return result, nil
+		}
+		if _, problems := s.withSuccessor(masters); len(problems) > 0 {
+			return refuse(result, problems), nil
+		}
+	}
+	file, err := statefile.Stage(p.state.Path(MaintenanceFile), next)
+	if err != nil {
+		return result, fmt.Errorf("nothing was changed: %w", err)
+	}
+	if len(masters) > 0 {
+		result.Handovers, err = p.handOver(ctx, masters)
+	}
+	var regained []api.Handover
+	if err == nil && careful && allDone(result.Handovers) {
+		regained, err = p.masterAgain(ctx) // the other node may have entered maintenance as well, and handed over to this one
+	}
+	if err == nil && (!allDone(result.Handovers) || len(regained) > 0) {
+		return refuse(result, regained), file.Discard()
+	}
+	if err != nil {
+		return result, fmt.Errorf("not in maintenance: %w", errors.Join(err, file.Discard()))
+	}
+	if err := file.Commit(); err != nil {
+		return result, fmt.Errorf("not in maintenance: %w", err)
+	}
+	return p.enterMaintenance(ctx, next, result, request.Force)
+}
+
+// enterMaintenance takes this node out of the election. If this node has just become master and no other node takes over,
+// the maintenance ends again, unless force is set.
+func (p *Procedures) enterMaintenance(ctx context.Context, m *api.Maintenance, result api.MaintenanceResult, force bool) (api.MaintenanceResult, error) {
+	if err := p.exclude(ctx, m); err != nil {
+		return result, err
+	}
+	result.Maintenance = m
+	orphaned, err := p.awaitMaintenance(ctx, &result)
+	if err != nil || force || len(orphaned) == 0 {
+		return result, err
+	}
+	_, err = p.maintenanceOff(ctx)
+	return refuse(result, orphaned), err
+}
+
+// refuse returns the result of a maintenance that is refused because of some virtual routers.
+func refuse(r api.MaintenanceResult, because []api.Handover) api.MaintenanceResult {
+	return api.MaintenanceResult{Refused: StillNeeded, Handovers: append(r.Handovers, because...)}
+}
+
+// masterAgain returns the virtual routers of which this node is master now, according to the speaker.
+func (p *Procedures) masterAgain(ctx context.Context) (master []api.Handover, err error) {
+	state, err := p.node.SpeakerState(ctx)
+	for _, r := range state.Routers {
+		if r.State == vrrp.Master {
+			master = append(master, api.Handover{Router: r.Name, Problem: "this node became master in the meantime"})
+		}
+	}
+	return master, err
+}
+
+const (
+	// electionInterval is how often awaitElection checks whether the elections are over.
+	electionInterval = 50 * time.Millisecond
+	// shortFailure is how long awaitElection waits for a failed link to come back. After that this node
+	// cannot become master, so it is not needed.
+	shortFailure = 3 * time.Second
+)
+
+// awaitElection returns the state of the node once the elections are over, or at once if force is set. Just after a start or a short
+// link failure, this node may not be master yet, although no other node can be.
+func (p *Procedures) awaitElection(ctx context.Context, force bool) (Snapshot, error) {
+	for {
+		s, err := p.running(ctx)
+		if err != nil || force || !s.electing() {
+			return s, err
+		}
+		if err := syncx.Sleep(ctx, electionInterval); err != nil {
+			return s, fmt.Errorf("waiting for the end of the election: %w", err)
+		}
+	}
+}
+
+// electing reports whether this node might still win an ongoing election of a virtual router.
+func (s *Snapshot) electing() bool {
+	return s.Maintenance == nil && slices.ContainsFunc(s.Own, func(r vrrp.RouterConfig) bool {
+		role := s.Roles[r.Name]
+		if role.State == vrrp.Init {
+			return s.Barred(r.Name) == "" && s.Now.Sub(role.Since) < shortFailure
+		}
+		return role.State == vrrp.Backup && !role.Master.IsValid() && s.Now.Before(role.ElectionEnd(s.InForce(r.Name)))
+	})
+}
+
+// exclude starts a maintenance, or ends it if m is nil.
+func (p *Procedures) exclude(ctx context.Context, m *api.Maintenance) error {
+	if err := p.node.Exclude(ctx, m); err != nil {
+		return err
+	}
+	p.env.Problems.Set(maintenanceUnknown, nil)
+	return nil
+}
+
+// awaitMaintenance waits until no virtual router is in an election, and verifies that with the speaker. It returns the
+// virtual routers that now have no master, because this node left them and no other node took over.
+func (p *Procedures) awaitMaintenance(ctx context.Context, result *api.MaintenanceResult) (orphaned []api.Handover, err error) {
+	limited, cancel := context.WithTimeout(ctx, api.HandoverBound-slack)
+	defer cancel()
+	began := time.Now()
+	s, err := p.awaitRoles(limited, func(s Snapshot) bool {
+		return !slices.ContainsFunc(slices.Collect(maps.Values(s.Roles)), func(r desired.Role) bool { return r.State != vrrp.Init || r.Release.Pending })
+	})
+	if err != nil {
+		return nil, fmt.Errorf("in maintenance from now on, but waiting until all virtual routers have left the election: %w", err)
+	}
+	state, err := p.node.SpeakerState(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("reading back the maintenance: %w", err)
+	}
+	result.Done = true
+	for _, r := range state.Routers {
+		result.Done = result.Done && r.State == vrrp.Init && r.Ineligible != ""
+		if role := s.Roles[r.Name]; role.Reason == vrrp.ReasonHandoverTimeout && role.Since.After(began) {
+			orphaned = append(orphaned, api.Handover{Router: r.Name, Problem: "no other node took over"})
+		}
+	}
+	return orphaned, nil
+}
+
+func (p *Procedures) maintenanceOff(ctx context.Context) (result api.MaintenanceResult, err error) {
+	s, err := p.running(ctx)
+	if err != nil {
+		return result, err
+	}
+	// A file that could not be read might exist, so maintenance might be on.
+	result.WasOff = s.Maintenance == nil && p.env.Problems.Err(maintenanceUnknown) == nil
+	if err := statefile.Remove(p.state.Path(MaintenanceFile)); err != nil {
+		return result, fmt.Errorf("nothing was changed: %w", err)
+	}
+	if err := p.exclude(ctx, nil); err != nil {
+		return result, err
+	}
+	state, err := p.node.SpeakerState(ctx)
+	if err != nil {
+		return result, fmt.Errorf("reading back the end of the maintenance: %w", err)
+	}
+	result.Done = !slices.ContainsFunc(state.Routers, func(r vrrp.RouterStatus) bool { return r.Ineligible == vrrp.ReasonMaintenance })
+	return result, nil
+}

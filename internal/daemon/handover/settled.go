@@ -1,0 +1,51 @@
+package handover
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// settledAfter is how long a peer must have been backup before this node hands over to it. After the peer's link comes
+// up, the switch and the kernel might lose packets for about that long.
+const settledAfter = time.Second
+
+// awaitSettled waits until another node has been backup of each router for long enough. If the roles of all other nodes
+// keep changing, awaitSettled gives up after a while, and the handover itself shows whether they can take over.
+func (p *Procedures) awaitSettled(ctx context.Context, routers []config.VRRP) error {
+	for until := time.Now().Add(3 * settledAfter); ; {
+		s, err := p.node.Snapshot(ctx)
+		left := time.Duration(0)
+		for _, name := range namesOf(routers) {
+			left = max(left, untilSettled(s.Now, name, s.Peers))
+		}
+		if err != nil || left == 0 || s.Now.After(until) {
+			return err
+		}
+		if err := syncx.Sleep(ctx, left); err != nil {
+			return err
+		}
+	}
+}
+
+// untilSettled returns how long it takes until one of the other directors has been backup of a router for long enough.
+// The result is zero if no director reports that it is backup.
+func untilSettled(now time.Time, router string, others []peer.Peer) (left time.Duration) {
+	found := false
+	for _, p := range others {
+		i := slices.IndexFunc(p.Routers, func(r peer.Router) bool { return r.Name == router && r.State == vrrp.Backup.String() })
+		if i < 0 || p.Silent(now) {
+			continue
+		}
+		backupFor := time.Duration(p.Routers[i].For)*time.Millisecond + now.Sub(p.At)
+		if needs := max(0, settledAfter-backupFor); !found || needs < left {
+			found, left = true, needs
+		}
+	}
+	return left
+}

@@ -1,0 +1,119 @@
+package node
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// Index is a configuration with values that are derived from it and are needed for many events. Otherwise a takeover of a thousand
+// virtual routers would derive all of them a thousand times. It is immutable.
+type Index struct {
+	Config  *config.Config
+	Routers []config.VRRP           // Config.Routers
+	Own     []vrrp.RouterConfig     // desired.Routers
+	ByBlock map[string][]string     // names of routers
+	ByGroup map[string][]string     // names of routers by VRRP.Group
+	Holders map[netip.Addr][]string // names of routers by virtual address
+	Reals   map[netip.Addr]bool     // true for the addresses of real servers, unless they are loopback addresses
+	Paths   []peer.Path             // to the other directors
+	Nodes   []string                // Config.Nodes
+	Sysctls []netif.Sysctl          // desired.Sysctls
+	// Elsewhere maps each block to those of its addresses that are not on the block's own interface.
+	Elsewhere  map[string][]netif.Address
+	Schedulers []string      // of all services, sorted
+	Enforces   bool          // a router accepts only signed adverts
+	Interval   time.Duration // the shortest advert interval in Own; zero if Own is empty
+
+	byName map[string]int // positions in Routers
+}
+
+// NewIndex returns the index of a configuration.
+func NewIndex(c *config.Config) *Index {
+	x := &Index{
+		Config: c, Routers: c.Routers(), Own: desired.Routers(c), Paths: peerPaths(c), Nodes: c.Nodes(), Sysctls: desired.Sysctls(c),
+		byName: map[string]int{}, ByBlock: map[string][]string{}, Holders: map[netip.Addr][]string{}, ByGroup: map[string][]string{},
+		Elsewhere: map[string][]netif.Address{}, Reals: map[netip.Addr]bool{},
+	}
+	for i := range x.Own {
+		x.Interval = min(cmp.Or(x.Interval, x.Own[i].Interval), x.Own[i].Interval)
+	}
+	for i := range c.Services {
+		x.Schedulers = append(x.Schedulers, c.Services[i].Scheduler)
+		for _, real := range c.Services[i].Real {
+			x.Reals[real.Address] = !real.Local()
+		}
+	}
+	slices.Sort(x.Schedulers)
+	x.Schedulers = slices.Compact(x.Schedulers)
+	for i, v := range x.Routers {
+		block := config.Block(v.Name)
+		x.byName[v.Name] = i
+		x.Enforces = x.Enforces || v.HMAC == string(vrrp.HMACEnforce)
+		x.ByBlock[block] = append(x.ByBlock[block], v.Name)
+		link, _ := desired.VirtualLink(v) // haldir itself adds this interface
+		for _, a := range desired.HeldAddresses(v) {
+			if a.Interface != v.Interface && a.Interface != link.Name {
+				x.Elsewhere[block] = append(x.Elsewhere[block], a)
+			}
+		}
+		for _, prefix := range v.Addresses {
+			x.Holders[prefix.Addr()] = append(x.Holders[prefix.Addr()], v.Name)
+		}
+		if v.Group != "" {
+			x.ByGroup[v.Group] = append(x.ByGroup[v.Group], v.Name)
+		}
+	}
+	return x
+}
+
+// Router returns a virtual router by its name, or nil if there is none.
+func (x *Index) Router(name string) *config.VRRP {
+	if i, known := x.byName[name]; known {
+		return &x.Routers[i]
+	}
+	return nil
+}
+
+// Holds reports whether an address is among those that the master of a block holds.
+func (x *Index) Holds(block string, a netif.Address) bool {
+	return slices.ContainsFunc(x.ByBlock[block], func(name string) bool {
+		return slices.Contains(desired.HeldAddresses(*x.Router(name)), a)
+	})
+}
+
+// MovingWith returns the blocks of the given routers. It includes the other blocks in their sync groups, because a group moves as
+// a whole.
+func (x *Index) MovingWith(routers ...config.VRRP) (blocks []string) {
+	for i := range routers {
+		blocks = append(blocks, config.Block(routers[i].Name))
+		for _, name := range x.ByGroup[routers[i].Group] {
+			blocks = append(blocks, config.Block(name))
+		}
+	}
+	slices.Sort(blocks)
+	return slices.Compact(blocks)
+}
+
+// peerPaths returns the paths to the other directors. These are the paths that the adverts take, without duplicates. IPv6
+// is used only on interfaces without a path over IPv4.
+func peerPaths(c *config.Config) []peer.Path {
+	var paths []peer.Path
+	for _, six := range []bool{false, true} {
+		for _, v := range c.Routers() {
+			p := peer.Path{Interface: v.Interface, IPv6: six, Peers: v.Peers}
+			served := func(q peer.Path) bool { return six && !q.IPv6 && q.Interface == p.Interface }
+			if v.Six() == six && !slices.ContainsFunc(paths, p.Equal) && !slices.ContainsFunc(paths, served) {
+				paths = append(paths, p)
+			}
+		}
+	}
+	return paths
+}

@@ -1,0 +1,116 @@
+// Package node holds what the parts of the director share, so that none of them has to see the director or another part: a read-only
+// view of this node, and the services that a procedure gets from the director.
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/track"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/ipvsctl"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// View is the state of this node at one moment. Its maps belong to the director's loop: they are read only, and valid only during the
+// call that got the view. Clone returns a view that lasts.
+type View struct {
+	*Index
+	Now time.Time
+
+	Roles       map[string]desired.Role            // by the name of the virtual router
+	Removed     []RemovedRouter                    // the routers that a reload has removed, until they have handed over
+	Priorities  map[string]track.EffectivePriority // by the name of the virtual router
+	Pools       map[ipvsctl.ServiceKey]desired.Pool
+	Maintenance *api.Maintenance // nil if this node may be master
+	Stopping    bool
+
+	// Heard has the last message of each sender whose messages count. Peers has those of them that may influence this node.
+	Heard, Peers []peer.Peer
+	Masters      []netip.Addr // the source addresses of adverts
+
+	// Changed is closed when the view may be outdated.
+	Changed <-chan struct{}
+}
+
+// RemovedRouter is a virtual router that a reload has removed or replaced. Its previous configuration applies until it has handed over.
+type RemovedRouter struct {
+	Router   config.VRRP
+	Services []config.Service // at its addresses
+}
+
+// ErrStopping is the answer to a request that would change a node that stops.
+var ErrStopping = errors.New("haldir is stopping")
+
+// Clone returns a view that may be used outside the loop.
+func (v View) Clone() View {
+	v.Roles, v.Removed, v.Pools = maps.Clone(v.Roles), slices.Clone(v.Removed), maps.Clone(v.Pools) // the rest is replaced, never changed
+	return v
+}
+
+// AwaitChange waits until the view may be outdated.
+func (v View) AwaitChange(ctx context.Context) error {
+	select {
+	case <-v.Changed:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// noRouter stands for a virtual router that is not configured.
+var noRouter config.VRRP
+
+// InForce returns the settings that apply to a virtual router, even if a reload has removed it. They are empty if there are none.
+func (v View) InForce(router string) *config.VRRP {
+	for i := range v.Removed {
+		if removed := &v.Removed[i].Router; removed.Name == router && v.Roles[router].Holds() {
+			return removed
+		}
+	}
+	return cmp.Or(v.Router(router), &noRouter)
+}
+
+// RoleOf returns the role of a block. The block's IPv4 and IPv6 routers have the same role.
+func (v View) RoleOf(block *config.VRRP) desired.Role {
+	return v.Roles[config.RouterName(block.Name, block.Six())]
+}
+
+// IsMaster reports whether this node is master of a router.
+func (v View) IsMaster(router config.VRRP) bool { return v.Roles[router.Name].State == vrrp.Master }
+
+// Barred returns why a router should not be master; empty if there is no such reason.
+func (v View) Barred(router string) vrrp.Reason {
+	p, known := v.Priorities[router]
+	switch {
+	case v.Maintenance != nil:
+		return vrrp.ReasonMaintenance
+	case !known || p.Eligible:
+		return ""
+	case p.Waiting:
+		return vrrp.ReasonWaiting
+	}
+	return vrrp.ReasonTracker
+}
+
+// Alive returns the peers that are not silent.
+func (v View) Alive() []peer.Peer {
+	return slicesx.Filter(v.Peers, func(p peer.Peer) bool { return !p.Silent(v.Now) })
+}
+
+// HeardIn reports whether the list contains the same director process as p, in an entry that is not silent.
+func HeardIn(list []peer.Peer, p peer.Peer, now time.Time) bool {
+	return slices.ContainsFunc(list, func(q peer.Peer) bool { return q.Run == p.Run && !q.Silent(now) })
+}
+
+// Reached reports whether a deadline has come. A zero deadline never comes.
+func Reached(deadline, now time.Time) bool { return !deadline.IsZero() && !now.Before(deadline) }

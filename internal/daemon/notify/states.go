@@ -1,0 +1,161 @@
+package notify
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/ipvsctl"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// hookState returns the state that hooks see for a role, or "" if hooks are not notified of that role.
+func hookState(role desired.Role) State {
+	switch role.State {
+	case vrrp.Master:
+		return Master
+	case vrrp.Backup:
+		return Backup
+	}
+	switch role.Reason {
+	case vrrp.ReasonShutdown, vrrp.ReasonRemoved, vrrp.ReasonMaintenance:
+		return Stop
+	// A router that is starting has no state yet. A handover that ends was already reported when it began.
+	case "", vrrp.ReasonStart, vrrp.ReasonWaiting, vrrp.ReasonHandover, vrrp.ReasonResumed, vrrp.ReasonReplaced, vrrp.ReasonSuccessor, vrrp.ReasonHandoverTimeout:
+		return ""
+	}
+	return Fault
+}
+
+// groupState returns the common state of virtual routers that move together, or "" if they have none
+// yet.
+func groupState(members []desired.Role) State {
+	all := make(map[State]bool)
+	for _, role := range members {
+		all[hookState(role)] = true
+	}
+	switch {
+	case all[""]:
+		return ""
+	case all[Fault]: // a fault of one keeps all of them out of the election
+		return Fault
+	case all[Stop]:
+		return Stop
+	case len(all) != 1: // none, or still changing
+		return ""
+	}
+	return hookState(members[0])
+}
+
+// poolEvent reports whether a service has its quorum at every listener. The state is empty while
+// real servers without a verdict could change the result.
+func poolEvent(s *config.Service, pools map[ipvsctl.ServiceKey]desired.Pool) Event {
+	e := Event{Subject: Subject{Service: true, Name: s.Name}, State: QuorumRegained, Reason: "the quorum is met"}
+	for _, listen := range s.Listen {
+		switch pool := pools[desired.ServiceKey(*s, listen)]; pool.State {
+		case desired.PoolBelow, desired.PoolSorry, desired.PoolUnreached:
+			e.State = QuorumLost
+			e.Reason = fmt.Sprintf("%s: %s, weight %v of %v is up", listen, pool.State, desired.Hundredths(pool.Up), desired.Hundredths(pool.All))
+		case desired.PoolUndecided, "":
+			if e.State != QuorumLost {
+				e.State = ""
+			}
+		}
+	}
+	return e
+}
+
+// realEvents reports which real servers of a service are up at every listener. The state of a real
+// server without a verdict is empty.
+func realEvents(s *config.Service, pools map[ipvsctl.ServiceKey]desired.Pool, probes *desired.Probes, health map[string]healthcheck.Verdict) []Event {
+	events := make(map[string]Event, len(s.Real))
+	for _, listen := range s.Listen {
+		at := s.At(listen)
+		entries := pools[desired.ServiceKey(*s, listen)].Entries
+		for i := range min(len(at.Real), len(entries)) {
+			name := at.Real[i].String()
+			why := func() string {
+				if entries[i].Blamed {
+					return string(healthcheck.ReasonVIP)
+				}
+				return string(desired.JudgeReal(&at, probes.TargetsOf(at, at.Real[i], listen), health).Reason)
+			}
+			e, known := events[name]
+			e.Subject = Subject{Service: true, Name: s.Name, Real: name}
+			switch health := entries[i].Health; {
+			case e.State == RealDown:
+				continue
+			case health == healthcheck.Down:
+				e.State, e.Reason = RealDown, why()
+			case health != healthcheck.Up:
+				e.State = ""
+			case !known:
+				e.State, e.Reason = RealUp, why()
+			}
+			events[name] = e
+		}
+	}
+	return slices.Collect(maps.Values(events))
+}
+
+// hooksFor returns the hooks of some states. If withAny is set, it adds the hooks under the key "any".
+func hooksFor(c *config.Config, n *config.Notify, withAny bool, states ...State) Hooks {
+	hooks := make(Hooks)
+	for _, state := range states {
+		for _, key := range []string{string(state), "any"} {
+			if on, exists := n.On[key]; exists && (withAny || key != "any") {
+				hooks[state] = append(hooks[state], Hook{
+					Command: on.Command, Words: key == "any", User: n.User, URL: c.Secrets.Reveal(string(on.URL)), Timeout: n.Timeout,
+				})
+			}
+		}
+	}
+	return hooks
+}
+
+// hooksOf returns the hooks of all subjects on this node.
+func hooksOf(c *config.Config) map[Subject]Hooks {
+	out := make(map[Subject]Hooks)
+	add := func(s Subject, n *config.Notify) {
+		if n == nil {
+			return
+		}
+		out[s] = hooksFor(c, n, true, Master, Backup, Fault, Stop)
+		s.Peers = true
+		if peers := hooksFor(c, n, false, PeerLost, PeerBack); len(peers) > 0 {
+			out[s] = peers
+		}
+	}
+	own := make(map[string]bool)
+	for _, v := range c.VRRP {
+		if v.Priority != 0 {
+			own[v.Name] = true
+			add(Subject{Name: v.Name}, v.Notify)
+		}
+	}
+	for _, g := range c.SyncGroups {
+		if own[g.Members[0]] {
+			add(Subject{Group: true, Name: g.Name}, g.Notify)
+		}
+	}
+	for _, s := range c.Services {
+		if s.Notify == nil {
+			continue
+		}
+		subject := Subject{Service: true, Name: s.Name}
+		if pool := hooksFor(c, s.Notify, false, QuorumLost, QuorumRegained); len(pool) > 0 {
+			out[subject] = pool
+		}
+		real := hooksFor(c, s.Notify, false, RealDown, RealUp)
+		for _, r := range s.Real {
+			if len(real) > 0 && len(s.ChecksOf(r)) > 0 {
+				subject.Real = r.String()
+				out[subject] = real
+			}
+		}
+	}
+	return out
+}

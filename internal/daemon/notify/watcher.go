@@ -1,0 +1,224 @@
+package notify
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// Watcher decides which events the hooks get. It is a state machine: it has no goroutine, clock or file. Its methods record what
+// has happened, and Advance returns the events that follow from it.
+type Watcher struct {
+	config  *config.Config    // whose hooks are set; nil before the first call of Advance
+	latest  map[Subject]State // the last state that was returned
+	stopped bool              // the stop of the node was returned
+
+	transitions []vrrp.Transition
+	again       []string // routers
+	redundancy  *verdict.Verdict
+}
+
+// Inputs is what the states of the subjects depend on, besides the view of the node.
+type Inputs struct {
+	LinkUp map[string]bool // an interface has no entry while its state is unknown
+	// Probes is nil if the pools have not changed since the last call.
+	Probes *desired.Probes
+	Health map[string]healthcheck.Verdict
+	// Told is Notifier.Told.
+	Told func(Subject) State
+}
+
+// Work is what the caller of Advance passes to the Notifier, in the order of the fields.
+type Work struct {
+	Removed []Event           // for the hooks of subjects that the configuration no longer has
+	Hooks   map[Subject]Hooks // nil if they stay
+	Events  []Event
+}
+
+// NewWatcher returns a watcher that has seen nothing.
+func NewWatcher() *Watcher { return &Watcher{latest: make(map[Subject]State)} }
+
+// Transition records a change of state of a virtual router.
+func (w *Watcher) Transition(t vrrp.Transition) { w.transitions = append(w.transitions, t) }
+
+// Repeat makes the hooks of a master run again after a split brain. The hooks of the second master might have moved a resource to
+// that node, such as a floating cloud address.
+func (w *Watcher) Repeat(router string) { w.again = append(w.again, router) }
+
+// Redundancy records a new verdict on the pair.
+func (w *Watcher) Redundancy(v verdict.Verdict) { w.redundancy = &v }
+
+// Advance returns what the hooks have to learn.
+func (w *Watcher) Advance(v node.View, in Inputs) (work Work) {
+	roles := rolesView{v, in.LinkUp}
+	reloaded := w.config != v.Config
+	if reloaded {
+		work.Removed, work.Hooks = w.complete(v, removedEvents(cmp.Or(w.config, v.Config), v)), hooksOf(v.Config)
+		w.config = v.Config
+		maps.DeleteFunc(w.latest, func(s Subject, _ State) bool { return s.Service }) // new hooks get these states again
+	}
+	var events []Event
+	if !v.Stopping {
+		for _, t := range w.transitions {
+			events = append(events, roles.events(t.Router, t.Reason)...)
+		}
+	}
+	for i := range v.Routers {
+		name := v.Routers[i].Name
+		if reason := v.Roles[name].Reason; reloaded || v.Stopping && !w.stopped {
+			events = append(events, roles.events(name, reason)...)
+		} else if reason == "" { // a router that cannot start has no transition
+			events = append(events, slicesx.Filter(roles.events(name, reason), w.isNews)...)
+		}
+	}
+	for _, name := range w.again {
+		for _, e := range roles.events(name, v.Roles[name].Reason) {
+			if e.Again = true; e.State == Master {
+				events = append(events, e)
+			}
+		}
+	}
+	if in.Probes != nil && !v.Stopping {
+		events = append(events, w.serviceEvents(v, in)...)
+	}
+	if w.redundancy != nil {
+		events = append(events, redundancyEvents(v, *w.redundancy, in.Told)...)
+	}
+	w.transitions, w.again, w.redundancy, w.stopped = nil, nil, nil, v.Stopping
+	work.Events = w.complete(v, events)
+	return work
+}
+
+func (w *Watcher) isNews(e Event) bool { return e.State != "" && e.State != w.latest[e.Subject] }
+
+// complete adds the node and the previous state to events, and records their states.
+func (w *Watcher) complete(v node.View, events []Event) []Event {
+	for i := range events {
+		e := &events[i]
+		e.Node = v.Config.Node
+		if before := w.latest[e.Subject]; before != e.State {
+			e.Old = before
+		}
+		w.latest[e.Subject] = e.State
+	}
+	return events
+}
+
+// removedEvents reports the subjects that only the old configuration has as stopped.
+func removedEvents(old *config.Config, v node.View) (events []Event) {
+	add := func(s Subject) {
+		events = append(events, Event{Subject: s, State: Stop, Reason: string(vrrp.ReasonRemoved), At: v.Now})
+	}
+	for i := range old.VRRP {
+		if name := old.VRRP[i].Name; v.ByBlock[name] == nil {
+			add(Subject{Name: name})
+		}
+	}
+	for _, g := range old.SyncGroups {
+		if !slices.ContainsFunc(v.Config.SyncGroups, func(next config.SyncGroup) bool { return next.Name == g.Name }) {
+			add(Subject{Group: true, Name: g.Name})
+		}
+	}
+	return events
+}
+
+// serviceEvents returns the new states of services and their real servers.
+func (w *Watcher) serviceEvents(v node.View, in Inputs) (events []Event) {
+	for i := range v.Config.Services {
+		s := &v.Config.Services[i]
+		if s.Notify == nil {
+			continue
+		}
+		for _, e := range append(realEvents(s, v.Pools, in.Probes, in.Health), poolEvent(s, v.Pools)) {
+			if e.At = v.Now; w.isNews(e) {
+				events = append(events, e)
+			}
+		}
+	}
+	return events
+}
+
+// redundancyEvents reports that no other node could take over, or that one can again. Hooks get PeerBack only if they got PeerLost
+// before.
+func redundancyEvents(v node.View, pair verdict.Verdict, told func(Subject) State) (events []Event) {
+	state := PeerLost
+	if pair.State == verdict.OK || pair.State == verdict.Differs {
+		state = PeerBack
+	}
+	for s := range hooksOf(v.Config) {
+		if s.Peers && (state == PeerLost || told(s) == PeerLost) {
+			events = append(events, Event{Subject: s, State: state, Reason: pair.Text, At: v.Now})
+		}
+	}
+	return events
+}
+
+// Blocks returns the names of the blocks that a subject stands for.
+func (s Subject) Blocks(c *config.Config) []string {
+	if g, found := slicesx.Find(c.SyncGroups, func(g config.SyncGroup) bool { return g.Name == s.Name }); found && s.Group {
+		return g.Members
+	}
+	return []string{s.Name}
+}
+
+// rolesView gives the roles of this node as hooks see them.
+type rolesView struct {
+	node.View
+	linkUp map[string]bool
+}
+
+// events returns the events of a virtual router and its sync group. There is no event for a state that is not final yet.
+func (v *rolesView) events(router string, reason vrrp.Reason) (events []Event) {
+	role, effective, block := v.Roles[router], v.Priorities[router], config.Block(router)
+	role.Reason = reason // the role may have changed since
+	role = v.seen(router, role)
+	e := Event{Subject: Subject{Name: block}, Reason: string(role.Reason), Detail: effective.Why, At: role.Since}
+	if state := groupState(v.of(block)); state != "" {
+		e.State, e.Priority = state, effective.Priority
+		events = append(events, e)
+	}
+	group := v.Config.GroupOf(block)
+	if group == nil {
+		return events
+	}
+	if state := groupState(v.of(group.Members...)); state != "" {
+		e.Subject, e.State, e.Priority = Subject{Group: true, Name: group.Name}, state, 0
+		events = append(events, e)
+	}
+	return events
+}
+
+// seen returns the role of a virtual router for its hooks. While the node stops, every role is a shutdown. If something keeps the
+// virtual router out of the election after a handover, that cause becomes the reason of the role.
+func (v *rolesView) seen(router string, role desired.Role) desired.Role {
+	if v.Stopping {
+		return desired.Role{State: vrrp.Init, Reason: vrrp.ReasonShutdown, Since: v.Now}
+	}
+	if role.State == vrrp.Init && (role.Reason == vrrp.ReasonSuccessor || role.Reason == vrrp.ReasonHandoverTimeout) {
+		role.Reason = cmp.Or(v.Barred(router), role.Reason)
+	}
+	if r := v.Router(router); r != nil && role.Reason == "" { // it has not started yet
+		if up, known := v.linkUp[r.Interface]; known && !up && !r.WithoutCarrier {
+			role.Reason = vrrp.ReasonLinkDown
+		}
+	}
+	return role
+}
+
+// of returns the roles of the virtual routers of some blocks.
+func (v *rolesView) of(blocks ...string) (roles []desired.Role) {
+	for _, block := range blocks {
+		for _, name := range v.ByBlock[block] {
+			roles = append(roles, v.seen(name, v.Roles[name]))
+		}
+	}
+	return roles
+}

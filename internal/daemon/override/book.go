@@ -1,0 +1,143 @@
+// Package override owns the orders of operators: the overrides of real servers, and the records that other directors must learn of,
+// which are revoked overrides and orders about the maintenance of a node. Each has a stamp, and the newest one about a subject wins.
+//
+// The Book is a state machine: it has no goroutine, clock or file.
+package override
+
+import (
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/ipvsctl"
+)
+
+// Book holds the orders. Its lists are replaced, never changed, so callers may keep them.
+type Book struct {
+	log      *slog.Logger
+	active   desired.Overrides
+	records  desired.Overrides
+	keys     []string // the IDs of the pair keys
+	revision uint64
+}
+
+// NewBook returns a book with the results of Active and Records in an earlier process.
+func NewBook(active, records desired.Overrides, log *slog.Logger) *Book {
+	b := &Book{log: log, records: records}
+	b.set(slicesx.Map(active, func(o desired.Override) desired.Override {
+		o.Reason = safetext.Line(o.Reason, api.MaxReason) // earlier releases saved the reasons as they were typed
+		return o
+	})) // a crash may have left a revoked order in both lists
+	return b
+}
+
+// Active returns the overrides that are in effect.
+func (b *Book) Active() desired.Overrides { return b.active }
+
+// Records returns the revoked overrides and the orders about maintenance.
+func (b *Book) Records() desired.Overrides { return b.records }
+
+// Shared returns the orders that hold for both nodes of a pair.
+func (b *Book) Shared() desired.Overrides { return b.all().Shared() }
+
+// Revision returns a number that changes with the orders.
+func (b *Book) Revision() uint64 { return b.revision }
+
+func (b *Book) all() desired.Overrides { return slices.Concat(b.active, b.records) }
+
+// set replaces the overrides. It moves revoked ones to the records.
+func (b *Book) set(next desired.Overrides) {
+	all, _ := b.records.Merge(next)
+	b.active, b.records = all.Split()
+	b.revision++
+}
+
+// Apply follows the order of an operator. It returns an event if that changed anything.
+func (b *Book) Apply(v node.View, order api.Order, by string) ([]journal.Event, error) {
+	order.Stamp = b.all().NextStamp(v.Now)
+	next, changed, err := b.active.Obey(v.Config, order, by, v.Now)
+	if err != nil || !changed {
+		return nil, err
+	}
+	b.set(next)
+	b.log.Info("order", "action", order.Action, "service", order.Service, "real", order.Real, "by", by, "reason", order.Reason)
+	return []journal.Event{eventOf(order, by)}, nil
+}
+
+// Merge adopts the orders of another director that are newer than those of this node. It reports whether one of them is about the
+// maintenance of this node.
+func (b *Book) Merge(v node.View, theirs api.Exchange) (events []journal.Event, maintenance bool) {
+	next, news := b.all().Merge(desired.Overrides(theirs.Orders).Received(v.Config, theirs.At.Sub(v.Now)))
+	if len(news) == 0 {
+		return nil, false
+	}
+	b.active, b.records = next.Split()
+	b.revision++
+	for _, o := range news {
+		if o.What == api.OverrideMaintenance {
+			maintenance = maintenance || nodeOf(o) == v.Config.Node
+			continue
+		}
+		b.log.Info("order from another director", "from", theirs.Node, "service", o.Service, "real", o.Real, "what", o.What,
+			"revoked", o.Revoked, "by", o.By, "reason", o.Reason)
+		events = append(events, eventOf(api.Order{Action: o.Action(), Service: o.Service, Real: o.Real, Weight: o.Weight, Reason: o.Reason}, o.By))
+	}
+	return events, maintenance
+}
+
+func eventOf(order api.Order, by string) journal.Event {
+	e := journal.Event{Kind: journal.KindOperator, Subject: order.Action, To: order.Service + " " + order.Real, Reason: order.Reason, By: by}
+	if order.Action == "weight" {
+		e.Detail = fmt.Sprintf("weight %d", order.Weight)
+	}
+	return e
+}
+
+// DropUnconfigured removes the overrides of services and real servers that a configuration does not have. It returns a line of text
+// for each.
+func (b *Book) DropUnconfigured(c *config.Config) []string {
+	kept, dropped := b.active.DropUnconfigured(c)
+	for _, line := range dropped {
+		b.log.Warn(line)
+	}
+	if len(dropped) > 0 {
+		b.active = kept
+		b.revision++
+	}
+	return dropped
+}
+
+// Draining returns the services whose connections EndDrains needs.
+func (b *Book) Draining(c *config.Config) (keys []ipvsctl.ServiceKey) {
+	for _, o := range b.active {
+		if o.What == api.OverrideDrain && o.Ended.IsZero() {
+			if s, _, err := desired.FindReal(c, o.Service, o.Real); err == nil {
+				keys = append(keys, desired.ServiceKeys(s)...)
+			}
+		}
+	}
+	return keys
+}
+
+// EndDrains ends the drains that are over.
+func (b *Book) EndDrains(v node.View, r desired.KernelReading) {
+	next, changed := b.active.EndDrains(v.Config, r, v.Roles, v.Now)
+	if !changed {
+		return
+	}
+	for i, o := range next {
+		if o != b.active[i] {
+			b.log.Info("drained", "service", o.Service, "real", o.Real, "connections_left", o.Left, "took", v.Now.Sub(o.At).Round(time.Millisecond))
+		}
+	}
+	b.active = next
+	b.revision++
+}

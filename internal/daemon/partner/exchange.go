@@ -1,0 +1,165 @@
+package partner
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/override"
+	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+const (
+	// ExchangeInterval is the time between two exchanges while nothing happens.
+	ExchangeInterval = 5 * time.Second
+	// exchangeTimeout is how long the other directors may take to answer.
+	exchangeTimeout = 3 * time.Second
+	// operatorTimeout is how long an operator waits for an exchange. It allows for an earlier exchange that is still running.
+	operatorTimeout = 2*exchangeTimeout + time.Second
+)
+
+// The problems of a director that is away, and of one whose exchange has not ended in time.
+const silent, notAsked = "it is silent", "it has not been asked yet"
+
+// Run exchanges records with the other directors after each call of Wake and from time to time, until ctx ends.
+func (p *Pair) Run(ctx context.Context) {
+	_ = p.node.Visit(ctx, func(v node.View, b *override.Book) error {
+		p.followMaintenance(v, b) // a crash may have prevented it
+		return nil
+	})
+	for {
+		p.node.RereadAdvertKeys(ctx)
+		p.ExchangeAll(ctx)
+		p.configs.save() // repeats a write that has failed
+		select {
+		case <-ctx.Done():
+			return
+		case <-p.wake:
+		case <-time.After(ExchangeInterval):
+		}
+	}
+}
+
+// ExchangeAll exchanges records with all other directors, and returns the result for each. Without a key there are no results.
+func (p *Pair) ExchangeAll(ctx context.Context) []api.Partnership {
+	if p.Streams == nil {
+		return nil
+	}
+	results, err := p.exchanges.Wait(ctx, operatorTimeout)
+	if err != nil { // the disk with the keys may not answer
+		results = slicesx.Map(p.last.Load().results, func(r api.Partnership) api.Partnership {
+			r.Problem = cmp.Or(r.Problem, notAsked)
+			return r
+		})
+	}
+	return results
+}
+
+// exchangeOnce is one exchange with all other directors. Only Pair.exchanges calls it.
+func (p *Pair) exchangeOnce() []api.Partnership {
+	next := outcome{keyErr: p.useKeys()}
+	ctx, cancel := context.WithTimeout(p.env.Background, exchangeTimeout)
+	defer cancel()
+	if p.Keyed() {
+		next.results, next.reached = p.exchangeWithAll(ctx)
+		p.Reloader.Install(p.configs.installed)
+	}
+	before := p.last.Swap(&next)
+	for _, r := range next.results {
+		if !slices.Contains(before.results, r) {
+			p.env.Log.Info("sharing orders", "node", r.Node, "problem", r.Problem)
+		}
+	}
+	return next.results
+}
+
+// exchangeWithAll exchanges records with every director that may have the same key.
+func (p *Pair) exchangeWithAll(ctx context.Context) (results []api.Partnership, reached []peer.Peer) {
+	var others []peer.Peer
+	problems := make(map[string]string) // by node
+	err := p.node.Visit(ctx, func(v node.View, _ *override.Book) error {
+		for _, name := range v.Nodes {
+			problems[name] = silent
+		}
+		delete(problems, v.Config.Node)
+		others = slicesx.Filter(v.Heard, func(other peer.Peer) bool {
+			named := other.Node != v.Config.Node && (len(v.Nodes) == 0 || slices.Contains(v.Nodes, other.Node))
+			return named && !other.Silent(v.Now) && status.Concerns(v.Config, v.Masters, other)
+		})
+		return nil
+	})
+	if err != nil {
+		return nil, nil
+	}
+	errs := make([]error, len(others))
+	var exchanges sync.WaitGroup
+	for i, other := range others {
+		exchanges.Go(func() { errs[i] = p.exchangeWith(ctx, other) })
+	}
+	exchanges.Wait()
+	for i, other := range others {
+		switch {
+		case slices.ContainsFunc(reached, func(r peer.Peer) bool { return r.Node == other.Node }):
+		// Other senders may have used the same name, such as a previous process.
+		case errs[i] != nil:
+			problems[other.Node] = reason(errs[i])
+		default:
+			problems[other.Node], reached = "", append(reached, other)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(problems)) {
+		results = append(results, api.Partnership{Node: name, Problem: problems[name]})
+	}
+	return results, reached
+}
+
+// exchangeWith sends the records of this node to another director, and merges those in its answer.
+func (p *Pair) exchangeWith(ctx context.Context, other peer.Peer) error {
+	ours, err := p.export(ctx, api.Exchange{Node: other.Node})
+	if err != nil {
+		return err
+	}
+	theirs, err := p.client(other, "").Exchange(ctx, ours)
+	if err != nil {
+		return err
+	}
+	return p.merge(ctx, other.Node, theirs, true)
+}
+
+// Exchange implements api.Partner.
+func (p *Pair) Exchange(ctx context.Context, theirs api.Exchange) (api.Exchange, error) {
+	if err := p.merge(ctx, theirs.Node, theirs, false); err != nil {
+		return api.Exchange{}, err
+	}
+	return p.export(ctx, theirs)
+}
+
+func (p *Pair) export(ctx context.Context, theirs api.Exchange) (api.Exchange, error) {
+	ours := api.Exchange{Node: p.name()}
+	for _, s := range p.Shared {
+		if err := s.Export(ctx, &ours, theirs); err != nil {
+			return api.Exchange{}, err
+		}
+	}
+	ours.At = time.Now()
+	return ours, nil
+}
+
+func (p *Pair) merge(ctx context.Context, from string, theirs api.Exchange, answered bool) error {
+	if name := p.name(); theirs.Node != from || from == name {
+		return api.Invalid("the director that answers is called %q, and this one %q", theirs.Node, name)
+	}
+	for _, s := range p.Shared {
+		if err := s.Merge(ctx, theirs, answered); err != nil {
+			return err
+		}
+	}
+	return nil
+}

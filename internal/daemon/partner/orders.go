@@ -1,0 +1,147 @@
+package partner
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/handover"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/override"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// orders shares the overrides of real servers, and the orders about maintenance.
+type orders struct{ pair *Pair }
+
+// Export implements Shared.
+func (o orders) Export(ctx context.Context, to *api.Exchange, _ api.Exchange) error {
+	return o.pair.node.Visit(ctx, func(_ node.View, b *override.Book) error {
+		to.Orders = b.Shared()
+		return nil
+	})
+}
+
+// Merge implements Shared.
+func (o orders) Merge(ctx context.Context, theirs api.Exchange, _ bool) error {
+	return o.pair.node.Visit(ctx, func(v node.View, b *override.Book) error {
+		events, maintenance := b.Merge(v, theirs)
+		if o.pair.record(events); maintenance {
+			o.pair.followMaintenance(v, b)
+		}
+		return nil
+	})
+}
+
+// OrderMaintenance passes an order on to another node. That node decides whether it follows the order, because only it
+// knows whether another node can take over. If that node cannot be reached, it gets the most recent order later.
+func (p *Pair) OrderMaintenance(ctx context.Context, request api.MaintenanceRequest) (result api.MaintenanceResult, err error) {
+	if request, err = handover.Validate(request); err != nil {
+		return result, err
+	}
+	var stamp int64
+	by := p.signature(ctx)
+	err = p.node.Visit(ctx, func(v node.View, b *override.Book) error {
+		switch {
+		case v.Stopping:
+			return node.ErrStopping
+		case !p.Keyed():
+			return api.Invalid("the order has to be given on %s, because %s", request.Node, p.whyNoKey("this node has no pair key"))
+		case request.Force:
+			return api.Invalid("force is possible only on %s itself", request.Node)
+		case !slices.Contains(v.Nodes, request.Node):
+			return api.Invalid("no priority names a node %q", request.Node)
+		}
+		o := api.Override{By: by, At: v.Now, Reason: request.Reason}
+		if request.For > 0 {
+			o.Until = o.At.Add(request.For.Duration())
+		}
+		stamp = b.RecordMaintenance(request.Node, request.On, o)
+		return nil
+	})
+	if err != nil {
+		return result, err
+	}
+	there, asked := slicesx.Find(p.ExchangeAll(ctx), func(r api.Partnership) bool { return r.Node == request.Node })
+	if !asked {
+		there.Problem = notAsked
+	}
+	if there.Problem != "" {
+		to := "off"
+		if request.On {
+			to = "on"
+		}
+		p.env.Record(journal.Event{Kind: journal.KindOperator, Subject: "maintenance of " + request.Node, By: by,
+			To: to + " as soon as it can be reached", Reason: request.Reason, Detail: there.Problem})
+		result.Later = there.Problem
+		return result, nil
+	}
+	answer, err := p.awaitAnswer(ctx, request.Node, stamp)
+	if err != nil {
+		return result, fmt.Errorf("waiting for %s: %w", request.Node, err)
+	}
+	if result.Done = answer.Revoked != request.On; !result.Done {
+		result.Refused = answer.Reason
+	} else if request.On {
+		result.Maintenance = &api.Maintenance{Since: answer.At, By: api.Caller{User: by}, Reason: answer.Reason, Until: answer.Until}
+	}
+	return result, nil
+}
+
+// awaitAnswer waits until the record of a node's maintenance is newer than the order with the given stamp.
+func (p *Pair) awaitAnswer(ctx context.Context, name string, stamp int64) (answer desired.Override, err error) {
+	for err == nil {
+		var seen node.View
+		err = p.node.Visit(ctx, func(v node.View, b *override.Book) error {
+			answer, seen.Changed = b.MaintenanceOf(name), v.Changed
+			return nil
+		})
+		if err != nil || answer.Stamp > stamp {
+			break
+		}
+		err = seen.AwaitChange(ctx)
+	}
+	return answer, err
+}
+
+// followMaintenance follows an order that was given on another node. It runs in Node.Visit.
+func (p *Pair) followMaintenance(v node.View, b *override.Book) {
+	o := b.MaintenanceOf(v.Config.Node)
+	if !o.Waits() {
+		if o.Followed() != (v.Maintenance != nil) { // an operator created or removed the maintenance file while haldir was down
+			p.answer(v, b, api.Override{})
+		}
+		return
+	}
+	request := api.MaintenanceRequest{On: !o.Revoked, Reason: o.Reason}
+	if !o.Until.IsZero() && request.On {
+		request.For = api.Of(max(0, o.Until.Sub(v.Now)))
+		request.On = request.For > 0
+	}
+	p.env.Go(func() {
+		ctx, cancel := context.WithTimeout(p.env.As(o.By), api.HandoverBound)
+		defer cancel()
+		result, err := p.Maintenance(ctx, request)
+		if err != nil {
+			result.Refused = err.Error()
+		}
+		if result.Refused == "" {
+			return
+		}
+		p.env.Log.Warn("maintenance refused", "by", o.By, "reason", result.Refused)
+		_ = p.node.Visit(p.env.Background, func(v node.View, b *override.Book) error {
+			p.answer(v, b, api.Override{By: o.By, Reason: result.Refused})
+			return nil
+		})
+	})
+}
+
+// answer tells the other directors whether this node is in maintenance.
+func (p *Pair) answer(v node.View, b *override.Book, o api.Override) {
+	o.At, o.Ended = v.Now, v.Now
+	b.RecordMaintenance(v.Config.Node, v.Maintenance != nil, o)
+	p.Wake()
+}

@@ -1,0 +1,38 @@
+package partner
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/api"
+)
+
+// A node whose answer was lost may have applied the change.
+func TestReloadIsUndoneIfAnAnswerIsLost(t *testing.T) {
+	var calls []string
+	step := func(name string, failure error) pairStep {
+		return pairStep{api.NodeReload{Node: name}, func(_ context.Context, request api.ReconfigureRequest) (api.ReloadResult, error) {
+			if request.Previous {
+				calls = append(calls, "undo "+name)
+				return api.ReloadResult{Applied: true}, nil
+			}
+			calls = append(calls, "apply "+name)
+			return api.ReloadResult{Applied: failure == nil}, failure
+		}}
+	}
+	for _, test := range []struct {
+		failure error
+		want    []string
+	}{
+		{errors.New("connection reset"), []string{"apply a", "apply b", "undo a", "undo b"}},
+		{api.Invalid("a change waits"), []string{"apply a", "apply b", "undo a"}}, // that change is not ours to undo
+	} {
+		calls = nil
+		wrong := applyAll(t.Context(), []pairStep{step("a", nil), step("b", test.failure), step("c", nil)}, api.ReconfigureRequest{})
+		if !slices.Equal(wrong, []string{"b: " + test.failure.Error()}) || !slices.Equal(calls, test.want) {
+			t.Errorf("the reasons are %q after %q, want the error of b after %q", wrong, calls, test.want)
+		}
+	}
+}

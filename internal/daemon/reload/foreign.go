@@ -1,0 +1,104 @@
+package reload
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
+	"github.com/haldir-lb/haldir/internal/util/problems"
+	"github.com/haldir-lb/haldir/internal/util/secret"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// A change of the pair runs from the files of another node. They are installed here once the change is confirmed.
+
+// loadChange validates the files of a change as if they were installed on this node.
+func (r *Reloader) loadChange(running *config.Config, change *api.Change) (*config.Config, error) {
+	next, err := r.Load(running, change.Files)
+	if err == nil && next.Node != running.Node {
+		err = errors.New(`the file has the name of one node: remove "name" from [node], and use haldir run --node or the host name`)
+	}
+	if err == nil && change.Digest != "" && change.Digest != next.Digest() {
+		places := slicesx.Map(slices.Sorted(maps.Keys(next.Secrets)), secret.Where)
+		err = fmt.Errorf("a value differs from that on %s, and is not copied: it is in %s (remedy: make it the same on both nodes)", change.From, strings.Join(places, ", or in "))
+	}
+	if err == nil && change.From != running.Node {
+		if err = r.wouldLose(change.From, running, next.Texts); err == nil && len(load.Changes(running, next)) == 0 {
+			return running, nil // running holds the texts of the local files, whose comments might differ
+		}
+	}
+	return next, err
+}
+
+// loadBefore loads the files that a change of the pair replaces on another node. It is used if this node already has the
+// change. It returns nil if there are no such files, or if they are not valid here.
+func (r *Reloader) loadBefore(running *config.Config, files []config.Text) *config.Config {
+	if len(files) == 0 {
+		return nil
+	}
+	placed, err := load.Placed(r.Path, files)
+	if err != nil {
+		return nil
+	}
+	before, err := r.LoadTexts(placed, config.HostValues{Node: running.Node})
+	if err != nil || len(load.Changes(running, before)) == 0 {
+		return nil
+	}
+	_ = before.Digest() // too slow while the state is locked
+	return before
+}
+
+// wouldLose returns an error if an operator has edited the files on this node without loading them, because the files of
+// another node would overwrite these edits. The files count as unedited if they contain the running configuration or the
+// texts in the parameter known.
+func (r *Reloader) wouldLose(from string, running *config.Config, known []config.Text) error {
+	if err := load.Unloaded(r.Path, running.Texts, known); err != nil {
+		return fmt.Errorf("%w (remedy: run haldir reload on %s, or copy the file of %s there)", err, running.Node, from)
+	}
+	return nil
+}
+
+// uninstalled stands while the running files are confirmed, but not installed.
+var uninstalled = problems.Kind{Log: "cannot install the confirmed files; retrying", Level: slog.LevelError}
+
+// Installed is a change of the pair that is confirmed, and that a restart of this node keeps.
+type Installed struct {
+	Digest, Before string // of the configuration, and of the one that it replaced
+}
+
+// Install installs the files of a confirmed change of the pair in the background, if there are such files, and then calls the function
+// installed. If that fails, the status shows the reason, and the caller tries again later.
+func (r *Reloader) Install(installed func(Installed)) {
+	r.betweenReloads(func() { r.install(installed) })
+}
+
+// install does the work of Install. Only the holder of the turn calls it.
+func (r *Reloader) install(installed func(Installed)) {
+	s := r.State()
+	if s.From == "" {
+		r.env.Problems.Set(uninstalled, nil) // a reload has replaced the change
+	}
+	if s.From == "" || !s.Until.IsZero() {
+		return
+	}
+	if s.From != s.Config.Node {
+		err := r.wouldLose(s.From, s.Config, s.previous)
+		if err == nil {
+			err = load.Install(r.Path, s.Config.Texts)
+		}
+		if err != nil {
+			r.env.Problems.Set(uninstalled, fmt.Errorf("a restart returns to the previous configuration, because the files of %s cannot be installed: %w", s.From, err))
+			return
+		}
+	}
+	r.env.Problems.Set(uninstalled, nil)
+	installed(Installed{Digest: s.Config.Digest(), Before: s.Before})
+	r.change(func(s *State) { s.From = "" })
+	_ = r.Remember()
+}

@@ -1,0 +1,127 @@
+package reload
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
+)
+
+// InForceFile is the file in the run directory that holds the running configuration.
+const InForceFile = "in-force"
+
+// lastConfig holds the running configuration, and the previous one for a rollback. A director saves both in one file,
+// for the director that replaces it after a crash. It saves the secrets in Options.Memory. Older versions read only the
+// first two parts of the file:
+//
+//   - the name and size of each text of the running configuration, as a line of JSON
+//   - these texts
+//   - the rollback, with the name and size of each text of the previous configuration, as a line of JSON
+//   - these texts
+type lastConfig struct {
+	running []config.Text // nil if unknown
+	host    config.HostValues
+	Rollback
+}
+
+type textHeader struct {
+	Name string `json:"name"`
+	Size int    `json:"size"`
+}
+
+type rollbackHeader struct {
+	Rollback
+	Host     config.HostValues `json:"host"`
+	Previous []textHeader      `json:"previous"`
+}
+
+func (l lastConfig) encode() ([]byte, error) {
+	running, previous := headersOf(l.running), rollbackHeader{l.Rollback, l.host, headersOf(l.previous)}
+	// All times have the same length, so that a rollback fits into the file that it replaces.
+	previous.Until, previous.RolledBack = l.Until.UTC().Truncate(time.Second), l.RolledBack.UTC().Truncate(time.Second)
+	var b bytes.Buffer
+	lines := json.NewEncoder(&b)
+	err := lines.Encode(running)
+	for _, t := range l.running {
+		b.WriteString(t.Text)
+	}
+	err = errors.Join(err, lines.Encode(previous))
+	for _, t := range l.previous {
+		b.WriteString(t.Text)
+	}
+	return b.Bytes(), err
+}
+
+func headersOf(texts []config.Text) []textHeader {
+	headers := make([]textHeader, len(texts))
+	for i, t := range texts {
+		headers[i] = textHeader{t.Name, len(t.Text)}
+	}
+	return headers
+}
+
+// readLastConfig reads what save wrote. A missing file is no error.
+func readLastConfig(path string) (l lastConfig, err error) {
+	data, err := statefile.Read(path, statefile.ReadBound)
+	if errors.Is(err, fs.ErrNotExist) {
+		return l, nil
+	}
+	if err != nil {
+		return l, err
+	}
+	var running []textHeader
+	rest, err := cutLine(data, &running)
+	if err == nil {
+		l.running, rest, err = cutTexts(rest, running)
+	}
+	if err == nil && len(rest) > 0 { // older versions wrote no more
+		var previous rollbackHeader
+		if rest, err = cutLine(rest, &previous); err == nil {
+			l.Rollback, l.host = previous.Rollback, previous.Host
+			l.previous, _, err = cutTexts(rest, previous.Previous)
+		}
+	}
+	if err != nil {
+		return lastConfig{}, &statefile.Damaged{Path: path, Err: err}
+	}
+	return l, nil
+}
+
+func cutLine[T any](data []byte, v *T) (rest []byte, err error) {
+	line, rest, _ := bytes.Cut(data, []byte("\n"))
+	return rest, json.Unmarshal(line, v)
+}
+
+func cutTexts(data []byte, headers []textHeader) (texts []config.Text, rest []byte, err error) {
+	for _, h := range headers {
+		if h.Size < 0 || h.Size > len(data) {
+			return nil, nil, fmt.Errorf("it ends within %s", h.Name)
+		}
+		texts = append(texts, config.Text{Name: h.Name, Text: string(data[:h.Size])})
+		data = data[h.Size:]
+	}
+	return texts, data, nil
+}
+
+// save replaces the file. If the disk is full, it overwrites the file in place instead. A rollback or a
+// confirmation always fits there, but a new configuration may not. Then the file keeps the
+// configuration from before the change, marked as rolled back, and save returns an error.
+func (l lastConfig) save(path string) error {
+	data, err := l.encode()
+	if err != nil {
+		return err
+	}
+	if err = statefile.Replace(path, data); err == nil || statefile.Overwrite(path, data) == nil {
+		return nil
+	}
+	if saved, e := readLastConfig(path); e == nil && saved.running != nil {
+		data, e = lastConfig{saved.running, saved.host, Rollback{RolledBack: time.Now()}}.encode()
+		err = errors.Join(err, e, statefile.Overwrite(path, data))
+	}
+	return fmt.Errorf("if the director crashes now, an earlier configuration returns: %w", err)
+}

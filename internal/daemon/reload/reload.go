@@ -1,0 +1,242 @@
+package reload
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
+)
+
+// hostTimeout is how long a client waits for the kernel after a reload.
+const hostTimeout = 20 * time.Second
+
+// Scope says which nodes get a change.
+type Scope uint8
+
+// The scopes.
+const (
+	ThisNode Scope = iota // a change that would create a second master is refused
+	AllNodes              // the caller has checked what happens until all nodes have it
+)
+
+// Reconfigure does a reload, a rollback, or a dry run of either.
+func (r *Reloader) Reconfigure(ctx context.Context, request api.ReconfigureRequest, scope Scope) (api.ReloadResult, error) {
+	if err := r.takeTurn(ctx); err != nil {
+		return api.ReloadResult{}, err
+	}
+	defer r.turn.Release()
+	return r.reconfigure(ctx, request, scope)
+}
+
+// reconfigure replaces the running configuration in four steps: load the next one, activate it, save it for the director
+// that follows a crash, and wait for the kernel. A dry run ends after the first step.
+func (r *Reloader) reconfigure(ctx context.Context, request api.ReconfigureRequest, scope Scope) (api.ReloadResult, error) {
+	r.Reloading()
+	defer r.Ready()
+	next, err := r.Prepare(ctx, request)
+	if err == nil && len(next.splits) > 0 && scope == ThisNode {
+		err = next.splits
+	}
+	if err != nil {
+		return r.Refuse(ctx, request, err)
+	}
+	if request.DryRun {
+		return api.ReloadResult{At: time.Now(), Changes: next.changes, Losses: next.losses, First: next.first}, nil
+	}
+	result, err := r.activate(ctx, request, next)
+	if err != nil {
+		return r.Refuse(ctx, request, err)
+	}
+	if err := r.Remember(); err != nil {
+		result.Problem = err.Error()
+	}
+	ctx, cancel := context.WithTimeout(ctx, hostTimeout)
+	defer cancel()
+	outcome, err := r.node.AwaitHost(ctx)
+	if err = errors.Join(err, outcome.Err()); err != nil {
+		return result, fmt.Errorf("the new configuration is running, but the kernel has not followed: %w", err)
+	}
+	return result, nil
+}
+
+// Candidate is a valid configuration that can replace the running one.
+type Candidate struct {
+	Config *config.Config
+	Preview
+	Others map[string]desired.Others // see othersOf
+
+	changes []string           // compared with the running one
+	before  *config.Config     // what a rollback returns to; nil if nothing has to be undone
+	losses  []string           // what clients lose by these changes
+	first   []string           // directors that must apply these changes first
+	splits  config.Diagnostics // virtual routers with a second master while only this node has the changes
+	unfiled bool               // after a rollback, the files have a different configuration
+}
+
+// Prepare reads the configuration that a request asks for, and finds out what it would change.
+func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) (next Candidate, err error) {
+	if r.stopping.Load() {
+		return next, node.ErrStopping
+	}
+	s := r.State()
+	running := s.Config
+	switch {
+	case request.Previous && s.previous == nil:
+		err = fmt.Errorf("%w: no previous configuration: none was replaced since haldir started, or the last change is already undone", api.ErrInvalid)
+	case request.Previous:
+		if next.Config, err = r.LoadTexts(s.previous, config.HostValues{Node: running.Node, Secrets: s.secrets}); err == nil {
+			files, wrong := statefile.Within(statefile.ReadBound, func() (*config.Config, error) { return r.Load(running, nil) })
+			next.unfiled = wrong != nil || len(load.Changes(next.Config, files)) > 0
+		}
+	case !s.Until.IsZero() && !request.DryRun:
+		err = fmt.Errorf("%w: nothing was changed: the last change waits to be confirmed until %s (remedy: haldir confirm or haldir rollback)",
+			api.ErrInvalid, s.Until.Format(time.TimeOnly))
+	case request.Change != nil:
+		next.Config, err = r.loadChange(running, request.Change)
+	default:
+		next.Config, err = r.Load(running, nil)
+	}
+	if err != nil {
+		return next, err
+	}
+	if next.changes = load.Changes(running, next.Config); len(next.changes) > 0 {
+		next.before = running
+	} else if request.Change != nil {
+		next.before = r.loadBefore(running, request.Change.Before)
+	}
+	digest := next.Config.Digest() // too slow for the loop, which then finds it computed
+	if digest == running.Digest() && len(desired.Deaf(running, next.Config)) > 0 {
+		digest = "" // a password has changed in its file, and no digest shows whether another node has the new one
+	}
+	if next.Preview, err = r.node.Preview(ctx, running, next.Config); err != nil {
+		return next, err
+	}
+	next.Others = othersOf(next.Pair, digest)
+	next.losses, next.first = desired.Losses(running, next.Config, next.Pair.Roles, next.Others)
+	if !request.Previous || s.Until.IsZero() { // nothing may prevent the end of an unconfirmed change
+		next.splits = desired.Splits(running, next.Config, next.Others)
+	}
+	return next, nil
+}
+
+// Refuse reports why nothing was changed: as an error if the request is wrong, and in the result if the configuration is wrong.
+func (r *Reloader) Refuse(ctx context.Context, request api.ReconfigureRequest, cause error) (api.ReloadResult, error) {
+	if errors.Is(cause, api.ErrInvalid) || ctx.Err() != nil {
+		return api.ReloadResult{}, cause
+	}
+	result := api.ReloadResult{At: time.Now(), Errors: ErrorLines(cause)}
+	if !request.DryRun {
+		r.env.Log.Error("configuration refused; nothing was changed", "errors", len(result.Errors), "first", result.Errors[0])
+		r.env.Record(eventOf(result, request, api.CallerOf(ctx).String()))
+		r.change(func(s *State) { s.Last = new(result) })
+	}
+	return result, nil
+}
+
+// activate replaces the running configuration, and keeps the previous one for a rollback.
+func (r *Reloader) activate(ctx context.Context, request api.ReconfigureRequest, next Candidate) (api.ReloadResult, error) {
+	at := time.Now()
+	dropped, err := r.node.Activate(ctx, next)
+	if err != nil {
+		return api.ReloadResult{}, err
+	}
+	result := api.ReloadResult{At: at, Applied: true, Changes: append(next.changes, dropped...)}
+	r.change(func(s *State) {
+		s.Config, s.Last = next.Config, new(result)
+		s.Rollback.changed(at, request, next.before)
+		if next.unfiled {
+			s.RolledBack = at
+		}
+		if s.From != "" && len(next.changes) == 0 {
+			s.From = next.Config.Node // nothing has to be installed
+		}
+		result.Until, result.RolledBack = status.OptionalTime(s.Until), status.OptionalTime(s.RolledBack)
+	})
+	result.Losses = next.losses
+	r.env.Log.Info("configuration reloaded", "changes", summary(result.Changes))
+	r.env.Record(eventOf(result, request, api.CallerOf(ctx).String()))
+	return result, nil
+}
+
+// ErrorLines returns one line for each error of a configuration.
+func ErrorLines(err error) []string {
+	if diagnostics, ok := errors.AsType[config.Diagnostics](err); ok {
+		return slicesx.Map(diagnostics, config.Diagnostic.Error)
+	}
+	return []string{err.Error()}
+}
+
+func eventOf(result api.ReloadResult, request api.ReconfigureRequest, by string) journal.Event {
+	e := journal.Event{At: result.At, Kind: journal.KindReload, To: "applied", By: by, Detail: summary(result.Changes)}
+	if request.Previous {
+		e.To = "rolled back"
+	}
+	if result.Until != nil {
+		e.Reason = "until " + result.Until.Format(time.TimeOnly) + " unless confirmed"
+	}
+	if !result.Applied {
+		e.To, e.Detail = "refused", result.Errors[0]
+	}
+	return e
+}
+
+// summary lists the first few changes, and how many more there are.
+func summary(changes []string) string {
+	const most = 5
+	if len(changes) > most+1 {
+		changes = append(slices.Clone(changes[:most]), fmt.Sprintf("and %d more", len(changes)-most))
+	}
+	return cmp.Or(strings.Join(changes, "; "), "no differences")
+}
+
+// othersOf returns, by virtual router, the other directors that can be master (Able), and those of them that run a
+// configuration with a different digest (Behind). A director that was never heard is in both lists, because it might be
+// running. It is not listed in Rivals.
+func othersOf(pair status.Pair, digest string) map[string]desired.Others {
+	facts := pair.Facts()
+	heard, follows := make(map[string]time.Time), make(map[string]bool)
+	for _, n := range facts.Nodes {
+		heard[n.Name] = n.Heard
+	}
+	for _, p := range pair.Peers {
+		follows[p.Node] = p.Config == digest
+	}
+	all := make(map[string]desired.Others)
+	for _, r := range facts.Routers {
+		here, _ := slicesx.Find(r.On, func(on verdict.On) bool { return on.Node == pair.Config.Node })
+		others := desired.Others{Master: here.Master}
+		for _, on := range r.On {
+			last := heard[on.Node]
+			if on.Node == pair.Config.Node || !last.IsZero() && !on.Master && (facts.Now.Sub(last) > facts.Silence || !on.Can) {
+				continue
+			}
+			others.Able = append(others.Able, on.Node)
+			if follows[on.Node] {
+				continue
+			}
+			others.Behind = append(others.Behind, on.Node)
+			if here.Master && on.Can && !on.Master || !here.Master && here.Can && on.Master {
+				others.Rivals = append(others.Rivals, on.Node)
+			}
+		}
+		if r.Unnamed && len(r.On) < 2 {
+			others.Able, others.Behind = []string{"any other director"}, []string{"any other director"}
+		}
+		all[r.Name] = others
+	}
+	return all
+}

@@ -1,0 +1,24 @@
+package reload
+
+import (
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+)
+
+func TestChangeIsDueAfterItsTime(t *testing.T) {
+	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	confirm := api.ReconfigureRequest{Confirm: api.Of(time.Minute)}
+	var r Rollback
+	if r.changed(now, confirm, nil); node.Reached(r.Until, now.Add(time.Hour)) {
+		t.Errorf("a reload that changed nothing is undone: %+v", r)
+	}
+	r.changed(now, confirm, &config.Config{})
+	until := now.Add(time.Minute)
+	if node.Reached(r.Until, until.Add(-1)) || !node.Reached(r.Until, until) {
+		t.Errorf("%+v, want it undone after a minute", r)
+	}
+}

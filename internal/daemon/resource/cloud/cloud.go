@@ -1,0 +1,87 @@
+// Package cloud is the driver for the addresses of a cloud. It runs the programs of [vrrp.move], which make the cloud send the addresses
+// of a block to this node.
+package cloud
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/resource"
+	"github.com/haldir-lb/haldir/internal/util/script"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// Driver implements resource.Driver.
+type Driver struct {
+	// RunProgram is script.RunSafe outside tests.
+	RunProgram func(context.Context, script.Command) (script.Result, error)
+	Log        *slog.Logger
+}
+
+// Describe implements resource.Driver.
+func (*Driver) Describe(block *config.VRRP) (resource.Spec, bool) {
+	if block.Move == nil {
+		return resource.Spec{}, false
+	}
+	return resource.Spec{
+		Mode: resource.Pulled, Name: join(block.Moved(), ", "), Settings: strings.Join(block.Move.Take, "\x00"), Checks: len(block.Move.Here) > 0,
+	}, true
+}
+
+// Run implements resource.Driver.
+func (d *Driver) Run(ctx context.Context, j resource.Job) error {
+	v := &j.Block
+	ctx, cancel := context.WithTimeout(ctx, v.Move.Timeout)
+	defer cancel()
+	command := script.Command{Args: v.Move.Take, User: v.Move.User, OnlyErrors: true, Env: []string{
+		"HALDIR_NAME=" + v.Name, "HALDIR_NODE=" + j.Node, "HALDIR_INTERFACE=" + v.Interface, "HALDIR_ADDRESSES=" + join(v.Moved(), " "),
+	}}
+	if j.Action == resource.Check {
+		command.Args = v.Move.Here
+	}
+	got, err := d.RunProgram(ctx, command)
+	reason := script.FirstLine(got.Output)
+	switch {
+	case errors.Is(err, context.DeadlineExceeded):
+		return errors.New(strings.TrimSuffix(fmt.Sprintf("killed after %v: %s", v.Move.Timeout, reason), ": "))
+	case err != nil:
+		return err
+	case got.Signal != "":
+		return errors.New(cmp.Or(reason, "ended by a signal: "+got.Signal))
+	case got.Exit == 1 && j.Action == resource.Check:
+		return resource.Lost("the cloud does not send it here any more")
+	case got.Exit != 0:
+		return errors.New(cmp.Or(reason, fmt.Sprintf("exit status %d", got.Exit)))
+	}
+	return nil
+}
+
+// Report implements resource.Driver. It reports each outcome that is new.
+func (d *Driver) Report(j resource.Job, o resource.Outcome) []journal.Event {
+	e := journal.Event{Kind: journal.KindAddress, Subject: j.Spec.Name, Reason: o.Problem}
+	switch {
+	case o.Lost != nil:
+		e.To, e.Reason = "gone", o.Lost.Error()
+	case o.Has && !o.Had:
+		e.To = "taken"
+	case o.Problem == "" || o.Repeated:
+		return nil
+	case o.Has:
+		e.To = "unknown whether it is here"
+	default:
+		e.To = "not taken"
+	}
+	d.Log.Info("address of a cloud", "addresses", e.Subject, "now", e.To, "reason", e.Reason)
+	return []journal.Event{e}
+}
+
+func join(all []netip.Addr, separator string) string {
+	return strings.Join(slicesx.Map(all, netip.Addr.String), separator)
+}

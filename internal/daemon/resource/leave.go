@@ -1,0 +1,149 @@
+package resource
+
+import (
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// Cause is why this node gives up a role.
+type Cause uint8
+
+// The causes.
+const (
+	Planned    Cause = iota // an operator asks for it, or this node offers the role to a better one
+	Shutdown                // the node stops
+	Ineligible              // a tracker or a maintenance bars this node; the set finds that out by itself
+)
+
+// causes says how each way to give up a role goes. All of them wait for the resources, at most until Leave.Deadline.
+var causes = [...]struct {
+	refusable      bool // this node stays master if the resources have not moved by then
+	successorFirst bool // the successor takes the pulled resources before the exclusive ones stop here
+}{
+	Planned:    {refusable: true, successorFirst: true},
+	Shutdown:   {successorFirst: true},
+	Ineligible: {},
+}
+
+// Leave says that this node is giving up a role. It stays master until its resources have moved.
+type Leave struct {
+	Cause    Cause
+	Deadline time.Time
+
+	successor string // the node that has to take the pulled resources; empty if there is none
+	releases  bool   // the exclusive resources have to stop
+}
+
+// NewLeave returns a leave that begins now, and waits as long as resources may take.
+func NewLeave(cause Cause, now time.Time) Leave {
+	return Leave{Cause: cause, Deadline: now.Add(desired.MoveBound)}
+}
+
+// Refusable reports whether this node stays master if its resources have not moved by the deadline.
+func (l Leave) Refusable() bool { return causes[l.Cause].refusable }
+
+// Leave makes the resources of some blocks move to a successor. Their reports show when that is done.
+func (s *Set) Leave(v node.View, blocks []string, l Leave) {
+	for _, name := range blocks {
+		if b := s.blocks[name]; b != nil {
+			own := l
+			if causes[l.Cause].successorFirst && b.has(Pulled) {
+				own.successor = b.bestBackup(v)
+			}
+			b.leaves[l.Cause], s.due = &own, v.Now
+		}
+	}
+}
+
+// Stay ends a leave. If this node is still master, it acquires the resources again.
+func (s *Set) Stay(blocks []string, cause Cause, now time.Time) {
+	for _, name := range blocks {
+		if b := s.blocks[name]; b != nil {
+			delete(b.leaves, cause)
+			s.due = now
+		}
+	}
+}
+
+// updateLeaves begins and ends the leave of a master that is barred, and moves all leaves to their next step.
+func (s *Set) updateLeaves(v node.View, b *block) {
+	role := v.RoleOf(&b.config)
+	together := v.MovingWith(*v.Router(v.ByBlock[b.config.Name][0]))
+	barred := func(name string) bool {
+		return slices.ContainsFunc(v.ByBlock[name], func(router string) bool { return v.Barred(router) != "" })
+	}
+	if role.State != vrrp.Master || !slices.ContainsFunc(together, barred) {
+		delete(b.leaves, Ineligible)
+	} else if b.leaves[Ineligible] == nil {
+		b.leaves[Ineligible] = new(NewLeave(Ineligible, v.Now))
+	}
+	for _, l := range b.leaves {
+		if !role.State.Holds() {
+			l.successor = ""
+		}
+		untaken := causes[l.Cause].successorFirst && slices.ContainsFunc(together, func(name string) bool { return s.blocks[name].untaken() })
+		l.releases = l.releases || !untaken
+		s.wakeAt(l.Deadline, v.Now)
+	}
+}
+
+// KeepsRole reports whether a master that is barred must not resign yet, because exclusive resources are stopping.
+func (s *Set) KeepsRole(v node.View, router string) bool {
+	settings := v.Router(router)
+	if s.Empty() || settings == nil || !v.IsMaster(*settings) {
+		return false
+	}
+	return slices.ContainsFunc(v.MovingWith(*settings), func(name string) bool {
+		b := s.blocks[name]
+		return b.running() != nil && (b.leaves[Ineligible] == nil || v.Now.Before(b.leaves[Ineligible].Deadline))
+	})
+}
+
+// successor returns the node that has to take the pulled resources, if any.
+func (b *block) successor() string {
+	for cause := range causes {
+		if l := b.leaves[Cause(cause)]; l != nil && l.successor != "" {
+			return l.successor
+		}
+	}
+	return ""
+}
+
+// untaken reports whether a successor has yet to take the pulled resources. The block may be nil.
+func (b *block) untaken() bool { return b != nil && b.successor() != "" && !b.others.Has }
+
+// releases reports whether a leave needs the exclusive resources to stop.
+func (b *block) releases() bool {
+	for _, l := range b.leaves {
+		if l.releases {
+			return true
+		}
+	}
+	return false
+}
+
+// bestBackup returns the node that will take over if this node resigns. The result is empty if there is none, or if it runs an old
+// version, which does not take pulled resources on request.
+func (b *block) bestBackup(v node.View) string {
+	best, priority := "", uint8(0)
+	for _, p := range v.Alive() {
+		for _, r := range p.Routers {
+			able := r.State == vrrp.Backup.String() && r.Why == "" && (r.Move.State != "" || !b.has(Pulled))
+			if config.Block(r.Name) == b.config.Name && able && r.Priority > priority {
+				best, priority = p.Node, r.Priority
+			}
+		}
+	}
+	return best
+}
+
+// Masters returns the routers with resources of which this node is master.
+func (s *Set) Masters(v node.View) []config.VRRP {
+	return slicesx.Filter(v.Routers, func(r config.VRRP) bool { return s.blocks[config.Block(r.Name)] != nil && v.IsMaster(r) })
+}

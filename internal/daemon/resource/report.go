@@ -1,0 +1,149 @@
+package resource
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// Report is all that others may know about the resources of a block. It is zero for a block without any.
+type Report struct {
+	Others Others
+	// Exclusive is true if the block has exclusive resources, and Running if one of them might run here.
+	Exclusive, Running bool
+	// Arriving is true while this node has yet to take a pulled resource.
+	Arriving bool
+	// Untaken and Unstopped say what a leave still waits for: the successor, or a resource on this node. They are worded for the time
+	// when the deadline has passed.
+	Untaken, Unstopped string
+}
+
+// Report returns the state of the resources of a block.
+func (s *Set) Report(name string) Report {
+	b := s.blocks[name]
+	if b == nil {
+		return Report{}
+	}
+	running := b.running()
+	report := Report{Others: b.others, Exclusive: b.has(Exclusive), Running: running != nil, Arriving: !b.arrived()}
+	if r := b.first(Pulled, func(*resource) bool { return b.untaken() }); r != nil {
+		report.Untaken = fmt.Sprintf("%s could not take %s within %v (%s)", b.successor(), r.spec.Name, desired.MoveBound, cmp.Or(b.others.problem, "no answer"))
+	}
+	if running != nil && b.releases() {
+		report.Unstopped = fmt.Sprintf("%s within %v", cmp.Or(running.problem(), running.spec.Name+" did not stop"), desired.MoveBound)
+	}
+	return report
+}
+
+// Reports returns the report of each block with resources.
+func (s *Set) Reports() map[string]Report {
+	all := make(map[string]Report, len(s.blocks))
+	for name := range s.blocks {
+		all[name] = s.Report(name)
+	}
+	return all
+}
+
+// Moves returns the state of the pulled resources, by block name.
+func (s *Set) Moves() map[string]status.Moved {
+	all := make(map[string]status.Moved)
+	for name, b := range s.blocks {
+		if r := b.leastAdvanced(); r != nil {
+			m := status.Moved{Here: r.Reached(), Since: r.Since, Problem: r.problem(), Asks: b.successor()}
+			if r.Running == None {
+				m.Again = r.Due
+			}
+			all[name] = m
+		}
+	}
+	return all
+}
+
+// leastAdvanced returns the pulled resource that stands for all of a block: one that is not here, if there is such a one.
+func (b *block) leastAdvanced() *resource {
+	return cmp.Or(b.first(Pulled, func(r *resource) bool { return !r.Reached() }), b.first(Pulled, (*resource).Reached))
+}
+
+// Units returns the state of the exclusive resources as peer.Router.Units has it, by block name.
+func (s *Set) Units() map[string]string {
+	all := make(map[string]string)
+	for name, b := range s.blocks {
+		switch {
+		case !b.has(Exclusive):
+		case b.running() != nil:
+			all[name] = peer.Here
+		case b.wants:
+			all[name] = peer.Wanted
+		default:
+			all[name] = peer.Away
+		}
+	}
+	return all
+}
+
+// Lacks returns why exclusive resources do not follow their block, by block name.
+func (s *Set) Lacks(v node.View) map[string]string {
+	all := make(map[string]string)
+	for name, b := range s.blocks {
+		waits := b.others.Runs && v.RoleOf(&b.config).State == vrrp.Master && !b.releases()
+		if r := b.first(Exclusive, func(r *resource) bool { return r.Err != nil }); r != nil {
+			all[name] = r.problem()
+		} else if r := b.first(Exclusive, func(r *resource) bool { return waits && r.Goal() == Away }); r != nil {
+			all[name] = safetext.Line(r.spec.Name+" does not run here, because it has not stopped on another node yet", peer.MaxReason)
+		}
+	}
+	return all
+}
+
+// Closed returns the addresses at which clients should wait instead of being refused, because an exclusive resource does not run
+// here. That begins before it stops on a master, and before a backup gets the addresses. It ends when the resource has started, or has
+// failed to start.
+func (s *Set) Closed() (all []netip.Addr) {
+	for _, name := range slices.Sorted(maps.Keys(s.blocks)) {
+		b := s.blocks[name]
+		if b.first(Exclusive, func(r *resource) bool { return r.Goal() < Here || !r.Reached() && r.Err == nil }) != nil {
+			all = append(all, b.config.VIPs()...)
+		}
+	}
+	return all
+}
+
+// Taken records when this node took the pulled resources of a block, and when it became master before that.
+type Taken struct {
+	At     time.Time `json:"at"`
+	Master time.Time `json:"master"`
+}
+
+// Taken returns the blocks whose pulled resources this master has.
+func (s *Set) Taken(v node.View) map[string]Taken {
+	all := make(map[string]Taken)
+	for name, b := range s.blocks {
+		if r, role := b.leastAdvanced(), v.RoleOf(&b.config); r != nil && r.Reached() && role.State == vrrp.Master {
+			all[name] = Taken{r.Since, role.Since}
+		}
+	}
+	return all
+}
+
+// Resume continues with the result of Taken in a process that has died, so that nothing is taken again.
+func (s *Set) Resume(v node.View, taken map[string]Taken) {
+	for name, before := range taken {
+		b := s.blocks[name]
+		for r := range b.with(Pulled) {
+			if role := v.RoleOf(&b.config); role.State == vrrp.Master && role.Since.Equal(before.Master) {
+				r.Resume(before.At, v.Now)
+				r.epoch = role.Epoch
+			}
+		}
+	}
+}

@@ -1,0 +1,302 @@
+package resource
+
+import (
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// Set owns the resources of all blocks.
+type Set struct {
+	drivers []Driver
+	blocks  map[string]*block // by name; only those with resources
+	began   time.Time         // of the first call of Hear
+	due     time.Time         // see Next
+	lastJob uint64
+	// interrupted lists the running jobs whose result is no longer wanted.
+	interrupted []uint64
+}
+
+// block holds the resources of one [[vrrp]] block.
+type block struct {
+	config    config.VRRP
+	resources []*resource
+	others    Others
+	leaves    map[Cause]*Leave
+	rivalry
+}
+
+// resource is one thing that follows a block.
+type resource struct {
+	task
+	driver Driver
+	spec   Spec
+	job    uint64 // the running one
+	// epoch is the Role.Epoch after which a pulled resource was last taken or checked.
+	epoch time.Time
+	// missing is the time since which this master has been failing to get the resource; zero otherwise.
+	missing time.Time
+	// gaveUp is set when this node has offered its role because an exclusive resource did not start. It stays set until the resource
+	// starts here, so that the role does not move back and forth if it starts nowhere.
+	gaveUp bool
+}
+
+// Work is what the caller of Advance has to do.
+type Work struct {
+	Interrupt []uint64 // the IDs of running jobs
+	Start     []Job    // each ends with a call of Done, even if it is interrupted
+}
+
+// NewSet returns a set without resources.
+func NewSet(drivers ...Driver) *Set { return &Set{drivers: drivers} }
+
+// Empty reports whether no block has a resource.
+func (s *Set) Empty() bool { return len(s.blocks) == 0 }
+
+// Next returns when Advance has work. Zero means never.
+func (s *Set) Next() time.Time { return s.due }
+
+// Configure replaces the configuration. Resources that it does not have any more are left as they are.
+func (s *Set) Configure(c *config.Config, now time.Time) {
+	s.due = now
+	old := s.all()
+	next := make(map[string]*block)
+	for i := range c.VRRP {
+		if v := &c.VRRP[i]; v.Priority != 0 {
+			if b := s.configureBlock(v, now); b != nil {
+				next[v.Name] = b
+			}
+		}
+	}
+	s.blocks = next
+	kept := s.all()
+	for _, r := range old {
+		if !slices.Contains(kept, r) {
+			s.interrupt(r)
+		}
+	}
+}
+
+// configureBlock returns a block with the resources that it has now, or nil if it has none.
+func (s *Set) configureBlock(v *config.VRRP, now time.Time) *block {
+	var before, resources []*resource
+	b := s.blocks[v.Name]
+	if b != nil {
+		before = b.resources
+	}
+	for _, driver := range s.drivers {
+		spec, has := driver.Describe(v)
+		if !has {
+			continue
+		}
+		r, known := slicesx.Find(before, func(r *resource) bool {
+			return r.driver == driver && r.spec.Name == spec.Name && r.spec.Settings == spec.Settings
+		})
+		if !known {
+			r = &resource{driver: driver, task: task{Removes: spec.Mode == Exclusive}}
+		}
+		gainsCheck := spec.Checks && !r.Checks
+		r.spec, r.Checks, r.Interval = spec, spec.Checks, spec.Interval
+		if gainsCheck {
+			r.Doubt(now)
+		}
+		resources = append(resources, r)
+	}
+	if len(resources) == 0 {
+		return nil
+	}
+	if b == nil {
+		b = &block{leaves: make(map[Cause]*Leave)}
+	}
+	b.config, b.resources = *v, resources
+	return b
+}
+
+func (s *Set) all() (all []*resource) {
+	for _, b := range s.blocks {
+		all = append(all, b.resources...)
+	}
+	return all
+}
+
+func (s *Set) interrupt(r *resource) {
+	if r.Running != None {
+		s.interrupted = append(s.interrupted, r.job)
+	}
+}
+
+// Advance returns the jobs that are due. The function contested reports whether a router has a second master.
+func (s *Set) Advance(v node.View, contested func(router string) bool) (work Work) {
+	s.due = time.Time{}
+	for _, b := range s.blocks {
+		s.updateLeaves(v, b)
+	}
+	for _, b := range s.blocks {
+		role := v.RoleOf(&b.config)
+		second := contested(config.RouterName(b.config.Name, b.config.Six()))
+		for r := range b.with(Pulled) {
+			s.followPulled(r, b, role, second, v.Now)
+		}
+		s.watchMaster(v, b, role)
+		for r := range b.with(Exclusive) {
+			s.followExclusive(r, b, role, v.Now)
+		}
+		for _, r := range b.resources {
+			if second && r.spec.Mode == Pulled && r.Reached() {
+				continue // otherwise two masters would take it from each other all the time
+			}
+			action := r.Next(v.Now)
+			if action == None {
+				s.wakeAt(r.Due, v.Now)
+				continue
+			}
+			s.lastJob++
+			r.job = s.lastJob
+			work.Start = append(work.Start, Job{ID: r.job, Driver: r.driver, Spec: r.spec, Block: b.config, Node: v.Config.Node, Action: action, Goal: r.Goal()})
+		}
+	}
+	work.Interrupt, s.interrupted = s.interrupted, nil
+	return work
+}
+
+// wakeAt makes Advance due at the given time, unless that time has passed.
+func (s *Set) wakeAt(at, now time.Time) {
+	if now.Before(at) {
+		s.due = desired.Earlier(s.due, at)
+	}
+}
+
+func (s *Set) setGoal(r *resource, goal Goal, now time.Time) {
+	if r.Set(goal, now) {
+		s.interrupt(r)
+	}
+}
+
+// followPulled makes a master take a resource, and a backup if the master asks it to.
+func (s *Set) followPulled(r *resource, b *block, role desired.Role, contested bool, now time.Time) {
+	master := role.State == vrrp.Master
+	switch {
+	case master && b.successor() != "":
+		s.setGoal(r, Kept, now)
+	case master, role.Arriving:
+		s.setGoal(r, Here, now)
+	default:
+		s.setGoal(r, Away, now)
+	}
+	switch {
+	case !master:
+		r.epoch = time.Time{}
+	case r.epoch.IsZero():
+		r.epoch = role.Epoch
+	case !contested && role.Epoch.After(r.epoch): // a second master has resigned, and may have taken the resource
+		r.epoch = role.Epoch
+		r.Doubt(now)
+	}
+	r.missing = since(r.missing, master && !r.Reached(), now)
+}
+
+// followExclusive starts a resource once this node is master and clients can reach it. It stops the resource if this node is not master.
+func (s *Set) followExclusive(r *resource, b *block, role desired.Role, now time.Time) {
+	// Wait until it has stopped on the previous master, unless that node is dead and cannot report it.
+	early := !b.arrived() || b.others.Runs && role.Reason != vrrp.ReasonMasterDown
+	switch {
+	case role.State == vrrp.Master && !b.releases() && (r.Goal() != Away || !early):
+		s.setGoal(r, Here, now)
+	case r.Goal() >= Here && role.Reason == vrrp.ReasonStalled && role.Release.Pending:
+		s.setGoal(r, Kept, now) // without another master, this node has the role again in a moment
+	default:
+		s.setGoal(r, Away, now)
+	}
+	r.missing = since(r.missing, r.Goal() == Here && !r.Reached() && r.Err != nil, now)
+	r.gaveUp = r.gaveUp && !r.Reached()
+}
+
+// Done records the end of a job. It returns false if the resource is gone.
+func (s *Set) Done(j Job, err error, now time.Time) (Outcome, bool) {
+	r, found := slicesx.Find(s.blocks[j.Block.Name].list(), func(r *resource) bool { return r.job == j.ID })
+	if !found {
+		return Outcome{}, false
+	}
+	s.due = now
+	o, before := Outcome{Had: r.Reached()}, r.problem()
+	r.Done(err, now)
+	o.Has, o.Problem, o.Repeated = r.Reached(), r.problem(), r.problem() == before
+	if isLost(err) {
+		o.Lost = err
+	}
+	return o, true
+}
+
+// problem returns why the last job failed, in a form that fits into a message.
+func (r *resource) problem() string {
+	if r.Err == nil {
+		return ""
+	}
+	return safetext.Line(r.Err.Error(), peer.MaxReason)
+}
+
+// stopped reports whether an exclusive resource is known not to run here.
+func (r *resource) stopped() bool { return r.Goal() == Away && !r.Since.IsZero() }
+
+// list returns the resources of a block, which may be nil.
+func (b *block) list() []*resource {
+	if b == nil {
+		return nil
+	}
+	return b.resources
+}
+
+// with returns the resources of one mode. The block may be nil.
+func (b *block) with(mode Mode) iter.Seq[*resource] {
+	return func(yield func(*resource) bool) {
+		for _, r := range b.list() {
+			if r.spec.Mode == mode && !yield(r) {
+				return
+			}
+		}
+	}
+}
+
+// first returns the first resource of a mode that matches, or nil. The block may be nil.
+func (b *block) first(mode Mode, matches func(*resource) bool) *resource {
+	for r := range b.with(mode) {
+		if matches(r) {
+			return r
+		}
+	}
+	return nil
+}
+
+func (b *block) has(mode Mode) bool {
+	return b.first(mode, func(*resource) bool { return true }) != nil
+}
+
+// running returns an exclusive resource that might run here, or nil.
+func (b *block) running() *resource {
+	return b.first(Exclusive, func(r *resource) bool { return !r.stopped() })
+}
+
+// arrived reports whether this node has the pulled resources that it should have.
+func (b *block) arrived() bool {
+	return b.first(Pulled, func(r *resource) bool { return r.Goal() == Here && !r.Reached() }) == nil
+}
+
+// since returns the time at which a condition became true, or zero if the condition is false. The argument before is
+// the previous result.
+func since(before time.Time, condition bool, now time.Time) time.Time {
+	switch {
+	case !condition:
+		return time.Time{}
+	case before.IsZero():
+		return now
+	}
+	return before
+}

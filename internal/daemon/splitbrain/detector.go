@@ -1,0 +1,176 @@
+// Package splitbrain notices that a second node is master of a virtual router, and decides when this node must announce its
+// addresses again. There are four kinds of evidence: the adverts of the second master, other hosts that answer for our addresses by
+// ARP or neighbour discovery, beacons, and the roles that other directors report. None of them changes an election.
+//
+// The Detector is a state machine: it has no goroutine, clock or file.
+package splitbrain
+
+import (
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// clockFormat is how the journal shows the start and the end of a split brain.
+const clockFormat = "15:04:05.000"
+
+// Detector owns what this node knows of second masters. Its methods record evidence, and Advance returns what follows from it.
+type Detector struct {
+	log     *slog.Logger
+	others  map[string]*otherMaster // by the name of the virtual router
+	queries int                     // the number of running queries
+	beacons beacons
+
+	work      Work
+	workSince time.Time // zero while there is no work
+}
+
+// Work is what the caller of Advance has to do.
+type Work struct {
+	Queries []Query // to run in the background; each ends with a call of Detector.Answer
+	Beacons []Beacon
+	// Roles are events for the roles of this node. Most make a master announce its addresses again.
+	Roles []RoleEvent
+	// Won lists the routers whose split brain has ended while this node stayed master.
+	Won    []string
+	Events []journal.Event
+}
+
+// RoleEvent is an event for the role of a virtual router.
+type RoleEvent struct {
+	Router string
+	desired.RoleEvent
+}
+
+// New returns a detector. The map directors is the result of Directors in an earlier process.
+func New(directors map[string]Location, log *slog.Logger) *Detector {
+	return &Detector{log: log, others: make(map[string]*otherMaster), beacons: beacons{from: make(map[string]beaconSender), known: directors}}
+}
+
+// Next returns when Advance has work. Zero means never.
+func (d *Detector) Next() time.Time {
+	return desired.Earlier(desired.Earlier(d.workSince, d.beacons.due), d.nextQuery())
+}
+
+// Advance ends the split brains that are over, and returns all work that is due.
+func (d *Detector) Advance(v node.View) Work {
+	if node.Reached(d.nextQuery(), v.Now) {
+		for name, r := range d.others {
+			role, exists := v.Roles[name]
+			d.endIfOver(name, r, role, v.Now)
+			if !exists {
+				delete(d.others, name)
+			}
+		}
+		d.startQueries(v)
+	}
+	if node.Reached(d.beacons.due, v.Now) {
+		d.watchBeacons(v)
+	}
+	work := d.work
+	d.work, d.workSince = Work{}, time.Time{}
+	return work
+}
+
+// Tick must be called once a second. It notices directors that have fallen silent.
+func (d *Detector) Tick(v node.View) {
+	d.outlast(v)
+	if d.beacons.due.IsZero() {
+		d.beacons.due = v.Now
+	}
+}
+
+// Adopt records the role that a router had before this process started.
+func (d *Detector) Adopt(router string, role desired.Role, interval time.Duration) {
+	if d.others[router] == nil {
+		d.others[router] = &otherMaster{}
+	}
+	d.others[router].enter(role, interval)
+}
+
+// Transition records a transition of a router, and its role after it.
+func (d *Detector) Transition(t vrrp.Transition, role desired.Role, interval time.Duration, now time.Time) {
+	d.Adopt(t.Router, role, interval)
+	r := d.others[t.Router]
+	if t.Reason == vrrp.ReasonRival && r.seen(now, t.Master.String(), status.ByAdverts) {
+		d.began(t.Router, r, now)
+	}
+	d.endIfOver(t.Router, r, role, now)
+	if t.Reason == vrrp.ReasonStalled && role.Release.Pending {
+		r.queryAt = now // find the new master at once
+	}
+	if t.To == vrrp.Master && t.From != vrrp.Master {
+		d.beacons.due = now
+	}
+}
+
+// Ongoing reports whether a router has a second master now.
+func (d *Detector) Ongoing(router string) bool {
+	r := d.others[router]
+	return r != nil && !r.Since.IsZero()
+}
+
+// Report returns the last second master of each router that has had one.
+func (d *Detector) Report() map[string]status.OtherMaster {
+	all := make(map[string]status.OtherMaster)
+	for name, r := range d.others {
+		if r.Episodes > 0 {
+			all[name] = r.OtherMaster
+		}
+	}
+	return all
+}
+
+func (d *Detector) record(e journal.Event, now time.Time) {
+	d.work.Events, d.workSince = append(d.work.Events, e), now
+}
+
+func (d *Detector) changeRole(router string, e desired.RoleEvent, now time.Time) {
+	d.work.Roles, d.workSince = append(d.work.Roles, RoleEvent{router, e}), now
+}
+
+// reannounce announces the addresses of the routers of which this node is master, if their role needs it.
+func (d *Detector) reannounce(v node.View, needs func(desired.Role) bool) {
+	for name, role := range v.Roles {
+		if role.State == vrrp.Master && needs(role) {
+			d.changeRole(name, desired.RoleEvent{Reannounce: true}, v.Now)
+		}
+	}
+}
+
+func (d *Detector) began(router string, r *otherMaster, now time.Time) {
+	d.log.Error("split brain: another host has our addresses too", "router", router, "with", r.With, "evidence", r.Evidence)
+	d.record(journal.Event{
+		At: r.Since, Kind: journal.KindSplitBrain, Subject: router, To: "began", Reason: r.Evidence, Detail: "with " + r.With,
+	}, now)
+}
+
+// endIfOver reports the end of a split brain if it is over. If this node stays master, it announces its addresses again: hosts may
+// have learned the MAC address of the second master.
+func (d *Detector) endIfOver(router string, r *otherMaster, role desired.Role, now time.Time) {
+	began, ended := r.Since, r.end(now)
+	if !r.over(now) {
+		return
+	}
+	outcome := "this node gave way: " + string(role.Reason)
+	switch role.State {
+	case vrrp.Init:
+		outcome = "this node left the election: " + string(role.Reason)
+	case vrrp.Master:
+		outcome = "this node stays master and announces its addresses again"
+		d.changeRole(router, desired.RoleEvent{Reannounce: true}, now)
+		d.work.Won = append(d.work.Won, router)
+	}
+	d.log.Warn("split brain is over", "router", router, "outcome", outcome)
+	lasted := max(0, ended.Sub(began)).Round(time.Millisecond)
+	d.record(journal.Event{
+		At: now, Kind: journal.KindSplitBrain, Subject: router, To: "over", Reason: outcome,
+		Detail: fmt.Sprintf("it lasted %v, from %s to %s", lasted, began.Format(clockFormat), ended.Format(clockFormat)),
+	}, now)
+}

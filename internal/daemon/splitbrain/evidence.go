@@ -1,0 +1,224 @@
+package splitbrain
+
+import (
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+const (
+	// queryInterval is how often a master queries whether another host has one of its addresses.
+	queryInterval = 30 * time.Second
+	// querySpacing is the minimum average time between two queries, over all routers. So a node with a thousand routers
+	// queries each router less often.
+	querySpacing = 100 * time.Millisecond
+	// urgentInterval replaces queryInterval during a split brain. Once the second master stops
+	// answering, the hosts that used it have to be corrected at once.
+	urgentInterval = 200 * time.Millisecond
+	// forgetAfter is how long a second master may give no sign before it counts as gone. The limit is never shorter than
+	// two advertisement intervals.
+	forgetAfter = 2 * time.Second
+	// endedForgetAfter replaces forgetAfter if the second master reports that it gave way. If it stays master
+	// nevertheless, it is seen again within this time, because the speaker reports its adverts once a second.
+	endedForgetAfter = time.Second
+	// spareQueries is how many queries about the same address may get no answer before a second master counts as gone. On a
+	// busy machine an answer may come too late.
+	spareQueries = 2
+	// minWait is the shortest delay between a claim and a query, and also the shortest timeout of a query. The delay is
+	// needed because the speaker might be about to report that this node is no longer master.
+	minWait = 20 * time.Millisecond
+	// MaxQueryTimeout is how long a query waits for an answer at most.
+	MaxQueryTimeout = 200 * time.Millisecond
+)
+
+// otherMaster is what a master knows of a second one.
+type otherMaster struct {
+	role     desired.Role  // of this node; while it hands over, evidence does not count
+	interval time.Duration // between the adverts of the router
+	settled  time.Time     // until then, the previous master may still have the addresses
+	queryAt  time.Time     // when the next query is due; zero while one runs
+	queries  int           // the number of queries so far; they ask for the router's addresses in turn
+	// addresses is the number of the router's addresses. The field unanswered counts the queries since the last answer.
+	addresses, unanswered int
+
+	// ledFrom and ledUntil are the start and end of this node's last mastership. They are compared with the successor's
+	// report, and are zero after that comparison. They are also zero if this node already saw a second master.
+	ledFrom, ledUntil time.Time
+
+	status.OtherMaster
+	lastRelease time.Time // when the second master last seemed to have released the addresses
+	ended       time.Time // when it gave way, as it reports; zero if it has not reported that
+}
+
+// enter updates the evidence after a change of this node's role.
+func (r *otherMaster) enter(role desired.Role, interval time.Duration) {
+	previous := r.role
+	r.role, r.interval = role, interval
+	switch {
+	case !role.State.Holds():
+		if previous.State.Holds() && r.Since.IsZero() {
+			r.ledFrom, r.ledUntil = previous.MasterSince, role.Release.Began
+		}
+		r.queryAt = time.Time{}
+	case !previous.State.Holds() || !previous.Since.Equal(role.Since):
+		r.settled = role.Since.Add(r.grace(role.Reason))
+		r.queryAt = r.settled
+		if role.State == vrrp.Leaving {
+			r.queryAt = time.Time{}
+		}
+	}
+}
+
+// grace returns how long after a takeover the previous master might still have the addresses. It keeps them until the new
+// master has announced them.
+func (r *otherMaster) grace(reason vrrp.Reason) time.Duration {
+	if reason == vrrp.ReasonMasterResigned {
+		return max(2*r.interval, desired.ReleaseBound+100*time.Millisecond)
+	}
+	return max(2*r.interval, 2*minWait)
+}
+
+// suspect starts a query soon, because another host has claimed an address.
+func (r *otherMaster) suspect(now time.Time) {
+	soon := desired.Later(now.Add(max(minWait, r.interval/2)), r.settled)
+	if r.role.State.Holds() && !r.queryAt.IsZero() && soon.Before(r.queryAt) {
+		r.queryAt = soon
+	}
+}
+
+// queryTimeout returns how long a query waits for an answer.
+func (r *otherMaster) queryTimeout() time.Duration {
+	if !r.role.State.Holds() {
+		return MaxQueryTimeout
+	}
+	return min(max(r.interval/2, minWait), MaxQueryTimeout)
+}
+
+func (r *otherMaster) queryStarted(addresses int) {
+	r.queryAt, r.queries, r.addresses = time.Time{}, r.queries+1, addresses
+}
+
+// queryEnded records the result of a query; claimant is empty if no host answered. It reports whether a
+// split brain begins. The next query is later on a node with many routers.
+func (r *otherMaster) queryEnded(now time.Time, claimant string, routers int) (begins bool) {
+	if r.role.State != vrrp.Master {
+		return false
+	}
+	begins = claimant != "" && r.seen(now, claimant, status.ByARP)
+	next := max(queryInterval, time.Duration(routers)*querySpacing)
+	if !r.Since.IsZero() {
+		next = urgentInterval
+	}
+	r.queryAt = now.Add(next)
+	return begins
+}
+
+// seen records evidence of a second master. It reports whether a split brain begins.
+func (r *otherMaster) seen(now time.Time, with, evidence string) (begins bool) {
+	if r.role.State != vrrp.Master || now.Before(r.settled) {
+		return false
+	}
+	r.Seen, r.With, r.Evidence, r.ended = now, with, evidence, time.Time{}
+	if !r.Since.IsZero() {
+		return false
+	}
+	r.Since = now
+	r.Episodes++
+	return true
+}
+
+// reported records the mastership that the second master reports after it has given way. It may
+// have begun long before this node noticed it.
+func (r *otherMaster) reported(from, until time.Time) {
+	if !r.role.State.Holds() || r.Since.IsZero() || !from.Before(until) {
+		return
+	}
+	r.Since, r.ended = desired.Earlier(r.Since, desired.Later(from, r.role.MasterSince)), until
+}
+
+// end returns when a split brain ended. If this node stays master, that is the time of the last sign
+// of the second master.
+func (r *otherMaster) end(now time.Time) time.Time {
+	switch {
+	case !r.role.State.Holds():
+		return now
+	case !r.ended.IsZero():
+		return r.ended
+	}
+	return r.Seen
+}
+
+// expiry returns when a second master counts as gone if it gives no further sign.
+func (r *otherMaster) expiry() time.Time {
+	last := desired.Later(r.Seen, r.settled) // earlier signs do not count
+	if !r.ended.IsZero() {
+		return last.Add(max(endedForgetAfter, r.interval) + r.interval)
+	}
+	return last.Add(max(forgetAfter, 2*r.interval) + r.interval)
+}
+
+// gone reports whether a second master that was found by queries has stopped answering for all addresses.
+func (r *otherMaster) gone() bool {
+	return r.Evidence == status.ByARP && r.unanswered >= r.addresses+spareQueries
+}
+
+// released reports whether the second master seems to have released the addresses at the given time, so that this node
+// must announce them again. The parameter led is true if the second master reported that it was master until then. The
+// method returns true only once for each release. It can be wrong, but an unnecessary announcement does no harm.
+func (r *otherMaster) released(at time.Time, led bool) bool {
+	since := r.settled
+	if !r.Since.IsZero() {
+		since = r.Since
+	}
+	if !r.role.State.Holds() || r.Since.IsZero() && !led || !at.After(since) || !at.After(r.lastRelease.Add(urgentInterval)) {
+		return false
+	}
+	r.lastRelease = at
+	return true
+}
+
+// stoppedAnswering records whether a query got an answer. At the first query that the second master no longer answers, it
+// returns the result of r.released.
+func (r *otherMaster) stoppedAnswering(now time.Time, claimant string) bool {
+	if r.unanswered++; claimant != "" {
+		r.unanswered = 0
+	}
+	return claimant == "" && r.Evidence == status.ByARP && !r.lastRelease.After(r.Seen) && r.released(now, false)
+}
+
+// overlap returns how long this node and its successor were both master. The parameter since is when the successor became
+// master. The result is zero if the overlap was no longer than a normal takeover. Further calls for the same mastership
+// also return zero.
+func (r *otherMaster) overlap(since time.Time) time.Duration {
+	overlap := r.ledUntil.Sub(desired.Later(since, r.ledFrom))
+	unknown := r.ledUntil.IsZero()
+	r.ledFrom, r.ledUntil = time.Time{}, time.Time{}
+	if unknown || overlap <= r.grace(vrrp.ReasonMasterDown) {
+		return 0
+	}
+	r.Episodes++
+	return overlap
+}
+
+// over ends a split brain if the second master is gone, or if this node is no longer master. It reports whether the split
+// brain has ended.
+func (r *otherMaster) over(now time.Time) bool {
+	if r.Since.IsZero() || r.role.State == vrrp.Leaving || r.role.State.Holds() && now.Before(r.expiry()) && !r.gone() {
+		return false
+	}
+	r.Since = time.Time{}
+	return true
+}
+
+// next returns when a query is due or the second master counts as gone; zero for never.
+func (r *otherMaster) next() time.Time {
+	switch {
+	case r.role.State == vrrp.Leaving:
+		return time.Time{}
+	case r.Since.IsZero():
+		return r.queryAt
+	}
+	return desired.Earlier(r.queryAt, r.expiry())
+}

@@ -1,0 +1,83 @@
+package splitbrain
+
+import (
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+func TestOtherMaster(t *testing.T) {
+	now := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
+	const interval = 100 * time.Millisecond
+	fresh := func() *otherMaster {
+		r := &otherMaster{}
+		r.enter(desired.Role{State: vrrp.Master, Since: now, MasterSince: now, Reason: vrrp.ReasonMasterDown}, interval)
+		return r
+	}
+	r := fresh()
+	if at := r.next(); at.Sub(now) != 2*interval {
+		t.Errorf("first question after %v, want two intervals", at.Sub(now))
+	}
+	if r.seen(now.Add(interval), "x", "adverts") {
+		t.Error("the last advert of the node that gave way counts as a second master")
+	}
+	if !r.seen(now.Add(2*interval), "x", "adverts") || r.seen(now.Add(3*interval), "x", "adverts") {
+		t.Error("a second master is news once")
+	}
+	if r.over(r.expiry().Add(-1)) || !r.over(r.expiry()) || r.over(r.expiry()) {
+		t.Error("it is over when nothing was seen for some time, and once")
+	}
+
+	r = fresh()
+	r.suspect(now)
+	if at := r.next(); at.Sub(now) != 2*interval {
+		t.Errorf("asked %v after a claim at the takeover, want when it is settled", at.Sub(now))
+	}
+	r.queryStarted(1)
+	r.queryEnded(now.Add(time.Second), "", 1)
+	later := now.Add(5 * time.Second)
+	r.suspect(later)
+	if at := r.next(); at.Sub(later) != interval/2 {
+		t.Errorf("asked %v after a claim, want half an interval", at.Sub(later))
+	}
+	r.queryStarted(1)
+	if r.queryEnded(later, "", 1) {
+		t.Error("a query without an answer is reported as a change")
+	}
+	if at := r.next(); at.Sub(later) != queryInterval {
+		t.Errorf("next question after %v, want %v", at.Sub(later), queryInterval)
+	}
+
+	r.stoppedAnswering(later, "x")
+	r.seen(later, "x", "arp")
+	for n := range 3 {
+		if r.over(later.Add(time.Second)) {
+			t.Errorf("it is over after %d queries without an answer, want 3", n)
+		}
+		r.stoppedAnswering(later.Add(time.Second), "")
+	}
+	if !r.over(later.Add(time.Second)) {
+		t.Error("it is not over after 3 queries without an answer")
+	}
+
+	r.seen(later, "x", "adverts")
+	late := r.expiry()
+	r.reported(later.Add(-time.Minute), later.Add(time.Millisecond))
+	if early := r.expiry(); late.Sub(early) != forgetAfter-endedForgetAfter {
+		t.Errorf("it ends %v earlier if it reports that it gave way, want %v", late.Sub(early), forgetAfter-endedForgetAfter)
+	}
+	r.enter(desired.Role{State: vrrp.Backup, Since: later}, interval)
+	if !r.over(later) {
+		t.Error("it is not over although this node gave way")
+	}
+	if at := r.next(); !at.IsZero() {
+		t.Error("a backup has something to ask")
+	}
+	resigned := &otherMaster{}
+	resigned.enter(desired.Role{State: vrrp.Master, Since: now, MasterSince: now, Reason: vrrp.ReasonMasterResigned}, interval)
+	if at := resigned.next(); at.Sub(now) <= desired.ReleaseBound {
+		t.Errorf("asked %v after a handover, while the other may still have the address", at.Sub(now))
+	}
+}

@@ -1,0 +1,100 @@
+package splitbrain
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// If the network between two directors loses all packets, both are master. Unless their beacons get through, neither
+// notices the other. Clients that can reach both use the director that took over, because it announced the addresses
+// last. When the network works again, the previous master may stay master, so it has to announce its addresses once
+// more. It does so
+//
+//   - when the director that took over has been silent for unnoticedAfter, because a later crash of that director would
+//     remain unnoticed
+//   - when it hears that director again. That director may have crashed and restarted, while clients still use its MAC
+//     address.
+//
+// If the other director was not master, these announcements change nothing.
+
+// unnoticedAfter is longer than the announcements after a takeover, so that clients change their master only once.
+const unnoticedAfter = 8 * time.Second
+
+// Message records that a message of another director has just arrived. The list before is View.Heard without that message.
+func (d *Detector) Message(v node.View, before []peer.Peer) {
+	d.compareMasterships(v, before)
+	d.welcome(v, before)
+}
+
+// outlast announces the addresses of this master again once another director has been silent for unnoticedAfter.
+func (d *Detector) outlast(v node.View) {
+	for _, p := range v.Peers {
+		if due := p.Last.Add(unnoticedAfter); !v.Now.Before(due) {
+			d.reannounce(v, func(r desired.Role) bool { return r.MasterSince.Before(p.Last) && r.Epoch.Before(due) })
+		}
+	}
+}
+
+// welcome announces the addresses of this master again after a message from another director. It does so if that director
+// was silent until now, or if its configuration has just gained our addresses.
+func (d *Detector) welcome(v node.View, before []peer.Peer) {
+	back := func(p peer.Peer) bool { return p.At.Equal(v.Now) && !node.HeardIn(before, p, v.Now) }
+	// A director that has just got an address did not listen for its announcement.
+	extended := func(p peer.Peer) bool {
+		return p.At.Equal(v.Now) && p.Config == v.Config.Digest() && slices.ContainsFunc(before, func(b peer.Peer) bool {
+			return b.Run == p.Run && b.Config != p.Config && len(b.Addresses) > 0 && !slices.Equal(b.Addresses, v.Config.VIPs())
+		})
+	}
+	if slices.ContainsFunc(v.Peers, back) || slices.ContainsFunc(v.Peers, extended) {
+		// Forged messages must not cause endless announcements.
+		d.reannounce(v, func(r desired.Role) bool { return v.Now.Sub(r.Epoch) > peer.Every })
+	}
+}
+
+// compareMasterships compares the roles of this node with those that another director has just reported. If the other
+// node was master at the same time and has resigned, this node announces its addresses again, because hosts may have
+// learned the other MAC address. If this node resigned at the first advert of a master with a higher priority, only the
+// report of that master shows whether both nodes were master before.
+//
+// The first message of a director that was silent before does not count, because it may be a repetition of an earlier
+// message, with outdated times. Its next message follows at once.
+func (d *Detector) compareMasterships(v node.View, before []peer.Peer) {
+	for _, p := range v.Peers {
+		if !node.HeardIn(before, p, v.Now) || !p.At.Equal(v.Now) {
+			continue
+		}
+		for _, theirs := range p.Routers {
+			r, since := d.others[theirs.Name], v.Now.Add(-time.Duration(theirs.For)*time.Millisecond)
+			switch {
+			case r == nil || theirs.State == vrrp.Leaving.String():
+			case theirs.State != vrrp.Master.String():
+				r.reported(since.Add(-time.Duration(theirs.Led)*time.Millisecond), since)
+				if r.released(since, theirs.Led > 0) {
+					d.changeRole(theirs.Name, desired.RoleEvent{Reannounce: true}, v.Now)
+				}
+			case v.Roles[theirs.Name].State == vrrp.Backup:
+				d.reportOverlap(theirs.Name, p.Node, r.overlap(since), v.Now)
+			}
+		}
+	}
+}
+
+// reportOverlap reports how long another node was master at the same time as this node. It does nothing if overlap is zero.
+func (d *Detector) reportOverlap(router, other string, overlap time.Duration, now time.Time) {
+	if overlap == 0 {
+		return
+	}
+	overlap = overlap.Round(time.Millisecond)
+	d.log.Warn("split brain, discovered after its end: another node was master too", "router", router, "with", other, "for", overlap)
+	d.record(journal.Event{
+		At: now, Kind: journal.KindSplitBrain, Subject: router, To: "over", Reason: "this node gave way when it heard of it",
+		Detail: fmt.Sprintf("with %s, it lasted %v", other, overlap),
+	}, now)
+}

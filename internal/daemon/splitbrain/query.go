@@ -1,0 +1,133 @@
+package splitbrain
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+const (
+	// maxQueries is how many queries may run at the same time.
+	maxQueries = 4
+	// maxQueryAddresses is the maximum number of addresses in one query. Each address costs a few frames that every host
+	// of the segment has to read.
+	maxQueryAddresses = 32
+)
+
+// Query asks which other hosts have the addresses of some routers on one interface.
+type Query struct {
+	Interface string
+	Timeout   time.Duration
+	Addresses []netip.Addr // one of each router, all of the same family
+	// Directors are the known addresses of the other directors. If a host answers, their MAC addresses show whether it is one of them.
+	Directors []netip.Addr
+
+	routers []string
+}
+
+// Answer is the result of a query.
+type Answer struct {
+	Query Query
+	// Claimants and Directors have the MAC address of each host that answered for an address of the query.
+	Claimants, Directors map[netip.Addr]string
+	Err                  error
+}
+
+// Suspect schedules a query for each of these routers, because another host has claimed one of their addresses.
+func (d *Detector) Suspect(routers []string, now time.Time) {
+	for _, name := range routers {
+		if r := d.others[name]; r != nil {
+			r.suspect(now)
+		}
+	}
+}
+
+// nextQuery returns the next time at which a query is due or a second master counts as gone. Zero means never.
+func (d *Detector) nextQuery() (next time.Time) {
+	if d.queries == maxQueries {
+		return next // a running query must end first
+	}
+	for _, r := range d.others {
+		next = desired.Earlier(next, r.next())
+	}
+	return next
+}
+
+// startQueries adds the queries that are due to the work.
+func (d *Detector) startQueries(v node.View) {
+	var due []Query
+	for name, r := range d.others {
+		if !node.Reached(r.queryAt, v.Now) {
+			continue
+		}
+		router := v.InForce(name)
+		if len(router.Addresses) == 0 || router.Move != nil { // a cloud ignores ARP, and two nodes have its addresses during a handover
+			r.queryAt = time.Time{}
+			continue
+		}
+		address := router.Addresses[r.queries%len(router.Addresses)].Addr()
+		ifname := router.InterfaceOf(address)
+		n := slices.IndexFunc(due, func(q Query) bool {
+			return q.Interface == ifname && q.Addresses[0].Is4() == address.Is4() && len(q.routers) < maxQueryAddresses
+		})
+		if n < 0 {
+			if d.queries+len(due) == maxQueries {
+				continue // until another query has ended
+			}
+			n, due = len(due), append(due, Query{Interface: ifname, Directors: directorsOf(v, address.Is4())})
+		}
+		q := &due[n]
+		q.Timeout, q.routers, q.Addresses = max(q.Timeout, r.queryTimeout()), append(q.routers, name), append(q.Addresses, address)
+		r.queryStarted(len(router.Addresses))
+	}
+	d.queries += len(due)
+	d.work.Queries = due
+}
+
+// directorsOf returns the addresses of other directors in one family.
+func directorsOf(v node.View, four bool) []netip.Addr {
+	all := append(slicesx.Map(v.Heard, func(p peer.Peer) netip.Addr { return p.From.Unmap() }), v.Masters...)
+	slices.SortFunc(all, netip.Addr.Compare)
+	all = slices.DeleteFunc(slices.Compact(all), func(a netip.Addr) bool { return a.Is4() != four })
+	return all[:min(len(all), maxQueryAddresses)]
+}
+
+// Answer records the result of a query.
+func (d *Detector) Answer(v node.View, a Answer) {
+	d.queries--
+	if a.Err != nil {
+		d.log.Debug("cannot query which hosts have our addresses", "addresses", a.Query.Addresses, "error", a.Err)
+	}
+	directors := make(map[string]netip.Addr) // by MAC address
+	for address, mac := range a.Directors {
+		directors[mac] = address
+	}
+	for i, name := range a.Query.routers {
+		address := a.Query.Addresses[i]
+		claimant := a.Claimants[address]
+		if r := d.others[name]; r != nil {
+			if a.Err == nil && r.stoppedAnswering(v.Now, claimant) {
+				d.changeRole(name, desired.RoleEvent{Reannounce: true}, v.Now)
+			}
+			if director := directors[claimant]; claimant != "" {
+				if director.IsValid() || claimant != r.With { // keep the known director if one answer is lost
+					r.Director = director
+				}
+				r.Address = address
+			}
+			if r.queryEnded(v.Now, claimant, len(v.Own)) {
+				d.began(name, r, v.Now)
+			}
+		}
+		// After a stall this node keeps its addresses for a while. It may have missed the new master's announcement.
+		if claimant != "" && v.Roles[name].Reason == vrrp.ReasonStalled {
+			d.changeRole(name, desired.RoleEvent{Announced: v.Now}, v.Now)
+		}
+	}
+}

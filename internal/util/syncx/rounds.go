@@ -1,0 +1,69 @@
+package syncx
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+// Rounds runs a function for many callers, one run at a time. Callers that arrive during a run share the next one. So
+// each caller gets the result of a run that began after its call, and a run that hangs blocks only one goroutine.
+type Rounds[T any] struct {
+	Run   func() T
+	Start func(func()) // starts a goroutine
+
+	mu      sync.Mutex // guards the following
+	running bool
+	next    *round[T] // nil if there are no callers
+}
+
+type round[T any] struct {
+	ended  chan struct{}
+	result T
+}
+
+// Request asks for a run without waiting for it.
+func (r *Rounds[T]) Request() { r.join() }
+
+// join returns the next run, and starts it unless another run is in progress.
+func (r *Rounds[T]) join() *round[T] {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.next == nil {
+		r.next = &round[T]{ended: make(chan struct{})}
+	}
+	joined := r.next
+	if !r.running {
+		r.running = true
+		r.Start(r.work)
+	}
+	return joined
+}
+
+// work runs the function until no caller waits.
+func (r *Rounds[T]) work() {
+	for {
+		r.mu.Lock()
+		now := r.next
+		r.next, r.running = nil, now != nil
+		r.mu.Unlock()
+		if now == nil {
+			return
+		}
+		now.result = r.Run()
+		close(now.ended)
+	}
+}
+
+// Wait returns the result of a run, or an error if ctx ends or timeout passes first.
+func (r *Rounds[T]) Wait(ctx context.Context, timeout time.Duration) (result T, err error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	joined := r.join()
+	select {
+	case <-joined.ended:
+		return joined.result, nil
+	case <-ctx.Done():
+		return result, ctx.Err()
+	}
+}
