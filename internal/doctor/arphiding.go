@@ -20,8 +20,11 @@ var arpKinds = []Kind{
 	{"director-silent", Fault, "while this host is master, it does not answer ARP for the virtual address"},
 }
 
+// arpRules examine for which addresses this host answers ARP requests.
+type arpRules struct{ *examination }
+
 // hiding checks that this host does not reveal virtual addresses on lo or a tunnel.
-func (p *examination) hiding() {
+func (p arpRules) hiding() {
 	hidden := p.concealed()
 	for _, link := range p.Host.Links {
 		// Ports of a bridge or bond have no addresses of their own.
@@ -38,7 +41,7 @@ func (p *examination) hiding() {
 	}
 }
 
-func (p *examination) ignore(link netif.Link, ignore int, hidden []facts.Address) {
+func (p arpRules) ignore(link netif.Link, ignore int, hidden []facts.Address) {
 	evidence := p.effective(link.Name, "arp_ignore")
 	remedy := bothSysctls(link.Name, "arp_ignore", 1)
 	switch ignore {
@@ -67,7 +70,7 @@ func bothSysctls(name, key string, value int) string {
 }
 
 // flux looks for two interfaces in the same segment.
-func (p *examination) flux() {
+func (p arpRules) flux() {
 	first := map[netip.Prefix]string{}
 	for _, a := range p.Host.Addresses {
 		prefix := a.Prefix.Masked()
@@ -90,7 +93,7 @@ func (p *examination) flux() {
 }
 
 // answersOwnOnly reports whether an interface answers ARP only for its own addresses.
-func (p *examination) answersOwnOnly(name string) bool {
+func (p arpRules) answersOwnOnly(name string) bool {
 	ignore, ok := p.Host.Larger(name, "arp_ignore")
 	filter, okFilter := p.Host.Larger(name, "arp_filter")
 	return !ok || !okFilter || ignore > 0 || filter > 0
@@ -98,7 +101,7 @@ func (p *examination) answersOwnOnly(name string) bool {
 
 // directorARP checks that a master answers ARP for its addresses. It checks one address
 // on each interface.
-func (p *examination) directorARP() {
+func (p arpRules) directorARP() {
 	for _, v := range p.routers {
 		for _, vip := range v.Addresses {
 			if name := v.InterfaceOf(vip.Addr()); p.first("ARP of "+v.Name, name) {
@@ -111,7 +114,7 @@ func (p *examination) directorARP() {
 // routedTypes are the types of interfaces that have no ARP by nature. Clients reach their addresses by routes.
 var routedTypes = []string{"dummy", "tuntap", "tun", "wireguard", "ipip", "sit", "gre", "ip6gre", "ip6tnl", "vti", "xfrm", "vrf"}
 
-func (p *examination) answersFor(vip netip.Prefix, ifname string) {
+func (p arpRules) answersFor(vip netip.Prefix, ifname string) {
 	link, ok := p.Host.Link(ifname)
 	if !ok {
 		return

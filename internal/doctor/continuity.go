@@ -20,7 +20,10 @@ var continuityKinds = []Kind{
 	{"sloppy-off", Fault, "after a takeover this director drops packets of existing connections, although it would choose the same real server"},
 }
 
-func (p *examination) continuity() {
+// continuityRules find what would break connections at a takeover.
+type continuityRules struct{ *examination }
+
+func (p continuityRules) continuity() {
 	if !p.active() {
 		return
 	}
@@ -32,7 +35,7 @@ func (p *examination) continuity() {
 }
 
 // syncDaemons compares the kernel's sync daemons with the configuration.
-func (p *examination) syncDaemons() {
+func (p continuityRules) syncDaemons() {
 	want := p.Config.Sync
 	if p.Host.SyncDaemons == nil || p.Status == nil && len(p.Host.SyncDaemons) == 0 {
 		return
@@ -56,7 +59,7 @@ func (p *examination) syncDaemons() {
 }
 
 // syncSettings compares the kernel parameters with the configuration.
-func (p *examination) syncSettings() {
+func (p continuityRules) syncSettings() {
 	want := p.Config.Sync
 	for _, s := range ipvsctl.SyncSettings(want.Refresh, want.Retries, want.Queue) {
 		if s.Name == "backup_only" {
@@ -77,7 +80,7 @@ func (p *examination) syncSettings() {
 }
 
 // backupOnly looks for the setting that stops balancing while the backup sync daemon runs.
-func (p *examination) backupOnly() {
+func (p continuityRules) backupOnly() {
 	if v, ok := p.Host.Number("net/ipv4/vs/backup_only"); ok && v != 0 {
 		p.found("backup-only", fmt.Sprintf("net.ipv4.vs.backup_only = %d, and [connection_sync] is configured", v), "sysctl -w net.ipv4.vs.backup_only=0",
 			"this director balances nothing while its backup sync daemon runs")
@@ -86,7 +89,7 @@ func (p *examination) backupOnly() {
 
 // sloppy checks that the kernel schedules packets of connections that it does not know,
 // which stateless services need.
-func (p *examination) sloppy() {
+func (p continuityRules) sloppy() {
 	for _, protocol := range []string{"tcp", "sctp"} {
 		i := slices.IndexFunc(p.served, func(s config.Service) bool { return s.Stateless && s.Protocol == protocol })
 		path := "net.ipv4.vs.sloppy_" + protocol

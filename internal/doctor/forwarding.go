@@ -19,7 +19,10 @@ var forwardingKinds = []Kind{
 	{"accept-redirects", Fault, "after a redirect, the replies of NAT services bypass the director, and clients get them from an address that they did not contact"},
 }
 
-func (p *examination) routing() {
+// forwardingRules examine how the kernel forwards and redirects packets.
+type forwardingRules struct{ *examination }
+
+func (p forwardingRules) routing() {
 	global, ok := p.Host.Number("net/ipv4/ip_forward")
 	if !ok || !p.active() {
 		return
@@ -43,7 +46,7 @@ func (p *examination) routing() {
 
 // routing6 checks IPv6 forwarding. There is a global setting and, since Linux 6.17, also a setting for each interface.
 // The global setting also makes the host ignore Router Advertisements.
-func (p *examination) routing6() {
+func (p forwardingRules) routing6() {
 	global, ok := p.Host.Conf("ipv6", "all", "forwarding")
 	if !ok || !p.active() || !p.balances(false) {
 		return
@@ -77,7 +80,7 @@ func (p *examination) routing6() {
 
 // replyInterfaces returns the interfaces that receive the replies of NAT real servers: for IPv4 if four is set, otherwise
 // for IPv6.
-func (p *examination) replyInterfaces(four bool) []string {
+func (p forwardingRules) replyInterfaces(four bool) []string {
 	var names []string
 	for _, s := range p.served {
 		for _, real := range s.RemoteServers() {
@@ -90,7 +93,7 @@ func (p *examination) replyInterfaces(four bool) []string {
 	return names
 }
 
-func (p *examination) sendRedirects() {
+func (p forwardingRules) sendRedirects() {
 	if !p.active() || len(p.served) == 0 {
 		return
 	}
@@ -108,7 +111,7 @@ func (p *examination) sendRedirects() {
 	}
 }
 
-func (p *examination) acceptRedirects() {
+func (p forwardingRules) acceptRedirects() {
 	for _, d := range p.duties {
 		family := strings.ToLower(familyName(d.real.Address.Is4()))
 		if d.service.Forward != "nat" || !p.first("redirects of "+family, d.ifname) {

@@ -26,14 +26,17 @@ var kernelKinds = []Kind{
 
 // Modules returns the kernel modules that the configuration needs on this host.
 func Modules(in Input) []string {
-	return slicesx.Map(newExamination(in).modulesFor(), func(n need) string { return n.module })
+	return slicesx.Map((kernelRules{newExamination(in)}).modulesFor(), func(n need) string { return n.module })
 }
 
 // need describes a required kernel module. The field id is the kind of finding if the module is missing, and the field
 // "of" names the first feature that requires the module.
 type need struct{ module, id, of string }
 
-func (p *examination) modulesFor() []need {
+// kernelRules examine the modules, parameters and tables of the kernel.
+type kernelRules struct{ *examination }
+
+func (p kernelRules) modulesFor() []need {
 	var needs []need
 	add := func(module, id, of string) {
 		if !slices.ContainsFunc(needs, func(n need) bool { return n.module == module }) {
@@ -67,7 +70,7 @@ func (p *examination) modulesFor() []need {
 	return needs
 }
 
-func (p *examination) modules() {
+func (p kernelRules) modules() {
 	for _, n := range p.modulesFor() {
 		if p.Host.Modules[n.module] != netif.ModuleAbsent || n.module == "ip_vs" && p.Host.HasIPVS {
 			continue
@@ -78,7 +81,7 @@ func (p *examination) modules() {
 	}
 }
 
-func (p *examination) ipvsSysctls() {
+func (p kernelRules) ipvsSysctls() {
 	if !p.active() || len(p.Host.Table) == 0 {
 		return
 	}
@@ -102,7 +105,7 @@ func (p *examination) ipvsSysctls() {
 // The connection tracking table counts as nearly full when it has reached fullPercent of its limit.
 const fullPercent = 80
 
-func (p *examination) conntrack() {
+func (p kernelRules) conntrack() {
 	count, ok := p.Host.Number("net/netfilter/nf_conntrack_count")
 	limit, okLimit := p.Host.Number("net/netfilter/nf_conntrack_max")
 	tracks := p.forwards(ipvsctl.NAT, true) || p.forwards(ipvsctl.NAT, false) || len(p.duties) > 0 || len(p.routers) > 0
@@ -122,7 +125,7 @@ const (
 )
 
 // buckets reports a connection table with too few buckets. The kernel sets their number when it loads ip_vs.
-func (p *examination) buckets() {
+func (p kernelRules) buckets() {
 	entries, buckets := p.Host.Table.Entries(), uint64(p.Host.Buckets)
 	if buckets == 0 || buckets >= 1<<mostBits || entries <= crowded*buckets {
 		return

@@ -19,7 +19,10 @@ var machineKinds = []Kind{
 	{"other-director", Warning, "two programs change the same addresses or the same IPVS table, and undo each other's changes"},
 }
 
-func (p *examination) time() {
+// machineRules examine the clock, and the other programs of this host.
+type machineRules struct{ *examination }
+
+func (p machineRules) time() {
 	if p.Segment == nil {
 		return
 	}
@@ -45,7 +48,7 @@ var (
 	no  = []string{"no", "false", "0", "off"}
 )
 
-func (p *examination) managers() {
+func (p machineRules) managers() {
 	m := p.Host.Managers
 	for _, name := range p.interfaces() {
 		setting, managed := m.Networkd[name]
@@ -73,7 +76,7 @@ func (p *examination) managers() {
 }
 
 // rivals looks for other programs that manage virtual addresses or the IPVS table.
-func (p *examination) rivals() {
+func (p machineRules) rivals() {
 	if len(p.routers) == 0 || len(p.Host.Rivals) == 0 {
 		return
 	}

@@ -34,7 +34,10 @@ func (d duty) tunnel(vip netip.Addr) (name string, overhead int) {
 	return netif.TunnelDevice(tunnel.Type, tunnel.Checksum, vip.Is6(), d.real.Address.Is6())
 }
 
-func (p *examination) tunnels() {
+// tunnelRules find the mistakes of a real server that is reached through a tunnel.
+type tunnelRules struct{ *examination }
+
+func (p tunnelRules) tunnels() {
 	for _, d := range p.duties {
 		if d.service.Forward != "tun" || p.Host.Links == nil {
 			continue
@@ -53,12 +56,12 @@ func (p *examination) tunnels() {
 	}
 }
 
-func (p *examination) up(kind string) bool {
+func (p tunnelRules) up(kind string) bool {
 	return slices.ContainsFunc(p.Host.Links, func(l netif.Link) bool { return l.Up && l.Type == kind })
 }
 
 // portOfGUE checks that the kernel has a socket that receives GUE.
-func (p *examination) portOfGUE(d duty) {
+func (p tunnelRules) portOfGUE(d duty) {
 	tunnel := d.service.Attributes.Tunnel
 	at := netip.AddrPortFrom(d.real.Address, tunnel.Port)
 	if tunnel.Type == "gue" && p.Host.Listeners != nil && !p.listens("udp", at) && p.first("GUE", at) {
@@ -74,7 +77,7 @@ const (
 )
 
 // tunnelMTU checks that the largest packets of clients fit into the tunnel.
-func (p *examination) tunnelMTU(d duty, at netip.AddrPort, overhead int) {
+func (p tunnelRules) tunnelMTU(d duty, at netip.AddrPort, overhead int) {
 	vip := at.Addr()
 	link, ok := p.Host.Link(d.ifname)
 	used := best(p.Host.Routes, vip)
