@@ -1,0 +1,66 @@
+package repotest
+
+import (
+	"go/ast"
+	"go/types"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// stateMachines are the parts of the director that its loop advances.
+var stateMachines = []string{
+	"internal/daemon/splitbrain", "internal/daemon/resource", "internal/daemon/cluster", "internal/daemon/override",
+	"internal/daemon/notify/watcher.go", "internal/daemon/notify/states.go",
+}
+
+func TestStateMachinesHaveNoGoroutineClockOrFile(t *testing.T) {
+	found := make(map[string]bool)
+	for _, f := range tree(t) {
+		i := slices.IndexFunc(stateMachines, func(name string) bool { return name == f.dir || name == f.name })
+		if i < 0 || f.test {
+			continue
+		}
+		found[stateMachines[i]] = true
+		for _, p := range f.imports() {
+			ours := strings.TrimPrefix(p, module+"/")
+			if slices.Contains([]string{"os", "net", "sync", "internal/util/statefile", "internal/daemon/notify"}, ours) || slices.Contains(stateMachines, ours) {
+				t.Errorf("%s imports %s: a state machine reads a node.View and returns work", f.name, p)
+			}
+		}
+		if where, reads := f.calls("time", "Now", "Since", "Until", "After", "Sleep"); reads {
+			t.Errorf("%s: take the time from the view", where)
+		}
+		ast.Inspect(f.syntax, func(n ast.Node) bool {
+			if _, starts := n.(*ast.GoStmt); starts {
+				t.Errorf("%s: a state machine starts no goroutine", f.set.Position(n.Pos()))
+			}
+			return true
+		})
+	}
+	if len(found) != len(stateMachines) {
+		t.Errorf("found only %v of %v", found, stateMachines)
+	}
+}
+
+// A type with more methods has more than one job. Give a subject its own type or package; do not raise these limits.
+func TestTypesAreSmall(t *testing.T) {
+	const director, mostOfDirector, most = "internal/daemon/director.Director", 60, 75
+	methods := make(map[string]int)
+	for _, f := range tree(t) {
+		for _, declaration := range f.syntax.Decls {
+			if fn, ok := declaration.(*ast.FuncDecl); ok && fn.Recv != nil && !f.test {
+				receiver, _, _ := strings.Cut(strings.TrimPrefix(types.ExprString(fn.Recv.List[0].Type), "*"), "[")
+				methods[f.dir+"."+receiver]++
+			}
+		}
+	}
+	if n := methods[director]; n == 0 || n > mostOfDirector {
+		t.Errorf("%s has %d methods, want 1 to %d", director, n, mostOfDirector)
+	}
+	for name, n := range methods {
+		if n > most {
+			t.Errorf("%s has %d methods, more than %d", name, n, most)
+		}
+	}
+}
