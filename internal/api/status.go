@@ -478,6 +478,8 @@ type TrackerStatus struct {
 	Effect string `json:"effect,omitempty"`
 	// NeverUp is set if the tracker is down and was never up on this node since it was configured.
 	NeverUp bool `json:"never_up,omitempty"`
+	// Leader is set if the tracker is meant to be up on one node only.
+	Leader bool `json:"leader,omitempty"`
 	// Follows is set if the tracker is down only because this node is not the leader. That is no problem.
 	Follows bool `json:"follows,omitempty"`
 }

@@ -95,6 +95,11 @@ func Unfit(s api.Status) error {
 	case len(s.Unknown) > 0:
 		return fmt.Errorf("parts of this node's state cannot be read, so it is unknown whether it is healthy:\n%s", strings.Join(s.Unknown, "\n"))
 	}
+	for _, r := range s.Routers {
+		if slices.ContainsFunc(r.Trackers, func(t api.TrackerStatus) bool { return t.Leader }) {
+			return fmt.Errorf("%s follows a leader, so no other node would take over: rehearse with the program that chooses the leader", r.Name)
+		}
+	}
 	for _, p := range s.Processes {
 		if p.PID == 0 {
 			return fmt.Errorf("the %s is not running: wait until haldir status shows it again", p.Role)

@@ -202,7 +202,7 @@ func TestReferenceTrack(t *testing.T) {
 		}
 	}
 	for _, key := range []string{"weight", "down_delay", "up_delay", "script", "every", "timeout", "fall", "rise", "user",
-		"up_when", "number", "process", "arguments", "at_least", "gateway", "by", "service", "below"} {
+		"up_when", "number", "process", "arguments", "at_least", "gateway", "by", "service", "below", "leader"} {
 		if !regexp.MustCompile(`\b` + key + `\b`).MatchString(block) {
 			t.Errorf("the reference does not show %s", key)
 		}

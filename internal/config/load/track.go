@@ -26,6 +26,7 @@ type trackBlock struct {
 	head    place
 	subject place
 	weight  field[int64]
+	leader  field[bool]
 	command []string // of a script
 	user    string
 }
@@ -87,7 +88,17 @@ func (l *loader) decodeTracker(t *table) (trackBlock, bool) {
 	b.Label = t.name("name").value
 	b.weight = t.number("weight", -track.MaxWeight, track.MaxWeight)
 	trackDecoders[given[0]](l, t, &b)
+	if slices.Contains([]string{"check", "script", "file", "process"}, given[0]) || t.child("leader") != nil {
+		b.leader = t.boolean("leader")
+	}
 	t.finish()
+	switch b.Leader = b.leader.value; {
+	case !b.Leader:
+	case b.weight.good:
+		t.found.add(b.leader.place, problem{message: "with a weight, a node that is not the leader could have the addresses", legal: "leader or weight"})
+	case !slices.Contains([]string{config.TrackCheck, config.TrackScript, config.TrackFile, config.TrackProcess}, b.Kind):
+		t.found.add(b.leader.place, problem{message: "this tracker cannot find out which node is the leader", legal: "leader with check, script, process, or a file without number"})
+	}
 	if b.weight.good && b.weight.value == 0 {
 		t.found.add(b.weight.place, problem{message: "a weight of 0 has no effect", legal: "-254 to 254; without a weight, the node is ineligible while the tracker is down"})
 	}
@@ -257,6 +268,36 @@ func (doc *document) checkTracks() {
 	}
 	for _, g := range doc.groups {
 		doc.checkTrack(g.track, "", services)
+	}
+	doc.checkLeaders()
+}
+
+// checkLeaders refuses a tracker with leader = true if one of the virtual routers that it affects has keep_if_all_down.
+func (doc *document) checkLeaders() {
+	keeper := make(map[string]string) // by router: the router of its group that has keep_if_all_down
+	check := func(blocks []trackBlock, keeper string) {
+		for _, b := range blocks {
+			if b.Leader && keeper != "" {
+				doc.report.add(b.leader.place, problem{
+					message: "with keep_if_all_down of " + strconv.Quote(keeper) + ", a node that is not the leader could have the addresses", legal: "leader or keep_if_all_down",
+				})
+			}
+		}
+	}
+	for _, v := range doc.vrrp {
+		if v.KeepIfAllDown {
+			keeper[v.Name] = v.Name
+		}
+	}
+	for _, g := range doc.groups {
+		keeps, _ := slicesx.Find(g.Members, func(member string) bool { return keeper[member] != "" })
+		for _, member := range g.Members {
+			keeper[member] = keeps
+		}
+		check(g.track, keeps)
+	}
+	for _, v := range doc.vrrp {
+		check(v.track, keeper[v.Name])
 	}
 }
 

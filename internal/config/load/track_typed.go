@@ -16,7 +16,9 @@ import (
 // This file recognises common mistakes in trackers, and suggests corrections.
 
 // besideCheck returns the tracker keys that belong next to the key "check", not inside it.
-func besideCheck() []string { return []string{"name", "weight", "every", "timeout", "rise", "fall"} }
+func besideCheck() []string {
+	return []string{"name", "weight", "leader", "every", "timeout", "rise", "fall"}
+}
 
 // insideCheck corrects a tracker whose health check keys are not inside a "check" table. It returns the same keys, with
 // that table added. It returns an empty string if a key may contain a secret, or belongs neither to a check nor to a

@@ -82,6 +82,6 @@ func canonicalTracker(t config.Tracker) map[string]any {
 	case config.TrackService:
 		c["service"], c["below"] = t.Subject, "quorum"
 	}
-	maps.Copy(c, withoutEmpty(map[string]any{"name": t.Label, "weight": t.Weight}))
+	maps.Copy(c, withoutEmpty(map[string]any{"name": t.Label, "weight": t.Weight, "leader": t.Leader}))
 	return c
 }

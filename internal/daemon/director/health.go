@@ -90,7 +90,7 @@ func (h *health) record(v healthcheck.Verdict, env node.Env) bool {
 		h.risen[v.ID] = v.Since
 	}
 	if before.Status == v.Status && before.Share == v.Share {
-		return newNumber
+		return newNumber || (before.Reason == healthcheck.ReasonNotLeader) != (v.Reason == healthcheck.ReasonNotLeader)
 	}
 	h.changes++
 	from, to := cmp.Or(before.Status, healthcheck.Unknown), cmp.Or(v.Status, healthcheck.Unknown)

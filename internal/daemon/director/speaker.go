@@ -60,10 +60,11 @@ func (d *Director) speakerSettings(v node.View) (next speakerSettings, needed bo
 	return next, reloaded || told.maintenance != next.maintenance || !slices.Equal(told.patient, next.patient) || !reflect.DeepEqual(told.keys, next.keys)
 }
 
-// standingOf returns the effective priority and the eligibility of a router. A master stays eligible while its resources stop.
+// standingOf returns the effective priority and the eligibility of a router. A master stays eligible while its resources stop,
+// unless it is no longer the leader.
 func standingOf(v *node.View, r *vrrp.RouterConfig, resources *resource.Set) speaker.Standing {
 	s := speaker.Standing{Router: r.Name, Priority: cmp.Or(v.Priorities[r.Name].Priority, r.Priority), Ineligible: v.Barred(r.Name)}
-	if s.Ineligible != "" && resources.KeepsRole(*v, r.Name) {
+	if s.Ineligible != "" && s.Ineligible != vrrp.ReasonNotLeader && resources.KeepsRole(*v, r.Name) {
 		s.Ineligible = ""
 	}
 	return s

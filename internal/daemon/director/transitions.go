@@ -71,7 +71,8 @@ func (d *Director) adopt(s speaker.State) {
 		d.splitBrain.Adopt(r.Name, d.roles.of[r.Name], d.roles.router(r.Name).Interval)
 		d.speaker.blocked[r.Name] = r.Blocked
 		priorities[r.Name] = track.EffectivePriority{
-			Priority: r.Priority, Eligible: r.Ineligible != vrrp.ReasonTracker && r.Ineligible != vrrp.ReasonWaiting, LastResort: r.Priority == track.LastResort,
+			Priority: r.Priority, LastResort: r.Priority == track.LastResort, Follows: r.Ineligible == vrrp.ReasonNotLeader,
+			Eligible: r.Ineligible == "" || r.Ineligible == vrrp.ReasonMaintenance,
 		}
 	}
 	d.tracking.priorities = priorities // replaced, because a view may still have the previous map

@@ -94,12 +94,10 @@ func (v View) Barred(router string) vrrp.Reason {
 	switch {
 	case v.Maintenance != nil:
 		return vrrp.ReasonMaintenance
-	case !known || p.Eligible:
+	case !known:
 		return ""
-	case p.Waiting:
-		return vrrp.ReasonWaiting
 	}
-	return vrrp.ReasonTracker
+	return p.Ineligible()
 }
 
 // Alive returns the peers that are not silent.

@@ -21,6 +21,8 @@ func hookState(role desired.Role) State {
 		return Backup
 	}
 	switch role.Reason {
+	case vrrp.ReasonNotLeader:
+		return Backup
 	case vrrp.ReasonShutdown, vrrp.ReasonRemoved, vrrp.ReasonMaintenance:
 		return Stop
 	// A router that is starting has no state yet. A handover that ends was already reported when it began.

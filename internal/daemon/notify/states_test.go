@@ -23,6 +23,7 @@ func TestHookStateOfRole(t *testing.T) {
 		{desired.Role{State: vrrp.Init, Reason: vrrp.ReasonStart}, ""},
 		{desired.Role{State: vrrp.Init, Reason: vrrp.ReasonWaiting}, ""},
 		{desired.Role{State: vrrp.Init, Reason: vrrp.ReasonLinkDown}, Fault},
+		{desired.Role{State: vrrp.Init, Reason: vrrp.ReasonNotLeader}, Backup},
 		{desired.Role{State: vrrp.Init, Reason: vrrp.ReasonTracker}, Fault},
 		{desired.Role{State: vrrp.Leaving, Reason: vrrp.ReasonTracker}, Fault},
 		{desired.Role{State: vrrp.Init, Reason: vrrp.ReasonSuccessor}, ""},

@@ -29,7 +29,7 @@ const (
 
 func (v *View) tracker(t config.Tracker, r config.VRRP) api.TrackerStatus {
 	f := v.Tracking.Readings.Factor(v.Config, r, t)
-	out := api.TrackerStatus{Name: t.Name(), State: f.Status.String(), Target: t.Target(), Weight: t.Weight}
+	out := api.TrackerStatus{Name: t.Name(), State: f.Status.String(), Target: t.Target(), Weight: t.Weight, Leader: t.Leader}
 	out.NeverUp, out.Follows = f.Status == track.Down && f.NeverUp, f.Follows
 	switch change := f.Change(); {
 	case f.Fails():

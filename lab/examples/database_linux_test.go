@@ -1,0 +1,154 @@
+package examples
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// cluster is two nodes with Patroni, and a client that also runs etcd.
+type cluster struct {
+	*site
+	db1, db2, client host
+	version          string // of PostgreSQL
+}
+
+// TestDatabaseExampleFollowsPatroni plays the life of a cluster while a client writes to the virtual address.
+func TestDatabaseExampleFollowsPatroni(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	db1, db2 := c.db1, c.db2
+
+	t.Log("a new cluster, whose leader is not the preferred node")
+	db1.direct("database-pair.toml")
+	db2.direct("database-pair.toml")
+	c.patroni(db2, "192.0.2.3")
+	db2.await("haldir status | head -n 1", "Not redundant: db2 serves, but http 127.0.0.1:8008/primary is down on db1. Remedy: start or repair what listens on port 8008 on db1")
+	defer c.write()()
+	c.patroni(db1, "192.0.2.2")
+	c.leads(db2, db1)
+	if out := db1.run("haldir check --director; haldir upgrade"); strings.Contains(out, "tracker http") {
+		t.Errorf("haldir check warns of a healthy replica:\n%s", out)
+	}
+	for command, reason := range map[string]string{"failover": "not the leader", "maintenance on": "not the leader", "drill node --dry-run": "follows a leader"} {
+		if out, err := db2.Try("haldir " + command); err == nil || !strings.Contains(out, reason) {
+			t.Errorf("haldir %s on the leader: %v\n%s", command, err, out)
+		}
+	}
+
+	t.Log("a stalled API")
+	db2.run("kill -STOP $(cat /run/patroni.pid)")
+	db1.await("haldir status | head -n 1", "Nobody has 192.0.2.100: db1 is not the leader, http 127.0.0.1:8008/primary is down on db2.")
+	db2.run("kill -CONT $(cat /run/patroni.pid)")
+	c.leads(db2, db1)
+
+	t.Log("a switchover")
+	db2.await(`curl -sf -d '{"leader":"db2","candidate":"db1"}' http://192.0.2.3:8008/switchover`, "Successfully")
+	c.leads(db1, db2)
+	if events := db2.run("haldir events"); !strings.Contains(events, "not the leader") {
+		t.Errorf("the events do not name the demotion:\n%s", events)
+	}
+
+	t.Log("a partition, in which the client still reaches the old leader")
+	const cut = "nft 'add table netdev cut; add chain netdev cut in { type filter hook ingress device eth0 priority 0; }; add rule netdev cut in ip saddr { %s } drop'"
+	db1.run(fmt.Sprintf(cut, "192.0.2.3, 192.0.2.5"))
+	db2.run(fmt.Sprintf(cut, "192.0.2.2"))
+	c.takesWrites(db2)
+	db1.await("! ip address show eth0 | grep 192.0.2.100/", "")
+	db1.run("nft delete table netdev cut")
+	db2.run("nft delete table netdev cut")
+	c.leads(db2, db1)
+
+	t.Log("a crash")
+	c.switches.Run(t, "ip link set db2.eth0 down")
+	db2.Crash()
+	c.takesWrites(db1)
+	db1.await("haldir status | head -n 1", "Not redundant: db1 serves, but db2 has been silent")
+}
+
+func newCluster(t *testing.T) *cluster {
+	testenv.Long(t)
+	for _, program := range []string{"patroni", "etcd", "pg_createcluster", "curl", "nft"} {
+		testenv.Program(t, "patroni", program)
+	}
+	servers, _ := filepath.Glob("/usr/lib/postgresql/*/bin/postgres")
+	if len(servers) == 0 {
+		t.Fatal("PostgreSQL is not installed")
+	}
+	s := newSite(t)
+	c := &cluster{
+		site: s, version: strings.Split(servers[0], "/")[4], client: s.host("client").plug("eth0", "lan", "192.0.2.9/24"),
+		db1: s.host("db1").plug("eth0", "lan", "192.0.2.2/24"), db2: s.host("db2").plug("eth0", "lan", "192.0.2.3/24"),
+	}
+	c.client.run("ip address add 192.0.2.5/24 dev eth0")
+	c.client.Start(t, "etcd", "etcd --data-dir /var/lib/etcd --listen-client-urls http://192.0.2.5:2379 --advertise-client-urls http://192.0.2.5:2379")
+	return c
+}
+
+// patroni starts a member with the settings that Debian generates. Only the timers are shorter, and clients may log in.
+func (c *cluster) patroni(h host, address string) {
+	file := "/etc/patroni/" + c.version + "-test.yml"
+	h.run(`rm -rf /etc/postgresql/*; install -d -o postgres -g postgres /var/lib/postgresql /var/log/postgresql /run/postgresql
+		printf 'etcd3:\n  hosts: 192.0.2.5:2379\n' >/etc/patroni/dcs.yml
+		pg_createconfig_patroni --port=5432 --hostip=` + address + ` --network=192.0.2.0/24 ` + c.version + ` test
+		sed -i 's/ttl: 30/ttl: 14/; s/loop_wait: 10/loop_wait: 2/; s/retry_timeout: 10/retry_timeout: 4/; s/^#\( *- host .*\) md5/\1 trust/' ` + file + `
+		grep -x '  listen: ` + address + `:8008' ` + file)
+	h.Start(c, "patroni", "setpriv --reuid=postgres --regid=postgres --init-groups env -C / HOME=/var/lib/postgresql LC_ALL=C.UTF-8 patroni "+file)
+}
+
+// statement returns a command that writes to the virtual address, and prints the member that has accepted that.
+func (c *cluster) statement() string {
+	return "PGCONNECT_TIMEOUT=2 timeout 5 /usr/lib/postgresql/" + c.version + "/bin/psql -XAtq -h 192.0.2.100 -U postgres" +
+		` -c "create temporary table t(); select pg_read_file('/proc/sys/kernel/hostname')"`
+}
+
+func (c *cluster) takesWrites(leader host) { c.Helper(); c.client.await(c.statement(), leader.name) }
+
+// leads waits until a leader takes writes, the replica follows it, and haldir finds no problem on either.
+func (c *cluster) leads(leader, replica host) {
+	c.Helper()
+	c.takesWrites(leader)
+	leader.await(`su postgres -c "cd /; psql -XAtc 'select state from pg_stat_replication'"`, "streaming")
+	for _, h := range []host{leader, replica} {
+		h.await("haldir status --check", fmt.Sprintf("OK: %s is the leader and serves; %s follows if it becomes the leader.", leader.name, replica.name))
+		h.await(`haldir status --json | grep -A 2 '"problems"' | tr -d ' \n'`, `"problems":[]`)
+	}
+}
+
+// write writes to the virtual address until the returned function is called. No write may reach a replica while there is
+// a leader.
+func (c *cluster) write() (stop func()) {
+	const someLeader = "curl -sf -m 1 http://192.0.2.2:8008/primary || curl -sf -m 1 http://192.0.2.3:8008/primary"
+	var writer sync.WaitGroup
+	done, ticker, writes := make(chan struct{}), time.NewTicker(150*time.Millisecond), 0
+	writer.Go(func() {
+		for {
+			select {
+			case <-done:
+				return
+			case <-ticker.C:
+			}
+			out, err := c.client.Try(c.statement())
+			if err == nil {
+				writes++
+			} else if strings.Contains(out, "read-only") {
+				if leader, err := c.client.Try(someLeader); err == nil {
+					c.Errorf("a write reached a replica: %s\nwhile there was a leader: %s", out, leader)
+				}
+			}
+		}
+	})
+	return func() {
+		close(done)
+		writer.Wait()
+		ticker.Stop()
+		if writes == 0 {
+			c.Error("no write succeeded")
+		}
+	}
+}
