@@ -57,6 +57,13 @@ func Losses(old, next *config.Config, roles map[string]Role, others map[string]O
 			addf("virtual router %q: %s", v.Name, line)
 		}
 	}
+	for _, v := range old.VRRP {
+		if roles[config.RouterName(v.Name, v.Six())].Holds() {
+			for _, unit := range RemovedUnits(v, next) {
+				addf("%s is stopped, because no virtual router of this node has it any more", unit)
+			}
+		}
+	}
 	was, now := config.Different(old, next)
 	for _, s := range was {
 		kept, stays := slicesx.Find(now, func(n config.Service) bool { return n.Name == s.Name })
@@ -232,4 +239,11 @@ func Favourite(p config.Priorities) string {
 // SameRouters reports whether two configurations are the same for the speaker, so that it needs no update.
 func SameRouters(a, b *config.Config) bool {
 	return a.LeftOut == b.LeftOut && maps.Equal(a.Secrets, b.Secrets) && reflect.DeepEqual(a.VRRP, b.VRRP) && reflect.DeepEqual(a.SyncGroups, b.SyncGroups)
+}
+
+// RemovedUnits returns the units of a block that no block of this node has in the next configuration.
+func RemovedUnits(old config.VRRP, next *config.Config) []string {
+	return slicesx.Filter(old.Units, func(unit string) bool {
+		return !slices.ContainsFunc(next.VRRP, func(v config.VRRP) bool { return v.Priority != 0 && slices.Contains(v.Units, unit) })
+	})
 }

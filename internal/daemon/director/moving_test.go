@@ -1,6 +1,7 @@
 package director
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -18,12 +19,13 @@ import (
 
 // fakeCloud sends one address to the node whose program has asked for it last.
 type fakeCloud struct {
-	mu      sync.Mutex
-	owner   string
-	refuses int      // how many requests
-	bars    string   // a node whose requests it refuses
-	took    []string // the nodes that asked, in order
-	asked   int      // how often a node asked whether it still has the address
+	mu       sync.Mutex
+	owner    string
+	outdated string   // the owner according to its answers, if that is another one
+	refuses  int      // how many requests
+	bars     string   // a node whose requests it refuses
+	took     []string // the nodes that asked, in order
+	asked    int      // how often a node asked whether it still has the address
 }
 
 // answer runs a program of [vrrp.move].
@@ -39,7 +41,7 @@ func (c *fakeCloud) answer(command script.Command) script.Result {
 	switch {
 	case command.Args[0] == "/here":
 		c.asked++
-		if c.owner != node {
+		if cmp.Or(c.outdated, c.owner) != node {
 			return script.Result{Exit: 1}
 		}
 		return script.Result{}
@@ -162,11 +164,16 @@ func TestAddressGoesToTheNodeThatTheCloudAccepts(t *testing.T) {
 		p := startPairWith(t, c.in)
 		defer p.end()
 		settle(time.Minute)
-		for range 2 {
-			if got := p.verdicts(); c.has() != "lvs2" || got != "OK: lvs2 has the address, lvs1 can take over.true" {
-				t.Errorf("the address is at %q, verdict %q", c.has(), got)
+		const failure = "the last attempt to take 203.0.113.10 failed (429 Too Many Requests)"
+		for _, want := range []string{"Not redundant: lvs2 has the address, but " + failure + " on lvs1.", "OK: lvs2 has the address, lvs1 can take over."} {
+			if got := p.verdicts(); c.has() != "lvs2" || !strings.HasPrefix(got, want) {
+				t.Errorf("the address is at %q, verdict %q, want %q", c.has(), got, want)
 			}
 			settle(10 * time.Minute)
+		}
+		result, err := p.nodes["lvs1"].director.backend.Failback(t.Context())
+		if err != nil || result.Done || result.Handovers[0].Problem != "this node is master, but "+failure {
+			t.Errorf("failback: %+v, %v, want the refusal of the cloud", result, err)
 		}
 	})
 }
@@ -198,10 +205,16 @@ func TestOwnerTakesTheAddressAgainAfterASplitBrain(t *testing.T) {
 		if c.has() != "lvs2" {
 			t.Fatalf("in the partition the address is at %q, want the second master", c.has())
 		}
+		c.set(func(c *fakeCloud) { c.outdated = "lvs1" })
 		p.lan.Heal()
 		settle(2 * election)
 		if c.has() != "lvs1" {
 			t.Errorf("after the partition the address is at %q, want lvs1", c.has())
+		}
+		c.set(func(c *fakeCloud) { c.owner, c.outdated = "lvs2", "" }) // a late request of the second master
+		settle(10 * time.Second)
+		if c.has() != "lvs1" {
+			t.Errorf("after a late request the address is at %q, want lvs1", c.has())
 		}
 	})
 }
@@ -282,7 +295,7 @@ func TestHandoverWithoutTheCloudIsAbandoned(t *testing.T) {
 			t.Errorf("result %+v, %v", result, err)
 		}
 		settle(10 * time.Second)
-		if got := p.verdicts(); got != "OK: lvs1 has the address, lvs2 can take over.true" {
+		if got := p.verdicts(); !strings.HasPrefix(got, "Not redundant: lvs1 has the address, but the last attempt to take 203.0.113.10 failed (429") {
 			t.Errorf("verdict %q after the attempt", got)
 		}
 		c.want(t, "attempts", slices.Repeat([]string{"lvs2 in vain"}, 5)...)

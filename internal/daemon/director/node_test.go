@@ -23,6 +23,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/daemon/checker"
+	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
@@ -181,6 +182,7 @@ type testNode struct {
 	runDir     string
 	state      string // the state folder
 	unitDir    string // the folder of systemd; empty without
+	drivers    []resource.Driver
 
 	mu        sync.Mutex
 	path      string            // of a real file that replaces config; may be empty
@@ -345,6 +347,7 @@ func (n *testNode) startDirector() {
 		AdvertKeys:      n.adverts,
 		Listen:          n.listen,
 		RunProgram:      n.run,
+		Drivers:         n.drivers,
 		DropRefusals: func(addresses []netip.Addr) error {
 			n.waiting.Store(len(addresses) > 0)
 			return nil

@@ -31,7 +31,7 @@ type resources struct {
 }
 
 func (r *resources) init(o Options, env node.Env) {
-	r.units = &units.Driver{Systemd: systemd.Systemd{Run: o.RunProgram}, Log: o.Log}
+	r.units = &units.Driver{Systemd: systemd.Watch{Systemd: systemd.Systemd{Run: o.RunProgram}}, Log: o.Log}
 	r.Set = resource.NewSet(append([]resource.Driver{&cloud.Driver{RunProgram: o.RunProgram, Log: o.Log}, r.units}, o.Drivers...)...)
 	r.running = make(map[uint64]context.CancelFunc)
 	r.refusals.drop, r.refusals.problems = o.DropRefusals, env.Problems

@@ -22,13 +22,14 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// systemd simulates the service managers of two hosts. The address must be there when a unit starts and when it has stopped.
+// fakeSystemd simulates the service managers of two hosts. The address must be there when a unit starts and when it has stopped.
 type fakeSystemd struct {
 	mu      sync.Mutex
 	runs    map[string]map[string]bool // by host and unit
 	fails   string                     // a unit that does not start
 	stuck   string                     // a unit that does not stop
 	broken  map[string]bool            // hosts on which the units have failed, and do not start
+	dies    string                     // a host on which the units fail just after each start
 	lacks   string                     // a host without units
 	gone    bool                       // nobody answers systemctl
 	most    int                        // on how many hosts the same unit ran at the same time
@@ -51,10 +52,14 @@ func (s *fakeSystemd) of(n *testNode) func(script.Command) script.Result {
 		case s.gone:
 			return script.Result{Exit: 1, Output: []byte("Failed to connect to bus\n")}
 		case strings.HasSuffix(c.Args[0], "journalctl"):
-			return script.Result{Output: []byte("version 4.4\ncannot open /etc/dhcpd.conf\nexiting\n")}
+			return script.Result{Output: []byte("exiting\ncannot open /etc/dhcpd.conf\nversion 4.4\n")}
 		case host == s.lacks && (c.Args[1] == "start" || c.Args[1] == "stop"):
 			return script.Result{Exit: 5, Output: []byte("Unit " + unit + " not loaded.\n")}
-		case c.Args[1] == "show" && s.broken[host]:
+		case c.Args[1] == "show" && c.Args[3] != "--value":
+			return script.Result{Output: []byte("Type=simple\nNRestarts=0\n")}
+		case c.Args[1] == "start" && host == s.dies:
+			return script.Result{}
+		case c.Args[1] == "show" && (s.broken[host] || host == s.dies):
 			return script.Result{Output: []byte("failed\n")}
 		case c.Args[1] == "start" && (unit == s.fails || s.broken[host]), c.Args[1] == "stop" && unit == s.stuck:
 			return script.Result{Exit: 1, Output: []byte("Job for " + unit + " failed.\n")}
@@ -290,6 +295,9 @@ func TestMasterStopsUnitsBeforeItYields(t *testing.T) {
 			t.Error("the address did not move")
 		}
 		s.want(t, "while a unit does not stop", unit, "")
+		if got, want := p.verdicts(), "but wg.service, which has not stopped on lvs1, cannot start there."; !strings.Contains(got, want) {
+			t.Errorf("verdict %q, want %q in it", got, want)
+		}
 		s.mu.Lock()
 		s.stuck = ""
 		s.mu.Unlock()

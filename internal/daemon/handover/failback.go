@@ -101,15 +101,39 @@ func (p *Procedures) reclaim(ctx context.Context, routers []config.VRRP, resourc
 	if err != nil && !errors.Is(err, context.DeadlineExceeded) {
 		return nil, fmt.Errorf("taking over: %w", err)
 	}
-	s, err := p.node.Snapshot(ctx)
+	s, err := p.awaitResources(ctx, slicesx.Filter(routers, func(v config.VRRP) bool { return !taken[v.Name].IsZero() }))
 	if err != nil {
 		return nil, err
 	}
 	return slicesx.Map(routers, func(v config.VRRP) api.Handover {
 		if at, over := taken[v.Name]; over {
-			return api.Handover{Router: v.Name, Taken: true, Took: api.Of(at.Sub(began))}
+			return api.Handover{Router: v.Name, Taken: true, Took: api.Of(at.Sub(began)), Problem: s.whyUnserved(v)}
 		}
 		late := fmt.Sprintf("this node did not become master within %v: run haldir failback on the master", timeout)
 		return api.Handover{Router: v.Name, Problem: cmp.Or(s.whyNotMaster(v), late)}
 	}), nil
+}
+
+// awaitResources returns the state of the node once the resources of some routers have arrived or failed, or after desired.MoveBound.
+func (p *Procedures) awaitResources(ctx context.Context, routers []config.VRRP) (Snapshot, error) {
+	limited, cancel := context.WithTimeout(ctx, desired.MoveBound)
+	defer cancel()
+	_, _ = p.await(limited, func(s Snapshot) bool {
+		return !slices.ContainsFunc(s.MovingWith(routers...), func(name string) bool {
+			r, has := s.Resources[name]
+			return has && !r.Settled && r.Failure == ""
+		})
+	})
+	return p.node.Snapshot(ctx)
+}
+
+// whyUnserved returns which resource the master of a router lacks; empty if it has all.
+func (s *Snapshot) whyUnserved(v config.VRRP) string {
+	switch r, has := s.Resources[config.Block(v.Name)]; {
+	case r.Failure != "":
+		return "this node is master, but " + r.Failure
+	case has && !r.Settled:
+		return fmt.Sprintf("this node is master, but its units or the addresses of its cloud have not followed within %v (see haldir status)", desired.MoveBound)
+	}
+	return ""
 }

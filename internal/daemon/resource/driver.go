@@ -17,6 +17,9 @@ import (
 type Driver interface {
 	// Describe returns the resource of this kind that a block has, if any. It must be a pure function.
 	Describe(block *config.VRRP) (Spec, bool)
+	// Leftover returns a block with only those exclusive resources of an old block that the next configuration does not have, if there are
+	// any. They are then stopped. It must be a pure function.
+	Leftover(old config.VRRP, next *config.Config) (config.VRRP, bool)
 	// Run does a job. It may block until ctx ends.
 	Run(ctx context.Context, j Job) error
 	// Report logs the outcome of a job, and returns the events for the journal. It must not block.
@@ -46,6 +49,8 @@ type Spec struct {
 	// Checks is true if the driver can do the action Check. It is repeated every Interval; zero means a minute.
 	Checks   bool
 	Interval time.Duration
+	// Probation is how long the resource must stay after it was acquired. If it is lost earlier, that attempt counts as failed.
+	Probation time.Duration
 }
 
 // Job is an action that a driver has to do.
@@ -57,6 +62,8 @@ type Job struct {
 	Node   string // the name of this node
 	Action Action // Apply or Check
 	Goal   Goal
+	// Fresh is true during the probation.
+	Fresh bool
 }
 
 // Lost is the error of a Check that finds that its goal is no longer reached. Any other error means that this is unknown.

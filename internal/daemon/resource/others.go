@@ -25,6 +25,7 @@ type Others struct {
 	Has     bool // another node has them
 	Asks    bool // the master asks this node to take them
 
+	runsOn  string // the node on which they run; empty if that is unknown
 	master  uint8  // the priority of the other node that is master; 0 if there is none
 	wants   bool   // another node would replace this master, and waits for the resources here to stop
 	problem string // why a successor cannot take the pulled resources
@@ -52,7 +53,7 @@ func (s *Set) Hear(v node.View) {
 		heard = true
 		for _, r := range p.Routers {
 			if name := config.Block(r.Name); s.blocks[name] != nil && (r.Move.State != "" || r.Units != "") {
-				all[name] = all[name].with(r, v.Config.Node, s.blocks[name].has(Pulled))
+				all[name] = all[name].with(r, p.Node, v.Config.Node, s.blocks[name].has(Pulled))
 			}
 		}
 	}
@@ -72,8 +73,11 @@ func (s *Set) Hear(v node.View) {
 }
 
 // with adds the report of one router of another director.
-func (o Others) with(r peer.Router, self string, pulled bool) Others {
-	o.Runs, o.wants = o.Runs || r.Units == peer.Here, o.wants || r.Units == peer.Wanted
+func (o Others) with(r peer.Router, sender, self string, pulled bool) Others {
+	if r.Units == peer.Here {
+		o.Runs, o.runsOn = true, sender
+	}
+	o.wants = o.wants || r.Units == peer.Wanted
 	if r.State == vrrp.Master.String() {
 		o.master = max(o.master, r.Priority)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -23,6 +24,9 @@ type Report struct {
 	Exclusive, Running bool
 	// Arriving is true while this node has yet to take a pulled resource.
 	Arriving bool
+	// Settled is true if this node has all resources. Failure is why it cannot get or keep one that it should have; empty otherwise.
+	Settled bool
+	Failure string
 	// Untaken and Unstopped say what a leave still waits for: the successor, or a resource on this node. They are worded for the time
 	// when the deadline has passed.
 	Untaken, Unstopped string
@@ -36,6 +40,10 @@ func (s *Set) Report(name string) Report {
 	}
 	running := b.running()
 	report := Report{Others: b.others, Exclusive: b.has(Exclusive), Running: running != nil, Arriving: !b.arrived()}
+	report.Settled = !slices.ContainsFunc(b.resources, func(r *resource) bool { return !r.Settled() })
+	if r, found := slicesx.Find(b.resources, (*resource).Failing); found {
+		report.Failure = r.failure(r.problem())
+	}
 	if r := b.first(Pulled, func(*resource) bool { return b.untaken() }); r != nil {
 		report.Untaken = fmt.Sprintf("%s could not take %s within %v (%s)", b.successor(), r.spec.Name, desired.MoveBound, cmp.Or(b.others.problem, "no answer"))
 	}
@@ -91,18 +99,44 @@ func (s *Set) Units() map[string]string {
 	return all
 }
 
-// Lacks returns why exclusive resources do not follow their block, by block name.
+// failureMemory is how long a node on which a resource has failed is reported as unable to take over.
+const failureMemory = 5 * time.Minute
+
+// Lacks returns why this node does not serve a block although it is master, or probably would not as master, by block name. It leaves out
+// a master's pulled resources, which Moves describes.
 func (s *Set) Lacks(v node.View) map[string]string {
 	all := make(map[string]string)
 	for name, b := range s.blocks {
-		waits := b.others.Runs && v.RoleOf(&b.config).State == vrrp.Master && !b.releases()
-		if r := b.first(Exclusive, func(r *resource) bool { return r.Err != nil }); r != nil {
-			all[name] = r.problem()
-		} else if r := b.first(Exclusive, func(r *resource) bool { return waits && r.Goal() == Away }); r != nil {
-			all[name] = safetext.Line(r.spec.Name+" does not run here, because it has not stopped on another node yet", peer.MaxReason)
+		if lack := b.lack(v); lack != "" {
+			all[name] = safetext.Line(lack, peer.MaxReason)
 		}
 	}
 	return all
+}
+
+func (b *block) lack(v node.View) string {
+	if r := b.first(Exclusive, func(r *resource) bool { return r.Err != nil }); r != nil {
+		return r.problem()
+	}
+	role := v.RoleOf(&b.config)
+	waits := b.others.Runs && role.State == vrrp.Master && !b.releases()
+	if r := b.first(Exclusive, func(r *resource) bool { return waits && r.Goal() == Away }); r != nil {
+		return fmt.Sprintf("%s, which has not stopped on %s, cannot start", r.spec.Name, cmp.Or(b.others.runsOn, "the other node"))
+	}
+	for _, r := range b.resources {
+		if r.failed != "" && r.Goal() == Away && !role.State.Holds() && v.Now.Sub(r.failedAt) < failureMemory {
+			return r.failure(r.failed)
+		}
+	}
+	return ""
+}
+
+// failure describes a failed attempt to get the resource.
+func (r *resource) failure(why string) string {
+	if r.spec.Mode == Pulled {
+		return fmt.Sprintf("the last attempt to take %s failed (%s)", r.spec.Name, why)
+	}
+	return fmt.Sprintf("the last start failed (%s)", why)
 }
 
 // Closed returns the addresses at which clients should wait instead of being refused, because an exclusive resource does not run

@@ -2,6 +2,7 @@ package resource
 
 import (
 	"iter"
+	"maps"
 	"slices"
 	"time"
 
@@ -21,6 +22,8 @@ type Set struct {
 	began   time.Time         // of the first call of Hear
 	due     time.Time         // see Next
 	lastJob uint64
+	// retired holds the exclusive resources that the configuration has lost, one in each block, until they have stopped.
+	retired []*block
 	// interrupted lists the running jobs whose result is no longer wanted.
 	interrupted []uint64
 }
@@ -41,12 +44,16 @@ type resource struct {
 	spec   Spec
 	job    uint64 // the running one
 	// epoch is the Role.Epoch after which a pulled resource was last taken or checked.
-	epoch time.Time
+	epoch     time.Time
+	contested bool // there was a second master at the last call of Advance
 	// missing is the time since which this master has been failing to get the resource; zero otherwise.
 	missing time.Time
 	// gaveUp is set when this node has offered its role because an exclusive resource did not start. It stays set until the resource
 	// starts here, so that the role does not move back and forth if it starts nowhere.
 	gaveUp bool
+	// failed is why this node could not get the resource when it last had to, and failedAt is when it stopped trying.
+	failed   string
+	failedAt time.Time
 }
 
 // Work is what the caller of Advance has to do.
@@ -64,10 +71,10 @@ func (s *Set) Empty() bool { return len(s.blocks) == 0 }
 // Next returns when Advance has work. Zero means never.
 func (s *Set) Next() time.Time { return s.due }
 
-// Configure replaces the configuration. Resources that it does not have any more are left as they are.
+// Configure replaces the configuration. It forgets earlier failures, because an operator may have mended their cause.
 func (s *Set) Configure(c *config.Config, now time.Time) {
 	s.due = now
-	old := s.all()
+	old, retired := s.all(), s.leftovers(c, now)
 	next := make(map[string]*block)
 	for i := range c.VRRP {
 		if v := &c.VRRP[i]; v.Priority != 0 {
@@ -76,13 +83,28 @@ func (s *Set) Configure(c *config.Config, now time.Time) {
 			}
 		}
 	}
-	s.blocks = next
+	s.blocks, s.retired = next, retired
 	kept := s.all()
 	for _, r := range old {
-		if !slices.Contains(kept, r) {
+		if r.failed = ""; !slices.Contains(kept, r) {
 			s.interrupt(r)
 		}
 	}
+}
+
+// leftovers returns a block for each exclusive resource that might run here, and that the next configuration does not have.
+func (s *Set) leftovers(next *config.Config, now time.Time) (all []*block) {
+	for _, b := range slices.AppendSeq(slices.Clone(s.retired), maps.Values(s.blocks)) {
+		for r := range b.with(Exclusive) {
+			if rest, any := r.driver.Leftover(b.config, next); any && !r.stopped() {
+				left := &resource{driver: r.driver, task: task{Removes: true}}
+				left.spec, _ = r.driver.Describe(&rest)
+				left.Set(Away, now)
+				all = append(all, &block{config: rest, resources: []*resource{left}})
+			}
+		}
+	}
+	return all
 }
 
 // configureBlock returns a block with the resources that it has now, or nil if it has none.
@@ -103,11 +125,10 @@ func (s *Set) configureBlock(v *config.VRRP, now time.Time) *block {
 		if !known {
 			r = &resource{driver: driver, task: task{Removes: spec.Mode == Exclusive}}
 		}
-		gainsCheck := spec.Checks && !r.Checks
-		r.spec, r.Checks, r.Interval = spec, spec.Checks, spec.Interval
-		if gainsCheck {
-			r.Doubt(now)
+		if spec.Checks && !r.Checks && r.Reached() {
+			r.Due = now // the first check
 		}
+		r.spec, r.Checks, r.Interval, r.Probation = spec, spec.Checks, spec.Interval, spec.Probation
 		resources = append(resources, r)
 	}
 	if len(resources) == 0 {
@@ -121,7 +142,7 @@ func (s *Set) configureBlock(v *config.VRRP, now time.Time) *block {
 }
 
 func (s *Set) all() (all []*resource) {
-	for _, b := range s.blocks {
+	for _, b := range slices.AppendSeq(slices.Clone(s.retired), maps.Values(s.blocks)) {
 		all = append(all, b.resources...)
 	}
 	return all
@@ -150,21 +171,32 @@ func (s *Set) Advance(v node.View, contested func(router string) bool) (work Wor
 			s.followExclusive(r, b, role, v.Now)
 		}
 		for _, r := range b.resources {
-			if second && r.spec.Mode == Pulled && r.Reached() {
-				continue // otherwise two masters would take it from each other all the time
+			// Otherwise two masters would take a resource from each other all the time.
+			if !second || r.spec.Mode != Pulled || !r.Reached() {
+				work.Start = s.startJob(work.Start, v, b, r)
 			}
-			action := r.Next(v.Now)
-			if action == None {
-				s.wakeAt(r.Due, v.Now)
-				continue
-			}
-			s.lastJob++
-			r.job = s.lastJob
-			work.Start = append(work.Start, Job{ID: r.job, Driver: r.driver, Spec: r.spec, Block: b.config, Node: v.Config.Node, Action: action, Goal: r.Goal()})
 		}
+	}
+	s.retired = slices.DeleteFunc(s.retired, func(b *block) bool { return b.running() == nil })
+	for _, b := range s.retired {
+		work.Start = s.startJob(work.Start, v, b, b.resources[0])
 	}
 	work.Interrupt, s.interrupted = s.interrupted, nil
 	return work
+}
+
+// startJob adds the job of a resource to a list, if one is due.
+func (s *Set) startJob(jobs []Job, v node.View, b *block, r *resource) []Job {
+	action := r.Next(v.Now)
+	if action == None {
+		s.wakeAt(r.Due, v.Now)
+		return jobs
+	}
+	s.lastJob++
+	r.job = s.lastJob
+	return append(jobs, Job{
+		ID: r.job, Driver: r.driver, Spec: r.spec, Block: b.config, Node: v.Config.Node, Action: action, Goal: r.Goal(), Fresh: r.OnProbation(v.Now),
+	})
 }
 
 // wakeAt makes Advance due at the given time, unless that time has passed.
@@ -175,6 +207,11 @@ func (s *Set) wakeAt(at, now time.Time) {
 }
 
 func (s *Set) setGoal(r *resource, goal Goal, now time.Time) {
+	if goal != Here && r.Failing() {
+		r.failed, r.failedAt = r.problem(), now
+	} else if r.Reached() && r.Err == nil {
+		r.failed = ""
+	}
 	if r.Set(goal, now) {
 		s.interrupt(r)
 	}
@@ -196,11 +233,14 @@ func (s *Set) followPulled(r *resource, b *block, role desired.Role, contested b
 		r.epoch = time.Time{}
 	case r.epoch.IsZero():
 		r.epoch = role.Epoch
-	case !contested && role.Epoch.After(r.epoch): // a second master has resigned, and may have taken the resource
+	case !contested && r.contested:
+		r.epoch = role.Epoch
+		r.Retake(now)
+	case !contested && role.Epoch.After(r.epoch): // an unnoticed second master may have taken the resource
 		r.epoch = role.Epoch
 		r.Doubt(now)
 	}
-	r.missing = since(r.missing, master && !r.Reached(), now)
+	r.contested, r.missing = contested, since(r.missing, master && !r.Reached(), now)
 }
 
 // followExclusive starts a resource once this node is master and clients can reach it. It stops the resource if this node is not master.
@@ -215,13 +255,13 @@ func (s *Set) followExclusive(r *resource, b *block, role desired.Role, now time
 	default:
 		s.setGoal(r, Away, now)
 	}
-	r.missing = since(r.missing, r.Goal() == Here && !r.Reached() && r.Err != nil, now)
-	r.gaveUp = r.gaveUp && !r.Reached()
+	r.missing = since(r.missing, r.Failing(), now)
+	r.gaveUp = r.gaveUp && (!r.Reached() || r.OnProbation(now) || r.Failing())
 }
 
 // Done records the end of a job. It returns false if the resource is gone.
 func (s *Set) Done(j Job, err error, now time.Time) (Outcome, bool) {
-	r, found := slicesx.Find(s.blocks[j.Block.Name].list(), func(r *resource) bool { return r.job == j.ID })
+	r, found := slicesx.Find(s.all(), func(r *resource) bool { return r.job == j.ID })
 	if !found {
 		return Outcome{}, false
 	}

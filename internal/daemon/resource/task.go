@@ -9,12 +9,17 @@ const (
 	// The first and the longest pause between attempts.
 	firstPause = time.Second
 	lastPause  = time.Minute
-	// checkInterval is how often Check is due. The time doubles each time that a Check finds the goal lost, up to
+	// checkInterval is how often Check is due. For a thing that another node can take, the time doubles at each loss, up to
 	// rareCheck. Otherwise two nodes that do not hear each other would take an address from each other all the time.
 	// The count of losses is reset if none occurs for the duration calm.
 	checkInterval = time.Minute
 	rareCheck     = time.Hour
 	calm          = 2 * rareCheck
+	// probationInterval is how often Check is due during a probation.
+	probationInterval = time.Second
+	// recheckAfter is how soon Check is repeated after a doubt. Another node may have had a request under way, and the answers of a cloud
+	// lag behind.
+	recheckAfter = 10 * time.Second
 )
 
 // Goal is what the role of the virtual router asks for.
@@ -43,6 +48,8 @@ type task struct {
 	Checks   bool          // the action Check is available
 	Removes  bool          // the goal Away needs an action, such as stopping a unit
 	Interval time.Duration // between two Checks; zero means a minute
+	// Probation is how long the thing must stay after Apply. If it is lost earlier, Apply counts as failed.
+	Probation time.Duration
 
 	// Since is when the goal was reached; zero if it is not reached.
 	Since time.Time
@@ -58,6 +65,9 @@ type task struct {
 	pause    time.Duration
 	losses   int
 	lostAt   time.Time
+	doubted  bool  // one more Check has to follow soon
+	checked  bool  // a Check has passed since the last Apply
+	relapse  error // why the last probation failed; nil once one is passed
 }
 
 // Goal returns the latest goal.
@@ -74,7 +84,7 @@ func (t *task) Set(goal Goal, now time.Time) (interrupt bool) {
 	}
 	t.goal, t.pause, t.Due = goal, firstPause, now
 	if goal != Kept {
-		t.Err = nil
+		t.Err, t.relapse, t.doubted = nil, nil, false
 	}
 	switch {
 	case goal == Kept && before == Here:
@@ -99,15 +109,35 @@ func (t *task) Resume(since, now time.Time) {
 	}
 }
 
-// Doubt makes the task find out at once whether its goal is still reached. If the task has no Check, it runs Apply again.
+// Doubt makes the task find out at once whether its goal is still reached, and again a little later. If the task has no Check, it runs
+// Apply again.
 func (t *task) Doubt(now time.Time) {
 	if t.goal != Here {
 		return
 	}
-	if t.Due = now; !t.Checks {
+	if t.Due, t.doubted = now, t.Checks; !t.Checks {
 		t.Since = time.Time{}
 	}
 }
+
+// Retake is Doubt, but always begins with Apply. It is for a thing that another node has probably taken, because a Check may get an
+// outdated answer.
+func (t *task) Retake(now time.Time) {
+	if t.Doubt(now); t.goal == Here {
+		t.Since = time.Time{}
+	}
+}
+
+// OnProbation reports whether the thing was applied so recently that it may still turn out not to stay.
+func (t *task) OnProbation(now time.Time) bool { return t.Reached() && now.Sub(t.Since) < t.Probation }
+
+// Failing reports whether this node should have the thing, and cannot get it or keep it.
+func (t *task) Failing() bool {
+	return t.goal == Here && t.Err != nil && (!t.Reached() || t.relapse != nil)
+}
+
+// Settled reports whether this node has the thing, and a first Check of its probation has passed.
+func (t *task) Settled() bool { return t.Reached() && (t.Probation == 0 || t.checked) }
 
 // Next returns the action to start now. The caller reports its end to Done.
 func (t *task) Next(now time.Time) Action {
@@ -126,29 +156,60 @@ func (t *task) Next(now time.Time) Action {
 func (t *task) Done(err error, now time.Time) {
 	ran := t.Running
 	t.Running = None
-	if t.outdated {
-		t.outdated = false
-		return
-	}
-	t.Err = err
 	switch {
+	case t.outdated:
+		t.outdated = false
 	case isLost(err):
-		t.Err = nil
+		t.lose(err, now)
+	case ran == Apply && err != nil:
+		t.Err = err
+		t.backOff(now)
+	case ran == Apply:
+		t.Err, t.Since, t.checked = t.relapse, now, false
+		t.schedule(now)
+	default:
+		if t.checked = t.checked || err == nil; err == nil && !t.OnProbation(now) {
+			t.relapse = nil
+		}
+		t.Err = cmp.Or(err, t.relapse)
+		t.schedule(now)
+	}
+}
+
+// lose records that a Check has not found the goal reached.
+func (t *task) lose(err error, now time.Time) {
+	early := t.OnProbation(now) || t.relapse != nil
+	t.Since, t.Due, t.Err = time.Time{}, now, nil
+	switch {
+	case early:
+		t.Err, t.relapse = err, err
+		t.backOff(now)
+	case t.Removes:
+		if t.goal != Away {
+			t.Err = err
+		}
+	default:
 		if now.Sub(t.lostAt) > calm {
 			t.losses = 0
 		}
-		t.losses++
-		t.Since, t.lostAt, t.Due = time.Time{}, now, now
-	case ran == Apply && err != nil:
-		t.Due = now.Add(t.pause)
-		t.pause = min(2*t.pause, lastPause)
+		t.losses, t.lostAt = t.losses+1, now
+	}
+}
+
+func (t *task) backOff(now time.Time) {
+	t.Due, t.pause = now.Add(t.pause), min(2*t.pause, lastPause)
+}
+
+// schedule sets the time of the next action while the goal is reached.
+func (t *task) schedule(now time.Time) {
+	switch {
+	case t.OnProbation(now):
+		t.Due = now.Add(probationInterval)
+	case t.doubted:
+		t.Due, t.doubted = now.Add(min(recheckAfter, cmp.Or(t.Interval, checkInterval))), false
+	case t.Checks:
+		t.Due, t.pause = now.Add(min(cmp.Or(t.Interval, checkInterval)<<min(t.losses, 6), rareCheck)), firstPause
 	default:
-		if ran == Apply {
-			t.Since, t.pause = now, firstPause
-		}
-		t.Due = time.Time{}
-		if t.Checks {
-			t.Due = now.Add(min(cmp.Or(t.Interval, checkInterval)<<min(t.losses, 6), rareCheck))
-		}
+		t.Due, t.pause = time.Time{}, firstPause
 	}
 }

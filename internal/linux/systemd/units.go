@@ -55,19 +55,25 @@ func (s Systemd) Start(ctx context.Context, units []string) error {
 // trouble matches lines of a log that report an error.
 var trouble = lazyregexp.New(`(?i)alert|emerg|fatal|error|fail|cannot`)
 
+// lastLines is how many lines of a unit's log may contain its complaint.
+const lastLines = 6
+
 // complaint returns the first error in the last lines of a unit's log, or else the last line. The unit itself knows
 // better than systemd why it did not start.
 func (s Systemd) complaint(ctx context.Context, unit string) string {
-	args := []string{"/bin/journalctl", "--quiet", "--lines=6", "--output=cat", "--since=-1min", "_SYSTEMD_UNIT=" + unit}
+	// Beside --since, --lines would select the first lines.
+	args := []string{"/bin/journalctl", "--quiet", "--reverse", "--output=cat", "--since=-1min", "_SYSTEMD_UNIT=" + unit}
 	got, err := s.Run(ctx, script.Command{Args: args, User: "root", Env: s.env})
 	if err != nil || got.Exit != 0 {
 		return ""
 	}
-	lines := strings.Split(strings.TrimSpace(string(got.Output)), "\n")
-	if i := slices.IndexFunc(lines, trouble().MatchString); i >= 0 {
-		return lines[i]
+	newestFirst := strings.Split(strings.TrimSpace(string(got.Output)), "\n")
+	for _, line := range slices.Backward(newestFirst[:min(len(newestFirst), lastLines)]) {
+		if trouble().MatchString(line) {
+			return line
+		}
 	}
-	return lines[len(lines)-1]
+	return newestFirst[0]
 }
 
 // Stop stops units in the reverse order, and waits until they are down. It tries all of them.

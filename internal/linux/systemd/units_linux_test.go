@@ -2,6 +2,8 @@ package systemd
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"slices"
@@ -28,6 +30,13 @@ printf '[Service]\nType=oneshot\nExecStart=/bin/false\n' >/run/config/systemd/us
 printf '[Unit]\nWants=good.service part.service\n' >/run/config/systemd/user/all.target
 printf '[Unit]\nPartOf=all.target\n[Service]\nExecStart=/bin/sleep 1000\n' >/run/config/systemd/user/part.service
 printf '[Timer]\nOnActiveSec=1h\n' >/run/config/systemd/user/good.timer
+cd /run/config/systemd/user
+printf '[Service]\nExecStart=/bin/false\n' >dies.service
+printf '[Service]\nExecStart=/bin/false\nRestart=on-failure\nRestartSec=1h\n' >waits.service
+printf '[Unit]\nStartLimitIntervalSec=0\n[Service]\nExecStart=/bin/sleep 0.3\nRestart=always\nRestartSec=0\n' >loops.service
+printf '[Unit]\nConditionPathExists=/missing\n[Service]\nExecStart=/bin/sleep 1000\n' >skipped.service
+printf '[Service]\nType=oneshot\nExecStart=/bin/true\n' >once.service
+cd -
 /lib/systemd/systemd --user >/run/systemd.log 2>&1 & systemd=$!
 until [ -S /run/user/0/systemd/private ]; do kill -0 $systemd; done
 systemctl --user enable boot.service 2>/dev/null
@@ -92,9 +101,57 @@ func TestSystemd(t *testing.T) {
 			t.Errorf("survivors of %s with its service: %q", unit, got)
 		}
 	}
+	watchUnits(t, &Watch{Systemd: s})
 	s.env = []string{"XDG_RUNTIME_DIR=/run/none"}
 	if states, err := s.States(ctx, []string{"good.service"}); err == nil {
 		t.Errorf("without a service manager: %q, want an error", states)
+	}
+}
+
+// watchUnits starts units whose start succeeds, although most of them do not keep running.
+func watchUnits(t *testing.T, w *Watch) {
+	ctx := t.Context()
+	for unit, want := range map[string]string{
+		"dies.service":    "dies.service has failed",
+		"waits.service":   "waits.service ended and was restarted by systemd",
+		"loops.service":   "loops.service ended and was restarted by systemd",
+		"skipped.service": "skipped.service ended at once, or has a condition that is not met",
+	} {
+		units := []string{"good.service", unit}
+		testenv.Must(t, w.Start(ctx, units))
+		var err error
+		for err == nil { // the outer test limits the time
+			err = w.Check(ctx, units, true)
+		}
+		if failure, _ := errors.AsType[Failure](err); !strings.HasPrefix(string(failure), want) {
+			t.Errorf("%s: %v, want the failure %q", unit, err, want)
+		}
+		testenv.Must(t, w.Stop(ctx, units))
+	}
+	well := []string{"good.service", "once.service", "good.timer", "all.target"}
+	if err := errors.Join(w.Start(ctx, well), w.Check(ctx, well, true), w.Check(ctx, well, false)); err != nil {
+		t.Errorf("units that are well: %v", err)
+	}
+	testenv.Must(t, w.Stop(ctx, well))
+	if err := w.Check(ctx, well, false); fmt.Sprint(err) != "good.service was stopped" || errors.As(err, new(Failure)) {
+		t.Errorf("a unit that an operator has stopped: %v, want an error that is no failure", err)
+	}
+}
+
+func TestComplaintIsTheFirstErrorOfTheLastLines(t *testing.T) {
+	for log, want := range map[string]string{
+		"exiting\nfatal: no file\ncannot open it\nversion 4":     "cannot open it",
+		"exiting\n5\n4\n3\n2\n1\nerror of an earlier start\n0\n": "exiting",
+	} {
+		s := Systemd{Run: func(_ context.Context, c script.Command) (script.Result, error) {
+			if !slices.Contains(c.Args, "--reverse") {
+				t.Errorf("%q does not ask for the newest line first", c.Args)
+			}
+			return script.Result{Output: []byte(log)}, nil
+		}}
+		if got := s.complaint(t.Context(), "a.service"); got != want {
+			t.Errorf("the complaint in %q is %q, want %q", log, got, want)
+		}
 	}
 }
 

@@ -35,6 +35,9 @@ func (*Driver) Describe(block *config.VRRP) (resource.Spec, bool) {
 	}, true
 }
 
+// Leftover implements resource.Driver. An address stays where it is.
+func (*Driver) Leftover(config.VRRP, *config.Config) (config.VRRP, bool) { return config.VRRP{}, false }
+
 // Run implements resource.Driver.
 func (d *Driver) Run(ctx context.Context, j resource.Job) error {
 	v := &j.Block

@@ -3,55 +3,70 @@ package units
 
 import (
 	"context"
+	"errors"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/linux/systemd"
 )
 
-// checkInterval is how often systemd is asked whether a unit has failed, or runs on a backup.
-const checkInterval = 5 * time.Second
+const (
+	// checkInterval is how often systemd is asked whether a unit has failed, or runs on a backup.
+	checkInterval = 5 * time.Second
+	// probation is how long a unit must run before its start counts as a success.
+	probation = 10 * time.Second
+)
 
 // Driver implements resource.Driver.
 type Driver struct {
-	Systemd systemd.Systemd
+	Systemd systemd.Watch
 	Log     *slog.Logger
 }
 
 // Describe implements resource.Driver.
 func (*Driver) Describe(block *config.VRRP) (resource.Spec, bool) {
-	return resource.Spec{Mode: resource.Exclusive, Name: strings.Join(block.Units, ", "), Checks: true, Interval: checkInterval}, len(block.Units) > 0
+	spec := resource.Spec{Mode: resource.Exclusive, Name: strings.Join(block.Units, ", "), Checks: true, Interval: checkInterval, Probation: probation}
+	return spec, len(block.Units) > 0
+}
+
+// Leftover implements resource.Driver.
+func (*Driver) Leftover(old config.VRRP, next *config.Config) (config.VRRP, bool) {
+	old.Units = desired.RemovedUnits(old, next)
+	return old, len(old.Units) > 0
 }
 
 // Run implements resource.Driver.
 func (d *Driver) Run(ctx context.Context, j resource.Job) error {
+	units := j.Block.Units
 	switch {
-	case j.Action == resource.Check:
-		return d.check(ctx, j)
-	case j.Goal == resource.Here:
-		return d.Systemd.Start(ctx, j.Block.Units)
-	}
-	return d.Systemd.Stop(ctx, j.Block.Units)
-}
-
-func (d *Driver) check(ctx context.Context, j resource.Job) error {
-	states, err := d.Systemd.States(ctx, j.Block.Units)
-	for i, state := range states {
-		if state == "failed" && j.Goal != resource.Away || state == "active" && j.Goal == resource.Away {
-			return resource.Lost(j.Block.Units[i] + " is " + state)
+	case j.Action == resource.Apply && j.Goal == resource.Here:
+		return d.Systemd.Start(ctx, units)
+	case j.Action == resource.Apply:
+		return d.Systemd.Stop(ctx, units)
+	case j.Goal == resource.Away:
+		states, err := d.Systemd.States(ctx, units)
+		if i := slices.Index(states, "active"); i >= 0 {
+			return resource.Lost(units[i] + " is active")
 		}
+		return err
+	}
+	err := d.Systemd.Check(ctx, units, j.Fresh)
+	if failure, failed := errors.AsType[systemd.Failure](err); failed {
+		return resource.Lost(failure)
 	}
 	return err
 }
 
 // Report implements resource.Driver.
 func (d *Driver) Report(j resource.Job, o resource.Outcome) []journal.Event {
-	if o.Problem != "" {
+	if o.Problem != "" && !o.Repeated {
 		d.Log.Error("units do not follow their virtual router", "router", j.Block.Name, "problem", o.Problem)
 	}
 	return nil

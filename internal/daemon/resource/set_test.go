@@ -1,0 +1,138 @@
+package resource
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// fakeDriver gives each block one resource.
+type fakeDriver struct{ spec Spec }
+
+func (d *fakeDriver) Describe(*config.VRRP) (Spec, bool)  { return d.spec, true }
+func (d *fakeDriver) Run(context.Context, Job) error      { return nil }
+func (d *fakeDriver) Report(Job, Outcome) []journal.Event { return nil }
+
+func (d *fakeDriver) Leftover(old config.VRRP, next *config.Config) (config.VRRP, bool) {
+	return old, len(next.VRRP) == 0
+}
+
+// rig is the master lvs1 with a pulled resource and an exclusive one, both of which it has.
+type rig struct {
+	*testing.T
+	*Set
+	view node.View
+}
+
+func newRig(t *testing.T) *rig {
+	c := configtest.Pair("lvs1")
+	r := &rig{t, NewSet(&fakeDriver{Spec{Mode: Pulled, Name: "address"}}, &fakeDriver{Spec{Mode: Exclusive, Name: "unit"}}), node.View{
+		Index: node.NewIndex(c), Now: noon, Roles: map[string]desired.Role{"edge": {State: vrrp.Master, Epoch: noon}},
+	}}
+	r.Configure(c, noon)
+	r.hear(peer.Away)
+	r.run(nil, "get address", "get unit")
+	return r
+}
+
+// hear makes the backup report where the pulled resource is.
+func (r *rig) hear(move string) {
+	edge := peer.Router{Name: "edge", State: "backup", Priority: 100, Units: peer.Away, Move: peer.Move{State: move}}
+	r.view.Peers = []peer.Peer{{Message: peer.Message{Node: "lvs2", Routers: []peer.Router{edge}}, Last: r.view.Now}}
+	r.Hear(r.view)
+}
+
+// run ends all jobs that are due with err, and compares them.
+func (r *rig) run(err error, want ...string) {
+	r.Helper()
+	var got []string
+	for range 3 { // one job may wait for another
+		for _, j := range r.Advance(r.view, func(string) bool { return false }).Start {
+			got = append(got, map[Goal]string{Here: "get ", Away: "free "}[j.Goal]+j.Spec.Name)
+			r.Done(j, err, r.view.Now)
+		}
+	}
+	if !slices.Equal(got, want) {
+		r.Errorf("jobs %q, want %q", got, want)
+	}
+}
+
+func (r *rig) awaits(untaken, unstopped string) {
+	r.Helper()
+	if got := r.Report("edge"); got.Untaken != untaken || got.Unstopped != unstopped {
+		r.Errorf("the leave waits for %q and %q, want %q and %q", got.Untaken, got.Unstopped, untaken, unstopped)
+	}
+}
+
+func TestPlannedLeaveLetsTheSuccessorActFirst(t *testing.T) {
+	r := newRig(t)
+	r.Leave(r.view, []string{"edge"}, NewLeave(Planned, noon))
+	r.run(nil)
+	r.awaits("lvs2 could not take address within 30s (no answer)", "")
+	if asks := r.Moves()["edge"].Asks; asks != "lvs2" {
+		t.Errorf("the master asks %q, want lvs2", asks)
+	}
+	r.hear(peer.Here)
+	r.run(errors.New("unit hangs"), "free unit")
+	r.awaits("", "unit hangs within 30s")
+	r.view.Now = r.Next()
+	r.run(nil, "free unit")
+	r.awaits("", "")
+
+	r.Stay([]string{"edge"}, Planned, r.view.Now)
+	r.run(nil, "get address", "get unit")
+}
+
+func TestLeavesOfDifferentCausesEndSeparately(t *testing.T) {
+	r := newRig(t)
+	r.Leave(r.view, []string{"edge"}, NewLeave(Planned, noon))
+	r.Leave(r.view, []string{"edge"}, NewLeave(Shutdown, noon))
+	r.hear(peer.Here)
+	r.run(nil, "free unit")
+	r.Stay([]string{"edge"}, Planned, noon)
+	r.run(nil)
+}
+
+func TestBarredMasterKeepsItsRoleUntilTheDeadline(t *testing.T) {
+	for name, test := range map[string]struct {
+		stop  error
+		keeps time.Duration
+	}{"the unit stops": {nil, 0}, "it does not": {errors.New("unit hangs"), desired.MoveBound}} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t)
+			r.view.Maintenance = &api.Maintenance{}
+			if !r.KeepsRole(r.view, "edge") {
+				t.Error("it resigns while the unit runs")
+			}
+			r.run(test.stop, "free unit") // without a wait for the successor
+			for r.KeepsRole(r.view, "edge") {
+				r.view.Now = r.view.Now.Add(time.Second)
+			}
+			if got := r.view.Now.Sub(noon); got != test.keeps {
+				t.Errorf("it resigns after %v, want %v", got, test.keeps)
+			}
+		})
+	}
+}
+
+func TestRemovedResourceIsStoppedUntilThatSucceeds(t *testing.T) {
+	r := newRig(t)
+	r.Configure(&config.Config{}, noon)
+	r.run(errors.New("unit hangs"), "free unit")
+	r.view.Now = r.Next()
+	r.run(nil, "free unit")
+	if !r.Next().IsZero() || len(r.retired) > 0 {
+		t.Errorf("it is not forgotten: %d are retired, next at %v", len(r.retired), r.Next())
+	}
+}

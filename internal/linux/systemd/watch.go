@@ -1,0 +1,80 @@
+package systemd
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"sync"
+)
+
+// Failure is the error about a unit that has stopped running, and should be started again.
+type Failure string
+
+func (f Failure) Error() string { return string(f) }
+
+// Watch finds out whether units keep running. A successful start proves little: a unit of the type simple counts as started once its
+// process exists, and one whose condition is not met counts as started without one. Watch is safe for concurrent use.
+type Watch struct {
+	Systemd
+
+	mu       sync.Mutex
+	restarts map[string]int // how often systemd had restarted each unit at the last check
+}
+
+// Check returns a Failure if a unit has failed, or if systemd has restarted it since the last check or is about to. A unit that is
+// inactive is a Failure only if fresh says that it was started a moment ago. Later, an operator has probably stopped it, so the error is
+// of another type.
+func (w *Watch) Check(ctx context.Context, units []string, fresh bool) error {
+	states, err := w.States(ctx, units)
+	if err != nil {
+		return err
+	}
+	for i, unit := range units {
+		text, err := w.show(ctx, "--property=SubState,NRestarts,Type,RemainAfterExit", unit)
+		if err != nil {
+			return err
+		}
+		p := properties(text)
+		restarted := w.restarted(unit, p["NRestarts"])
+		switch ends := p["Type"] == "oneshot" && p["RemainAfterExit"] != "yes"; {
+		case states[i] == "failed":
+			return w.failure(ctx, unit, "has failed")
+		case restarted, p["SubState"] == "auto-restart":
+			return w.failure(ctx, unit, "ended and was restarted by systemd")
+		case states[i] != "inactive" || ends:
+		case fresh:
+			return w.failure(ctx, unit, "ended at once, or has a condition that is not met")
+		default:
+			return fmt.Errorf("%s was stopped", unit)
+		}
+	}
+	return nil
+}
+
+func (w *Watch) failure(ctx context.Context, unit, what string) Failure {
+	return Failure(strings.TrimSuffix(fmt.Sprintf("%s %s: %s", unit, what, w.complaint(ctx, unit)), ": "))
+}
+
+// restarted records the counter of a unit's restarts, and reports whether it has grown. Only services have one.
+func (w *Watch) restarted(unit, counter string) bool {
+	now, _ := strconv.Atoi(counter)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	before, known := w.restarts[unit]
+	if w.restarts == nil {
+		w.restarts = make(map[string]int)
+	}
+	w.restarts[unit] = now
+	return known && now > before
+}
+
+// properties reads the output of systemctl show.
+func properties(text string) map[string]string {
+	all := make(map[string]string)
+	for line := range strings.Lines(text) {
+		name, value, _ := strings.Cut(strings.TrimSpace(line), "=")
+		all[name] = value
+	}
+	return all
+}
