@@ -21,7 +21,7 @@ import (
 type fakeCloud struct {
 	mu       sync.Mutex
 	owner    string
-	outdated string   // the owner according to its answers, if that is another one
+	outdated string   // the owner according to its answers; empty if they are true
 	refuses  int      // how many requests
 	bars     string   // a node whose requests it refuses
 	took     []string // the nodes that asked, in order

@@ -113,3 +113,20 @@ func anchors(text string) []string {
 	}
 	return names
 }
+
+func TestPathsInContributingExist(t *testing.T) {
+	root := filepath.Join("..", "..", "..")
+	text, err := os.ReadFile(filepath.Join(root, "CONTRIBUTING.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	paths := regexp.MustCompile("`((?:internal|cmd|lab|scripts|vrrp|ipvsctl|healthcheck)/[^` ]*)`").FindAllStringSubmatch(string(text), -1)
+	if len(paths) == 0 {
+		t.Fatal("found no paths")
+	}
+	for _, path := range paths {
+		if found, _ := filepath.Glob(filepath.Join(root, filepath.Clean(path[1]))); len(found) == 0 {
+			t.Errorf("CONTRIBUTING.md names %s, which does not exist", path[1])
+		}
+	}
+}
