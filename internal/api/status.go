@@ -66,6 +66,8 @@ type Status struct {
 	Directors []DirectorStatus `json:"directors,omitempty"`
 	// Sync is the connection sync. It is absent if none is configured.
 	Sync *SyncStatus `json:"connection_sync,omitempty"`
+	// ConnectionTable is absent on a node without services, or if it could not be read.
+	ConnectionTable *ConnectionTableStatus `json:"connection_table,omitempty"`
 	// Drift is absent if no other program changed haldir's part of the IPVS table.
 	Drift *DriftStatus `json:"drift,omitempty"`
 	// Foreign lists the IPVS services of other programs.
@@ -407,6 +409,14 @@ type LatenessStatus struct {
 type LatenessBucket struct {
 	Bound Milliseconds `json:"bound_ms"` // the greatest delay in this bucket
 	Count uint64       `json:"count"`    // adverts in this bucket and in those before it
+}
+
+// ConnectionTableStatus is the load of the hash table in which the kernel finds the connections of IPVS.
+type ConnectionTableStatus struct {
+	// Entries counts the connections in any state and the persistence templates of all real servers in the IPVS table.
+	// A backup without services does not count the connections that it has learned.
+	Entries uint64 `json:"entries"`
+	Buckets uint32 `json:"buckets"` // the size of the hash table
 }
 
 // SyncStatus is the state of the connection sync.

@@ -246,6 +246,6 @@ func only(s api.Status, names []string) (api.Status, []string) {
 	s.Services = slicesx.Filter(s.Services, func(v api.ServiceStatus) bool { return wanted(v.Name) })
 	s.Directors = slicesx.Filter(s.Directors, func(d api.DirectorStatus) bool { return wanted(d.Node) })
 	s.Groups = slicesx.Filter(s.Groups, func(g api.GroupStatus) bool { return wanted(g.Name) })
-	s.Interfaces, s.Processes, s.Removed, s.Foreign, s.Sync, s.Drift = nil, nil, nil, nil, nil, nil
+	s.Interfaces, s.Processes, s.Removed, s.Foreign, s.Sync, s.ConnectionTable, s.Drift = nil, nil, nil, nil, nil, nil, nil
 	return s, slices.DeleteFunc(slices.Clone(names), func(n string) bool { return found[n] })
 }

@@ -259,6 +259,7 @@ var hostFaults = []fault{
 		"NAT replies past a director that masquerades", realServer, "nat",
 		func(w *ward) {
 			w.route("192.0.2.1", "eth0")
+			w.sysctl("net/ipv4/conf/all/accept_redirects", "1")
 			w.station("192.0.2.100/24")
 			w.far.Do(w.t, func() { // stands for the service, which answers this host only if the source is replaced
 				service, err := net.Listen("tcp", "192.0.2.100:80")

@@ -114,7 +114,7 @@ func (p forwardingRules) sendRedirects() {
 func (p forwardingRules) acceptRedirects() {
 	for _, d := range p.duties {
 		family := strings.ToLower(familyName(d.real.Address.Is4()))
-		if d.service.Forward != "nat" || !p.first("redirects of "+family, d.ifname) {
+		if d.service.Forward != "nat" || p.sourceReplaced(d) || !p.first("redirects of "+family, d.ifname) {
 			continue
 		}
 		all, ok := p.Host.Conf(family, "all", "accept_redirects")

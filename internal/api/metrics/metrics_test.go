@@ -25,9 +25,10 @@ func full() *api.Status {
 	stats := &api.Stats{Connections: 1, InPackets: 2, OutPackets: 3, InBytes: 1 << 40, OutBytes: 5}
 	return &api.Status{
 		Node: "lvs1", Pair: api.PairStatus{State: "ok", Served: true}, Release: `1.0 "beta" \n`, EventsLost: 3, Maintenance: &api.Maintenance{},
-		Config:    api.ConfigStatus{Digest: "abc", Loaded: time.UnixMilli(1893456000500), LastReload: &api.ReloadResult{}},
-		Processes: []api.ProcessStatus{{Role: "speaker", PID: 7, Restarts: 2}, {Role: "checker"}},
-		Directors: []api.DirectorStatus{{Node: "lvs2", Age: api.Of(1500 * time.Millisecond), SameConfig: true}},
+		Config:          api.ConfigStatus{Digest: "abc", Loaded: time.UnixMilli(1893456000500), LastReload: &api.ReloadResult{}},
+		ConnectionTable: &api.ConnectionTableStatus{Entries: 9000, Buckets: 4096},
+		Processes:       []api.ProcessStatus{{Role: "speaker", PID: 7, Restarts: 2}, {Role: "checker"}},
+		Directors:       []api.DirectorStatus{{Node: "lvs2", Age: api.Of(1500 * time.Millisecond), SameConfig: true}},
 		Lateness: &api.LatenessStatus{Count: 5, Sum: api.Of(1250 * time.Millisecond), Max: api.Of(time.Second), Buckets: []api.LatenessBucket{
 			{Bound: api.Of(time.Millisecond), Count: 3}, {Bound: api.Of(time.Second), Count: 5},
 		}},

@@ -15,6 +15,7 @@ var (
 	connected = node.where(func(s *api.Status) bool { return s.Pair.State != "" && s.Pair.State != "cut off" })
 	judged    = connected.where(func(s *api.Status) bool { return s.Pair.State != "unknown" })
 	drills    = optional(node, func(s *api.Status) *api.DrillStatus { return s.Drill })
+	table     = optional(node, func(s *api.Status) *api.ConnectionTableStatus { return s.ConnectionTable })
 	passed    = drills.where(func(d *api.DrillStatus) bool { return !d.Passed.IsZero() })
 
 	processes = listed(node, func(s *api.Status) []api.ProcessStatus { return s.Processes }).
@@ -37,6 +38,8 @@ var nodeFamilies = []family{
 	node.gauge("haldir_config_reload_refused", "1 if the last reload was refused.", func(s *api.Status) float64 {
 		return boolean(s.Config.LastReload != nil && !s.Config.LastReload.Applied)
 	}),
+	table.gauge("haldir_ipvs_table_entries", "Connections and persistence templates of all real servers in the kernel.", func(t *api.ConnectionTableStatus) float64 { return float64(t.Entries) }),
+	table.gauge("haldir_ipvs_table_buckets", "Size of the hash table for these entries.", func(t *api.ConnectionTableStatus) float64 { return float64(t.Buckets) }),
 	processes.gauge("haldir_process_up", "1 while the process runs.", func(p *api.ProcessStatus) float64 { return boolean(p.PID != 0) }),
 	processes.counter("haldir_process_restarts_total", "Restarts of the process after it died.", func(p *api.ProcessStatus) float64 { return float64(p.Restarts) }),
 	node.counter("haldir_events_lost_total", "Events that were not written to disk.", func(s *api.Status) float64 { return float64(s.EventsLost) }),

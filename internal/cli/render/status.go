@@ -38,6 +38,9 @@ func Status(s api.Status, p Paint) string {
 	for _, d := range s.Directors {
 		renderDirector(&b, d, p)
 	}
+	if t := s.ConnectionTable; t != nil {
+		fmt.Fprintf(&b, "\n%s entries: %d, buckets: %d\n", p.head("connection table"), t.Entries, t.Buckets)
+	}
 	renderSync(&b, s.Sync, p)
 	renderDrift(&b, s.Drift, p)
 	for _, removed := range s.Removed {

@@ -33,6 +33,8 @@ type Host interface {
 	// TableFingerprint returns a number that changes with the IPVS table. It is cheap, and might not cover settings
 	// that are rarely changed.
 	TableFingerprint(ctx context.Context) (uint64, error)
+	// Buckets reads the size of the hash table of IPVS connections.
+	Buckets(ctx context.Context) (uint32, error)
 	// Module returns the state of a kernel module. It never loads one.
 	Module(name string) (netif.ModuleState, error)
 	// SyncBacklog reads how much data waits in the sockets of the synchronisation daemons on a port.

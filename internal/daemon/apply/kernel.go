@@ -66,6 +66,11 @@ func (h *Kernel) IPVS() IPVS { return h.ipvs }
 
 func (h *Kernel) TableFingerprint(context.Context) (uint64, error) { return ipvsnl.Fingerprint() }
 
+func (h *Kernel) Buckets(ctx context.Context) (uint32, error) {
+	info, err := h.ipvs.Info(ctx)
+	return info.ConnTableSize, err
+}
+
 func (h *Kernel) Module(name string) (netif.ModuleState, error) { return netif.Module(name) }
 
 func (h *Kernel) SyncBacklog(port uint16) (ipvsctl.SyncBacklog, error) {

@@ -64,11 +64,7 @@ func FindReal(c *config.Config, service, name string) (config.Service, config.Re
 		names := slicesx.Map(c.Services, func(s config.Service) string { return s.Name })
 		return s, config.Real{}, api.Invalid("there is no service %q; there are: %s", service, safetext.List(names))
 	}
-	if addr, err := netip.ParseAddr(strings.Trim(name, "[]")); err == nil {
-		name = addr.String()
-	} else if at, err := netip.ParseAddrPort(name); err == nil {
-		name = at.String()
-	}
+	name = realName(name)
 	names := slicesx.Map(s.Real, config.Real.String)
 	if i := slices.Index(names, name); i >= 0 {
 		return s, s.Real[i], nil
@@ -81,6 +77,17 @@ func FindReal(c *config.Config, service, name string) (config.Service, config.Re
 		return s, config.Real{}, api.Invalid("service %q has no real server %s; it has: %s", service, name, safetext.List(names))
 	}
 	return s, config.Real{}, api.Invalid("service %q has several real servers %s; name one of: %s", service, name, safetext.List(names))
+}
+
+// realName returns the usual spelling of an address that an operator has typed, with or without a port.
+func realName(typed string) string {
+	if addr, err := netip.ParseAddr(strings.Trim(typed, "[]")); err == nil {
+		return addr.String()
+	}
+	if at, err := netip.ParseAddrPort(typed); err == nil {
+		return at.String()
+	}
+	return typed
 }
 
 // withListenersPort reports whether name is the address of the server with the port of a listener.

@@ -43,8 +43,8 @@ type checkedReal struct {
 	reach   string // see Probes.ReachOf
 }
 
-// NewProbes returns the Probes of a configuration.
-func NewProbes(cfg *config.Config) *Probes {
+// NewProbes returns the Probes of a configuration, and of the servers that are no longer in it but still drain.
+func NewProbes(cfg *config.Config, removed ...RemovedDest) *Probes {
 	p := &Probes{ids: make(map[healthcheck.Target]string), Users: make(map[string][]string), Tracked: make(map[string]bool), Reached: make(map[string]bool), reals: make(map[listener][]checkedReal)}
 	taken := make(map[string]int)
 	p.addPaths(cfg)
@@ -70,6 +70,9 @@ func NewProbes(cfg *config.Config) *Probes {
 	p.track(cfg)
 	for i, t := range p.Targets {
 		p.Targets[i].Options = healthcheck.Options(cfg.Secrets.RevealJSON(string(t.Options)))
+	}
+	for _, r := range removed {
+		p.addRemoved(r, taken)
 	}
 	return p
 }
@@ -156,8 +159,11 @@ func JudgeReal(s *config.Service, targets []healthcheck.Target, health map[strin
 	if len(targets) == 1 {
 		return health[targets[0].ID]
 	}
-	verdicts := slicesx.Map(targets, func(t healthcheck.Target) healthcheck.Verdict { return health[t.ID] })
-	if s.HealthyWhen == "any" {
+	return combine(s.HealthyWhen, slicesx.Map(targets, func(t healthcheck.Target) healthcheck.Verdict { return health[t.ID] }))
+}
+
+func combine(healthyWhen string, verdicts []healthcheck.Verdict) healthcheck.Verdict {
+	if healthyWhen == "any" {
 		return healthcheck.Any(verdicts)
 	}
 	return healthcheck.All(verdicts)

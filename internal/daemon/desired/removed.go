@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -17,13 +18,21 @@ type RemovedDest struct {
 	Router  string          `json:"router"` // the virtual router with the address of the service
 	Since   time.Time       `json:"since"`
 	Until   time.Time       `json:"until"`
+	// Name is the name of the service. It is empty in the files of releases before 0.4.0.
+	Name   string        `json:"name,omitempty"`
+	Checks RemovedChecks `json:"checks,omitzero"`
 }
 
 // ComputeNext computes the desired state. Servers of the previous table that were removed keep their
-// entries while they drain. It returns these servers, and whether they differ from Inputs.Removed.
+// entries while they drain and pass their checks. It returns these servers, and whether they differ from Inputs.Removed.
 func (in Inputs) ComputeNext(was ipvsctl.Table) (next State, removed []RemovedDest, changed bool) {
+	if in.Probes == nil {
+		in.Probes = NewProbes(in.Config, in.Removed...)
+	}
 	next = Compute(in)
-	left := stillDraining(in.Removed, in.Config, next.Pools, in.Roles, in.Now)
+	left := slices.DeleteFunc(stillDraining(in.Removed, in.Config, next.Pools, in.Roles, in.Now), func(p RemovedDest) bool {
+		return in.Probes.failed(p.Checks, in.Health) && next.Pools[p.Service.Key].State != PoolPanic
+	})
 	fresh := unneededSorry(in.Config, was, in.Pools, next.Pools, in.Roles, in.Now)
 	if len(left) == len(in.Removed) && len(fresh) == 0 {
 		return next, in.Removed, false
@@ -33,14 +42,17 @@ func (in Inputs) ComputeNext(was ipvsctl.Table) (next State, removed []RemovedDe
 }
 
 // Removed returns the servers that the new configuration removes from a service. It finds them in the
-// previous table, which must be canonical.
-func Removed(was ipvsctl.Table, old, next *config.Config, roles map[string]Role, now time.Time) []RemovedDest {
+// previous table, which must be canonical. The probes are those of the old configuration.
+func (p *Probes) Removed(was ipvsctl.Table, old, next *config.Config, roles map[string]Role, now time.Time) []RemovedDest {
 	var gone []RemovedDest
 	before, after := config.Different(old, next)
 	stays := entriesOf(after, func(ipvsctl.ServiceKey) bool { return true })
 	for listen, s := range config.Listeners(before) {
 		left := func(key ipvsctl.ServiceKey, dest ipvsctl.DestKey) bool { return !stays[tableEntry{key, dest}] }
-		gone = append(gone, removedAt(was, s.At(listen), listen, roles, now, left)...)
+		for _, r := range removedAt(was, s.At(listen), listen, roles, now, left) {
+			r.Checks = p.checksOfRemoved(s.At(listen), listen, r.Dest.Key, old, next)
+			gone = append(gone, r)
+		}
 	}
 	return gone
 }
@@ -74,7 +86,7 @@ func removedAt(was ipvsctl.Table, s config.Service, listen netip.AddrPort, roles
 	for _, dest := range was[i].Dests {
 		if left(key, dest.Key) {
 			dest.Weight = 0
-			gone = append(gone, RemovedDest{Service: service, Dest: dest, Router: router, Since: now, Until: now.Add(s.Pool.Drain)})
+			gone = append(gone, RemovedDest{Service: service, Dest: dest, Name: s.Name, Router: router, Since: now, Until: now.Add(s.Pool.Drain)})
 		}
 	}
 	return gone
@@ -138,4 +150,22 @@ func (p RemovedDest) Drained(live ipvsctl.LiveTable) bool {
 	service, _ := live.Find(p.Service.Key)
 	dest := FindDest(service, p.Dest.Key)
 	return dest == nil || dest.Weight == 0 && dest.ActiveConns+dest.InactiveConns == 0
+}
+
+// Disabled splits removed servers into those that an operator's order cuts off, and the others. A removed server has no
+// configuration to override, so it accepts only the action "disable", and cannot be enabled again.
+func Disabled(removed []RemovedDest, c *config.Config, order api.Order) (cut, kept []RemovedDest) {
+	if _, _, err := FindReal(c, order.Service, order.Real); err == nil || order.Action != "disable" {
+		return nil, removed
+	}
+	name := realName(order.Real)
+	for _, p := range removed {
+		at := netip.AddrPortFrom(p.Dest.Key.Address, p.Dest.Key.Port)
+		if p.Name == order.Service && (name == at.String() || name == (config.Real{Address: at.Addr()}).String()) {
+			cut = append(cut, p)
+		} else {
+			kept = append(kept, p)
+		}
+	}
+	return cut, kept
 }

@@ -31,9 +31,15 @@ func (b backend) Order(ctx context.Context, order api.Order) (api.Server, error)
 	d, by := b.d, api.CallerOf(ctx).String()
 	order.Reason = safetext.Line(order.Reason, api.MaxReason)
 	changed := false
+	var cut []desired.RemovedDest
 	err := d.doErr(ctx, func() error {
 		if d.pair.Keyed() {
 			by += " on " + d.index.Config.Node
+		}
+		if cut, d.drains.removed = desired.Disabled(d.drains.removed, d.index.Config, order); len(cut) > 0 {
+			d.record(d.orders.Note(order, by))
+			d.touch()
+			return nil
 		}
 		events, err := d.orders.Apply(d.view(time.Now()), order, by)
 		for _, e := range events {
@@ -42,6 +48,9 @@ func (b backend) Order(ctx context.Context, order api.Order) (api.Server, error)
 		}
 		return err
 	})
+	if err == nil && len(cut) > 0 {
+		return b.awaitCut(ctx, order, by, cut)
+	}
 	var others []api.Partnership
 	if changed && !order.Here {
 		others = d.pair.ExchangeAll(ctx)
@@ -55,6 +64,26 @@ func (b backend) Order(ctx context.Context, order api.Order) (api.Server, error)
 	server, err := b.Server(ctx, order.Service, order.Real)
 	server.Changed, server.Others = changed, others
 	return server, err
+}
+
+// awaitCut waits until the kernel has lost the entries of a removed server that an operator has disabled.
+func (b backend) awaitCut(ctx context.Context, order api.Order, by string, cut []desired.RemovedDest) (api.Server, error) {
+	if err := b.awaitOrder(ctx); err != nil {
+		return api.Server{}, fmt.Errorf("%s: %w", order.Action, err)
+	}
+	live, err := readServices(ctx, b.d.Host, slicesx.Map(cut, func(p desired.RemovedDest) ipvsctl.ServiceKey { return p.Service.Key }))
+	if err != nil {
+		return api.Server{}, fmt.Errorf("reading the server from the kernel: %w", err)
+	}
+	out := api.Server{Service: order.Service, Real: order.Real, Changed: true, Master: true, Listeners: len(cut), At: time.Now()}
+	out.Overrides = []api.Override{{What: api.OverrideDisable, By: by, At: out.At, Reason: order.Reason}}
+	for _, p := range cut {
+		service, _ := live.Find(p.Service.Key)
+		if dest := desired.FindDest(service, p.Dest.Key); dest != nil {
+			out.Loaded, out.Active, out.Inactive = out.Loaded+1, out.Active+dest.ActiveConns, out.Inactive+dest.InactiveConns
+		}
+	}
+	return out, nil
 }
 
 // awaitOrder waits until the disk and the kernel have the present orders.

@@ -46,6 +46,7 @@ func (b backend) Status(ctx context.Context) (api.Status, error) {
 	}
 	if len(v.Config.Services) > 0 {
 		v.Table = status.ResultOf(d.Host.IPVS().Read(kernel))
+		v.Buckets = status.ResultOf(d.Host.Buckets(kernel))
 	}
 	if v.Config.Sync != nil {
 		v.SyncDaemons = status.ResultOf(d.Host.IPVS().SyncDaemons(kernel))

@@ -26,21 +26,21 @@ type health struct {
 	numbers  map[string]int       // the last number that a check has read
 	changes  uint64               // the number of changed verdicts so far
 
-	// The field probes was derived from this configuration, with so many removed routers.
-	index   *node.Index
-	removed int
+	// The field probes was derived from this configuration, with so many removed routers and removed servers.
+	index            *node.Index
+	removed, leaving int
 }
 
 func newHealth() health {
 	return health{verdicts: make(map[string]healthcheck.Verdict), risen: make(map[string]time.Time), numbers: make(map[string]int)}
 }
 
-// configure derives the targets from the effective configuration if that has changed, and forgets all other targets.
-func (h *health) configure(effective *config.Config, x *node.Index, removed int) {
-	if h.index == x && h.removed == removed {
+// configure derives the targets from the effective configuration and the removed servers if these have changed, and forgets all other targets.
+func (h *health) configure(effective *config.Config, x *node.Index, removed int, leaving []desired.RemovedDest) {
+	if h.index == x && h.removed == removed && h.leaving == len(leaving) {
 		return
 	}
-	h.probes, h.index, h.removed = desired.NewProbes(effective), x, removed
+	h.probes, h.index, h.removed, h.leaving = desired.NewProbes(effective, leaving...), x, removed, len(leaving)
 	known := make(map[string]healthcheck.Verdict, len(h.probes.Targets))
 	for _, t := range h.probes.Targets {
 		if v, ok := desired.KnownVerdict(t, h.verdicts); ok {

@@ -33,7 +33,7 @@ type host struct {
 // deriveState computes the desired state of the host.
 func (d *Director) deriveState(now time.Time) {
 	h, c := &d.host, d.roles.effective()
-	d.health.configure(c, d.index, len(d.roles.removed))
+	d.health.configure(c, d.index, len(d.roles.removed), d.drains.removed)
 	in := desired.Inputs{
 		Config: c, Roles: d.roles.of, Health: d.health.verdicts, Risen: d.health.risen, Pools: h.desired.Pools, Probes: d.health.probes,
 		Served: d.drains.served.seen, Overrides: d.orders.Active(), Removed: d.drains.removed, Directors: d.cluster.Directors(now), Now: now,
@@ -50,6 +50,9 @@ func (d *Director) deriveState(now time.Time) {
 
 	h.generation++
 	h.desired, h.due, h.orders, h.stale, d.roles.stale = state, state.Next, d.orders.Revision(), false, false
+	if changed {
+		d.touch() // the checks of removed servers have to follow
+	}
 	h.work = &apply.Work{
 		State: state, Configured: ownServices(c, d.health.probes, d.drains.removed), Generation: h.generation,
 		Sysctls: d.index.Sysctls, Timeouts: desired.Timeouts(d.index.Config), Schedulers: d.index.Schedulers,

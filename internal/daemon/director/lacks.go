@@ -118,7 +118,7 @@ func lasts(err error) bool { return err != nil && !errors.Is(err, context.Deadli
 
 // findServiceLack returns what this host lacks for the services of a virtual router.
 func (h *hostFacts) findServiceLack(v *config.VRRP) track.Lack {
-	if h.outcome.TableErr == nil && h.outcome.MarkErr == nil && len(h.outcome.Table.Failed) == 0 && len(h.outcome.NoSchedulers) == 0 {
+	if h.outcome.TableErr == nil && h.outcome.MarkErr == nil && h.outcome.SNATErr == nil && len(h.outcome.Table.Failed) == 0 && len(h.outcome.NoSchedulers) == 0 {
 		return track.Lack{}
 	}
 	for _, s := range h.Config.Services {
@@ -133,6 +133,8 @@ func (h *hostFacts) findServiceLack(v *config.VRRP) track.Lack {
 			return track.Lack{What: fmt.Sprintf("the kernel has no scheduler %s for service %s", s.Scheduler, s.Name)}
 		case s.FWMark != 0 && lasts(h.outcome.MarkErr):
 			return track.Lack{What: fmt.Sprintf("cannot mark packets for service %s: %v", s.Name, h.outcome.MarkErr), Tried: true}
+		case s.SNAT() && lasts(h.outcome.SNATErr):
+			return track.Lack{What: fmt.Sprintf("cannot replace the source for service %s: %v", s.Name, h.outcome.SNATErr)}
 		}
 		keys := desired.ServiceKeys(s)
 		for _, f := range h.outcome.Table.Failed {

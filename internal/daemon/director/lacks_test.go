@@ -199,6 +199,8 @@ func TestMasterThatCannotDoItsJobGivesTheRoleUp(t *testing.T) {
 			s.FWMark, s.Listen, s.Checks[0].Port = 7, []netip.AddrPort{netip.AddrPortFrom(vip, 0)}, 80
 			s.Marked = []config.Range{{From: vip, To: vip, FromPort: 80, ToPort: 89}}
 		}, func(h *applytest.Host, err error) { h.NoMarks = err }, errTest, "cannot mark packets for service web: refused by the test", reload},
+		{"source NAT", func(c *config.Config) { c.Services[0].Forward = "snat" }, func(h *applytest.Host, err error) { h.NoSNAT = err },
+			errTest, "cannot replace the source for service web: refused by the test", nil},
 		{"a route", func(c *config.Config) {
 			c.VRRP[0].Routes = []config.Route{{Destination: netip.MustParsePrefix("198.51.100.0/24"), Interface: "eth1", Table: netif.MainTable}}
 		}, func(h *applytest.Host, err error) { h.NoRoutes = err }, errTest, "cannot add route 198.51.100.0/24 dev eth1: refused by the test",

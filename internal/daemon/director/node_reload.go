@@ -11,6 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/preflight"
 	"github.com/haldir-lb/haldir/internal/daemon/reload"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -26,6 +27,9 @@ func (n reloadNode) Preview(ctx context.Context, running, next *config.Config) (
 	}
 	if p.Keys, err = readAdvertKeys(next, d.AdvertKeys); err != nil {
 		return p, err
+	}
+	if wrong, _ := preflight.LacksSNAT(next, d.Host.TrySNAT); len(wrong) > 0 {
+		return p, wrong
 	}
 	// The real servers of changed services may have no verdict yet. On a kernel without ip_vs the read fails, so a reload that adds the
 	// first service is refused.
@@ -51,7 +55,7 @@ func (n reloadNode) Activate(ctx context.Context, next reload.Candidate) (droppe
 		d.roles.keepRemoved(before, x.Config)
 		d.configure(x, now)
 		d.cluster.ReadKeys(next.Keys, nil, now)
-		d.drains.removed = slices.Concat(d.drains.removed, desired.Removed(d.host.desired.Table, old, d.roles.effective(), d.roles.of, now))
+		d.drains.removed = slices.Concat(d.drains.removed, d.health.probes.Removed(d.host.desired.Table, old, d.roles.effective(), d.roles.of, now))
 		dropped = d.orders.DropUnconfigured(x.Config)
 		if len(next.Live) > 0 {
 			_, changed := config.Different(before, x.Config)

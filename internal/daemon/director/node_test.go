@@ -400,7 +400,7 @@ func stopped(t testing.TB, c *config.Config, o Options) *Director {
 	o.Speaker, o.Checker = cmp.Or[supervisor.Link](o.Speaker, discard), discard
 	d := New(o)
 	d.prepare(c)
-	d.health.configure(c, d.index, 0)
+	d.health.configure(c, d.index, 0, nil)
 	t.Cleanup(func() {
 		d.end()
 		d.parts.Wait()

@@ -344,3 +344,65 @@ func TestSorryServerDrainsWhenTheQuorumIsBack(t *testing.T) {
 		wantCalls(t, n.host, "when the sorry server has no connections left", sorry(delete2))
 	})
 }
+
+func TestRemovedServerIsCutOff(t *testing.T) {
+	for name, cut := range map[string]func(*testNode){
+		"when it dies": func(n *testNode) { n.judge(configtest.Web2, healthcheck.Down) },
+		"when it dies after a crash of the director": func(n *testNode) {
+			n.killDirector()
+			settle(time.Second)
+			n.startDirector()
+			settle(5 * time.Second)
+			n.host.Did()
+			n.judge(configtest.Web2, healthcheck.Down)
+		},
+		"by disable": func(n *testNode) {
+			if server := n.order("disable", "192.0.2.12"); !server.Changed || server.Loaded != 0 {
+				n.t.Errorf("disable: %+v, want the server to be gone", server)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := drainable(t)
+				defer n.end()
+				n.connections(dest("12"), 1)
+				next := drainConfig()
+				next.Services[0].Real = next.Services[0].Real[:1]
+				n.reload(next)
+				settle(time.Second)
+				wantCalls(t, n.host, "with a connection left", zero2)
+				status, err := n.director.backend.Status(t.Context())
+				if want := (api.ConnectionTableStatus{Entries: 1, Buckets: 4096}); err != nil || status.ConnectionTable == nil || *status.ConnectionTable != want {
+					t.Errorf("the connection table is %+v (%v), want %+v", status.ConnectionTable, err, want)
+				}
+				cut(n)
+				settle(time.Second)
+				wantCalls(t, n.host, name, delete2)
+				checked := true
+				if err := n.director.do(t.Context(), func() { checked = n.director.health.probes.Has(configtest.Web2) }); err != nil || checked {
+					t.Errorf("the server is still checked (%v)", err)
+				}
+			})
+		})
+	}
+}
+
+func TestReloadRefusesSourceNATThatTheKernelLacks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := drainable(t)
+		defer n.end()
+		n.host.Mu.Lock()
+		n.host.NoSNAT = errors.New("no nftables")
+		n.host.Mu.Unlock()
+		next := drainConfig()
+		next.Services[0].Forward = "snat"
+		n.file(next, nil)
+		result, err := n.director.backend.Reload(t.Context())
+		if err != nil || result.Applied || len(result.Errors) != 1 || !strings.Contains(result.Errors[0], `forward = "snat": no nftables`) {
+			t.Errorf("reload: %+v, %v, want it refused", result, err)
+		}
+		settle(time.Second)
+		wantCalls(t, n.host, "after the refusal")
+	})
+}

@@ -68,8 +68,13 @@ func (b *Book) Apply(v node.View, order api.Order, by string) ([]journal.Event, 
 		return nil, err
 	}
 	b.set(next)
+	return []journal.Event{b.Note(order, by)}, nil
+}
+
+// Note logs an order that was followed, and returns its event.
+func (b *Book) Note(order api.Order, by string) journal.Event {
 	b.log.Info("order", "action", order.Action, "service", order.Service, "real", order.Real, "by", by, "reason", order.Reason)
-	return []journal.Event{eventOf(order, by)}, nil
+	return eventOf(order, by)
 }
 
 // Merge adopts the orders of another director that are newer than those of this node. It reports whether one of them is about the

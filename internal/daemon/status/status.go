@@ -76,6 +76,7 @@ type View struct {
 	Addresses   Result[[]netif.PresentAddress]
 	Links       Result[[]netif.Link]
 	Table       Result[ipvsctl.LiveTable]
+	Buckets     Result[uint32] // of the connection table; zero without services
 	SyncDaemons Result[[]ipvsctl.SyncDaemon]
 	SyncCounts  Result[*api.SyncConnections]
 	SyncBacklog Result[ipvsctl.SyncBacklog]
@@ -117,7 +118,7 @@ func (v *View) Status() api.Status {
 		s.Foreign = slicesx.Map(ipvsctl.Foreign(nil, v.Table.Value, v.Ours), ipvsctl.ServiceKey.String)
 	}
 	for what, err := range map[string]error{
-		"virtual routers": v.Speaker.Err, "announcements": v.Announced.Err, "addresses": v.Addresses.Err, "interfaces": v.Links.Err, "IPVS table": v.Table.Err,
+		"virtual routers": v.Speaker.Err, "announcements": v.Announced.Err, "addresses": v.Addresses.Err, "interfaces": v.Links.Err, "IPVS table": v.Table.Err, "size of the connection table": v.Buckets.Err,
 		"connection sync": v.SyncDaemons.Err, "synchronised connections": v.SyncCounts.Err, "backlog of the connection sync": v.SyncBacklog.Err,
 		"units of systemd": v.Units.Err,
 	} {
@@ -131,6 +132,9 @@ func (v *View) Status() api.Status {
 	}
 	s.Directors = slicesx.Map(v.Peers, v.director)
 	s.Sync = v.syncStatus()
+	if v.Table.Err == nil && v.Buckets.Value > 0 {
+		s.ConnectionTable = &api.ConnectionTableStatus{Entries: v.Table.Value.Entries(), Buckets: v.Buckets.Value}
+	}
 	s.Drift = driftStatus(v.Applied.Drift, v.Now)
 	s.Pair = v.pairStatus()
 	if !s.Pair.Well() && s.Pair.State != string(verdict.Unknown) { // an unknown state is no problem

@@ -114,7 +114,8 @@ func (r Rules) blockers(p Path) []Blocker {
 	var all []Blocker
 	for _, c := range r.chains {
 		passed := c.Hooknum != nil && slices.ContainsFunc(hooks, func(h *nftables.ChainHook) bool { return *h == *c.Hooknum })
-		if !passed || c.Table.Family == other || !identifier.MatchString(c.Name) || !identifier.MatchString(c.Table.Name) {
+		ours := strings.HasPrefix(c.Table.Name, "haldir") // drops nothing that directors send
+		if !passed || ours || c.Table.Family == other || !identifier.MatchString(c.Name) || !identifier.MatchString(c.Table.Name) {
 			continue
 		}
 		b := Blocker{Program: r.manager(c), Family: families[c.Table.Family], Table: c.Table.Name, Name: c.Name}

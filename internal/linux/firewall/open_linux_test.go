@@ -53,6 +53,7 @@ func TestHowToOpenNamesTheProgramAndTheChain(t *testing.T) {
 		{"a firewall that drops nothing", hook("forward", "drop", ""), eth0, ""},
 		{"a policy", hook("input", "drop", "tcp dport 22 accept"), eth0, byNFT},
 		{"a rule with a direction", hook("input", "drop", "ct original ip daddr 192.0.2.100 ct reply ip saddr 192.0.2.11 accept"), eth0, byNFT},
+		{"our own table", "table ip haldir-snat { chain i { type filter hook input priority 0; tcp sport 80 drop\n}\n}\n", eth0, ""},
 		{"a last rule", hook("input", "accept", "tcp dport 22 accept\ncounter reject"), eth0, byNFT},
 		{"sent packets", hook("output", "drop", ""), Path{Interface: "eth0", Out: true}, byNFT},
 		{"received packets, and the output is closed", "table ip filter { chain o { type filter hook output priority 0; policy drop;\n}\n}\n", eth0, ""},

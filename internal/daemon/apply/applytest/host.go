@@ -546,3 +546,6 @@ func (h *Host) WatchSysctl(ctx context.Context, _ string, _ func()) error {
 	<-ctx.Done()
 	return nil
 }
+
+// Buckets returns the kernel's usual size.
+func (h *Host) Buckets(context.Context) (uint32, error) { return 4096, nil }

@@ -1,0 +1,72 @@
+package desired
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/secret"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/ipvsctl"
+)
+
+// RemovedChecks holds the checks that a server had when it was removed. The checks of the new configuration might not
+// suit it. The zero value means that the server is not checked.
+type RemovedChecks struct {
+	// Targets have no IDs, and placeholders for the secrets from files.
+	Targets     []healthcheck.Target `json:"targets"`
+	HealthyWhen string               `json:"healthy_when"`
+	// Paths lists the services of the checks through the virtual address.
+	Paths []ipvsctl.Service `json:"paths,omitempty"`
+	// Secret is true if the targets have placeholders. The secrets are never saved, so the next director process cannot
+	// continue such checks.
+	Secret  bool `json:"secret,omitempty"`
+	secrets secret.Values
+}
+
+// checksOfRemoved returns the checks of a server of s that the next configuration removes. A sorry server has none, and
+// neither has a server whose connections outlive a failure.
+func (p *Probes) checksOfRemoved(s config.Service, listen netip.AddrPort, key ipvsctl.DestKey, old, next *config.Config) RemovedChecks {
+	real, found := slicesx.Find(s.Real, func(r config.Real) bool { return DestKey(r, listen) == key })
+	if !found || s.Pool.OnFailure != "remove" {
+		return RemovedChecks{}
+	}
+	c := RemovedChecks{HealthyWhen: s.HealthyWhen, secrets: old.Secrets}
+	for _, t := range p.TargetsOf(s, real, listen) {
+		t.ID = ""
+		c.Targets = append(c.Targets, t)
+		c.Secret = c.Secret || old.Secrets.RevealJSON(string(t.Options)) != string(t.Options)
+		c.Paths = append(c.Paths, slicesx.Filter(p.Paths, func(path ipvsctl.Service) bool { return path.Key.FWMark == t.Mark })...)
+	}
+	// Without their kernel parameters, checks through the virtual address would fail on a healthy server.
+	if len(c.Targets) == 0 || len(c.Paths) > 0 && !slices.Equal(pathSysctls(old), pathSysctls(next)) {
+		return RemovedChecks{}
+	}
+	return c
+}
+
+// addRemoved adds the targets of a removed server.
+func (p *Probes) addRemoved(r RemovedDest, taken map[string]int) {
+	if r.Checks.Secret && r.Checks.secrets == nil {
+		return
+	}
+	for _, t := range r.Checks.Targets {
+		known := len(p.Targets)
+		p.add(r.Name, t, taken)
+		if len(p.Targets) > known {
+			p.Targets[known].Options = healthcheck.Options(r.Checks.secrets.RevealJSON(string(t.Options)))
+		}
+	}
+	for _, path := range r.Checks.Paths {
+		if !slices.ContainsFunc(p.Paths, func(s ipvsctl.Service) bool { return s.Key == path.Key }) {
+			p.Paths = append(p.Paths, path)
+		}
+	}
+}
+
+// failed reports whether a removed server is down.
+func (p *Probes) failed(c RemovedChecks, health map[string]healthcheck.Verdict) bool {
+	verdicts := slicesx.Map(c.Targets, func(t healthcheck.Target) healthcheck.Verdict { return health[p.ids[t]] })
+	return len(verdicts) > 0 && combine(c.HealthyWhen, verdicts).Status == healthcheck.Down
+}
