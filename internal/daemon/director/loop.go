@@ -79,6 +79,10 @@ func (d *Director) tick(now time.Time) {
 	d.cluster.Tick(now)
 	d.splitBrain.Tick(v)
 	d.handover.EndOverdue(d.maintenance, now)
+	// The missing configuration shows that the plan is lost too, but only until the reloader saves it again.
+	if !v.Stopping && (d.reloader.Forgotten() || d.env.Problems.Err(planUnsaved) != nil) {
+		d.files.planStale = true
+	}
 	d.reloader.Tick(now)
 	if v.Stopping {
 		return
@@ -96,9 +100,7 @@ func (d *Director) tick(now time.Time) {
 			d.handover.Offer(offered)
 		}
 	}
-	// Another program may have emptied the run directory.
-	d.listeners.socket.restore()
-	d.files.planStale = d.files.planStale || d.reloader.Forgotten() || d.env.Problems.Err(planUnsaved) != nil
+	d.listeners.socket.restore() // another program may have emptied the run directory
 }
 
 // receive starts to pass signals, messages and events to the loop, and the goroutines that read the kernel for it.

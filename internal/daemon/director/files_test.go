@@ -1,0 +1,40 @@
+package director
+
+import (
+	"errors"
+	"net"
+	"os"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/daemon/reload"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
+)
+
+// The missing configuration is the only sign of an emptied run directory. It returns in the background, here while the loop still
+// opens the socket again.
+func TestCleanupPlanReturnsToAnEmptiedRunDirectory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := running(t)
+		defer n.end()
+		path := filepath.Join(n.runDir, "will.json")
+		testenv.Must(t, n.director.doErr(t.Context(), func() error {
+			socket := &n.director.listeners.socket
+			socket.path = filepath.Join(n.runDir, "removed.sock")
+			socket.listen = func(path string) (net.Listener, error) {
+				time.Sleep(10 * time.Millisecond)
+				return listenToNobody(path)
+			}
+			return errors.Join(os.Remove(path), os.Remove(filepath.Join(n.runDir, reload.InForceFile)))
+		}))
+		settle(3 * time.Second)
+		var plan apply.CleanupPlan
+		if err := statefile.Load(path, &plan); err != nil || len(plan.Routers) != 1 {
+			t.Errorf("the cleanup plan is %+v, %v; want one router", plan, err)
+		}
+	})
+}
