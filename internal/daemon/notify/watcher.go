@@ -58,7 +58,7 @@ func (w *Watcher) Redundancy(v verdict.Verdict) { w.redundancy = &v }
 
 // Advance returns what the hooks have to learn.
 func (w *Watcher) Advance(v node.View, in Inputs) (work Work) {
-	roles := rolesView{v, in.LinkUp}
+	roles := rolesView{View: v, linkUp: in.LinkUp, groups: make(map[string]State)}
 	reloaded := w.config != v.Config
 	if reloaded {
 		work.Removed, work.Hooks = w.complete(v, removedEvents(cmp.Or(w.config, v.Config), v)), hooksOf(v.Config)
@@ -173,6 +173,7 @@ func (s Subject) Blocks(c *config.Config) []string {
 type rolesView struct {
 	node.View
 	linkUp map[string]bool
+	groups map[string]State // the results of stateOf so far, by the name of the sync group
 }
 
 // events returns the events of a virtual router and its sync group. There is no event for a state that is not final yet.
@@ -189,11 +190,21 @@ func (v *rolesView) events(router string, reason vrrp.Reason) (events []Event) {
 	if group == nil {
 		return events
 	}
-	if state := groupState(v.of(group.Members...)); state != "" {
+	if state := v.stateOf(group); state != "" {
 		e.Subject, e.State, e.Priority = Subject{Group: true, Name: group.Name}, state, 0
 		events = append(events, e)
 	}
 	return events
+}
+
+// stateOf returns the state of a sync group. It is computed once, because a thousand members may ask for it.
+func (v *rolesView) stateOf(group *config.SyncGroup) State {
+	state, known := v.groups[group.Name]
+	if !known {
+		state = groupState(v.of(group.Members...))
+		v.groups[group.Name] = state
+	}
+	return state
 }
 
 // seen returns the role of a virtual router for its hooks. While the node stops, every role is a shutdown. If something keeps the

@@ -1,0 +1,117 @@
+package notify
+
+import (
+	"fmt"
+	"runtime"
+	"slices"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// watched is a watcher with its inputs.
+type watched struct {
+	*Watcher
+	v  node.View
+	in Inputs
+}
+
+// newWatched returns a watcher that knows a configuration whose routers have not started.
+func newWatched(c *config.Config) *watched {
+	w := &watched{Watcher: NewWatcher(), v: node.View{Index: node.NewIndex(c), Roles: make(map[string]desired.Role)}}
+	w.events()
+	return w
+}
+
+func (w *watched) enter(state vrrp.State, reason vrrp.Reason) {
+	w.v.Roles["edge"] = desired.Role{State: state, Reason: reason}
+	w.Transition(vrrp.Transition{Router: "edge", To: state, Reason: reason})
+}
+
+func (w *watched) events() (all []string) {
+	work := w.Advance(w.v, w.in)
+	for _, e := range append(work.Removed, work.Events...) {
+		all = append(all, change(e.Old, e.State, vrrp.Reason(e.Reason), e.Again))
+	}
+	return all
+}
+
+func change(from, to State, reason vrrp.Reason, again bool) string {
+	return fmt.Sprintf("%s to %s (%s), again: %v", from, to, reason, again)
+}
+
+func TestEventsOfARouter(t *testing.T) {
+	const won = vrrp.ReasonMasterDown
+	master := func(w *watched) {
+		w.enter(vrrp.Master, won)
+		w.events()
+	}
+	for _, c := range []struct {
+		name    string
+		happens func(*watched)
+		want    []string
+	}{
+		{"takeover", func(w *watched) { w.enter(vrrp.Master, won) }, []string{change("", Master, won, false)}},
+		{"no link at the start", func(w *watched) { w.in.LinkUp = map[string]bool{"eth0": false} }, []string{change("", Fault, vrrp.ReasonLinkDown, false)}},
+		{"handover for a maintenance", func(w *watched) {
+			master(w)
+			w.v.Maintenance = &api.Maintenance{}
+			w.enter(vrrp.Init, vrrp.ReasonSuccessor)
+		}, []string{change(Master, Stop, vrrp.ReasonMaintenance, false)}},
+		{"a stop hides later transitions", func(w *watched) {
+			master(w)
+			w.v.Stopping = true
+			w.enter(vrrp.Backup, vrrp.ReasonPreempted)
+		}, []string{change(Master, Stop, vrrp.ReasonShutdown, false)}},
+		{"split brain won", func(w *watched) {
+			master(w)
+			w.Repeat("edge")
+		}, []string{change("", Master, won, true)}},
+		{"only a master repeats", func(w *watched) {
+			w.enter(vrrp.Backup, vrrp.ReasonPreempted)
+			w.events()
+			w.Repeat("edge")
+		}, nil},
+		{"removed by a reload", func(w *watched) {
+			master(w)
+			w.v.Index = node.NewIndex(&config.Config{Node: "lvs1"})
+		}, []string{change(Master, Stop, vrrp.ReasonRemoved, false)}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := newWatched(configtest.Pair("lvs1"))
+			c.happens(w)
+			if got := w.events(); !slices.Equal(got, c.want) {
+				t.Errorf("events %q, want %q", got, c.want)
+			}
+			if got := w.events(); got != nil {
+				t.Errorf("events %q without a change", got)
+			}
+		})
+	}
+}
+
+// Routers without a link have no transition, so the watcher looks at them in each turn of the director's loop.
+func TestCostOfASyncGroupIsLinear(t *testing.T) {
+	allocated := func(members int) uint64 {
+		c := &config.Config{Node: "lvs1", SyncGroups: []config.SyncGroup{{Name: "all"}}}
+		for i := range members {
+			router := configtest.Pair("lvs1").VRRP[0]
+			router.Name, router.Group = fmt.Sprint("r", i), "all"
+			c.VRRP, c.SyncGroups[0].Members = append(c.VRRP, router), append(c.SyncGroups[0].Members, router.Name)
+		}
+		w := newWatched(c)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		w.events()
+		runtime.ReadMemStats(&after)
+		return after.TotalAlloc - before.TotalAlloc
+	}
+	if few, many := allocated(100), allocated(1000); many > 30*few {
+		t.Errorf("a turn allocates %d bytes for 100 members, and %d for 1000", few, many)
+	}
+}
