@@ -1,0 +1,141 @@
+package cluster
+
+import (
+	"bytes"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// publisher is a table that has sent its first message a moment ago, as a backup.
+type publisher struct {
+	*Table
+	v   node.View
+	own Own
+}
+
+func newPublisher() *publisher {
+	p := &publisher{Table: newTable()}
+	p.v = node.View{Index: p.index, Now: noon, Roles: map[string]desired.Role{"edge": {State: vrrp.Backup, Since: noon}}}
+	p.own = Own{Probes: desired.NewProbes(p.v.Config)}
+	p.publish()
+	p.v.Now = noon.Add(time.Millisecond)
+	return p
+}
+
+func (p *publisher) publish() [][]byte { return p.Publish(p.v, &p.own) }
+
+func (p *publisher) tick() [][]byte {
+	p.Tick(p.v.Now)
+	return p.publish()
+}
+
+func (p *publisher) enter(role desired.Role) {
+	role.Since, role.MasterSince = p.v.Now, p.v.Now
+	p.v.Roles["edge"] = role
+}
+
+// received returns the message as another director reads it.
+func (p *publisher) received(t *testing.T, datagrams [][]byte) peer.Message {
+	t.Helper()
+	book := peer.NewBook("run of lvs2")
+	for _, payload := range datagrams {
+		book.Hear(p.v.Now, peer.Datagram{From: other, Interface: "eth0", Payload: payload})
+	}
+	heard := book.Peers(p.v.Now)
+	if len(heard) != 1 {
+		t.Fatalf("%d datagrams make %d messages, want 1", len(datagrams), len(heard))
+	}
+	return heard[0].Message
+}
+
+func TestWhichChangesAreUrgent(t *testing.T) {
+	enters := func(role desired.Role) func(*publisher) { return func(p *publisher) { p.enter(role) } }
+	for _, c := range []struct {
+		name   string
+		change func(*publisher)
+		urgent bool
+	}{
+		{"nothing", func(*publisher) {}, false},
+		{"a takeover", enters(desired.Role{State: vrrp.Master}), false},
+		{"the end of a mastership", enters(desired.Role{State: vrrp.Backup, Led: time.Minute}), true},
+		{"leaving the election", enters(desired.Role{State: vrrp.Init}), true},
+		{"a link that has come up", enters(desired.Role{State: vrrp.Backup, Reason: vrrp.ReasonLinkUp}), true},
+		{"a request for events", func(p *publisher) { p.WantEvents(noon, p.v.Now) }, true},
+		{"a reload", func(p *publisher) {
+			next := configtest.Pair("lvs1")
+			next.Services[0].Scheduler = "rr"
+			p.v.Index = node.NewIndex(next)
+		}, true},
+		{"units", func(p *publisher) {
+			p.own.Units = map[string]string{"edge": peer.Away}
+			p.tick()
+			p.own.Units = map[string]string{"edge": peer.Wanted}
+		}, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			p := newPublisher()
+			c.change(p)
+			if sent := p.publish() != nil; sent != c.urgent {
+				t.Errorf("sent at once: %v, want %v", sent, c.urgent)
+			}
+			if p.publish() != nil {
+				t.Error("sent again without a change")
+			}
+		})
+	}
+}
+
+func TestUrgentMessagesAreLimited(t *testing.T) {
+	p, sent := newPublisher(), 0
+	flap := func(after time.Duration) bool {
+		p.v.Now = p.v.Now.Add(after)
+		p.enter(desired.Role{State: vrrp.Init})
+		return p.publish() != nil
+	}
+	for range 3 * maxUrgent {
+		if flap(time.Millisecond) {
+			sent++
+		}
+	}
+	if sent != maxUrgent {
+		t.Errorf("%d messages within a second, want %d", sent, maxUrgent)
+	}
+	if m := p.received(t, p.tick()); m.Routers[0].For != 0 {
+		t.Errorf("the tick reports %+v, want the latest role", m.Routers[0])
+	}
+	if !flap(time.Second) {
+		t.Error("the limit still applies in the next second")
+	}
+}
+
+func TestCountOfConnectionsHasItsAge(t *testing.T) {
+	for age, told := range map[time.Duration]bool{time.Second: true, countExpiry: true, countExpiry + time.Second: false} {
+		t.Run(age.String(), func(t *testing.T) {
+			p := newPublisher()
+			p.own.Count = Count{At: p.v.Now.Add(-age), SyncConnections: &api.SyncConnections{Own: 7}}
+			got := p.received(t, p.tick()).Connections
+			if (got != nil) != told || told && *got != (peer.Connections{Own: 7, Ago: age.Milliseconds()}) {
+				t.Errorf("connections %+v, want them told: %v", got, told)
+			}
+		})
+	}
+}
+
+func TestMessagesAreSignedWithTheKeyOfTheAdverts(t *testing.T) {
+	p, key := newPublisher(), vrrp.HMACKey{ID: 1, Secret: bytes.Repeat([]byte("k"), 32)}
+	p.ResumeKeys(SavedKeys{}, []vrrp.HMACKey{key}, nil, p.v.Now)
+	for _, kind := range []string{"whole message", "sign of life"} {
+		datagram := p.tick()[0]
+		unsigned, _, answer := peer.NewSigner("run of lvs2").Verify(p.v.Now, [][]byte{messageKey(key)}, datagram)
+		if len(unsigned) >= len(datagram) || !answer {
+			t.Errorf("%s: a director with the key does not recognise the signature", kind)
+		}
+	}
+}

@@ -1,0 +1,62 @@
+package cluster
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/peer"
+)
+
+func TestOnlyLastingVerdictsAreReported(t *testing.T) {
+	ok, differs := verdict.Verdict{State: verdict.OK, Text: "fine"}, verdict.Verdict{State: verdict.Differs, Text: "other files"}
+	steady := int(steadyAfter(newTable().index.Config) / time.Second)
+	for _, c := range []struct {
+		name    string
+		seconds int // for which the second verdict holds
+		want    []string
+	}{
+		{"passing", steady, []string{"fine"}},
+		{"lasting", steady + 1, []string{"fine", "other files", "fine"}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			var w VerdictWatch
+			var got []string
+			v, calm := node.View{Index: newTable().index, Now: noon}, slices.Repeat([]verdict.Verdict{ok}, 2*steady)
+			for _, present := range slices.Concat(calm, slices.Repeat([]verdict.Verdict{differs}, c.seconds), calm) {
+				v.Now = v.Now.Add(time.Second)
+				if e, changed := w.Record(v, present); changed {
+					got = append(got, e.Reason)
+				}
+			}
+			if !slices.Equal(got, c.want) {
+				t.Errorf("reported %q, want %q", got, c.want)
+			}
+		})
+	}
+}
+
+func TestWhenAVerdictIsDue(t *testing.T) {
+	for _, c := range []struct {
+		name       string
+		after      time.Duration
+		generation uint64
+		heard      []peer.Peer
+		want       bool
+	}{
+		{"a sign of life", time.Second, 0, []peer.Peer{{At: noon.Add(-time.Minute), Last: noon}}, false},
+		{"a new message", time.Second, 0, []peer.Peer{{At: noon, Last: noon}}, true},
+		{"a silent director", time.Second, 0, []peer.Peer{{At: noon.Add(-time.Minute), Last: noon.Add(-time.Minute)}}, true},
+		{"a new desired state", time.Second, 1, nil, true},
+		{"idle for long", idleInterval, 0, nil, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := VerdictWatch{checked: noon}
+			if got := w.Due(node.View{Index: newTable().index, Now: noon.Add(c.after), Heard: c.heard}, c.generation); got != c.want {
+				t.Errorf("due: %v, want %v", got, c.want)
+			}
+		})
+	}
+}

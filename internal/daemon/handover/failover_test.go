@@ -1,0 +1,126 @@
+package handover
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/netip"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/resource"
+	"github.com/haldir-lb/haldir/internal/daemon/speaker"
+	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// fakeMaster is a Node and its Host. Unless a test changes it, it is master of edge, and its handover succeeds.
+type fakeMaster struct {
+	Node  // the methods that a failover does not call
+	state Snapshot
+
+	next     desired.Role // after Resign
+	heard    *vrrp.Heard
+	present  []netif.PresentAddress
+	claimant string
+
+	resigned, leaving bool
+}
+
+func newFakeMaster() *fakeMaster {
+	successor := netip.MustParseAddr("192.0.2.2")
+	v := node.View{Index: node.NewIndex(configtest.Pair("lvs1")), Roles: map[string]desired.Role{"edge": {State: vrrp.Master}}}
+	return &fakeMaster{
+		state: Snapshot{View: v, Pair: status.Pair{Config: v.Config, Roles: v.Roles}},
+		next:  desired.Role{State: vrrp.Backup, Master: successor}, heard: &vrrp.Heard{From: successor}, claimant: "02:00:00:00:00:02",
+	}
+}
+
+func (f *fakeMaster) Snapshot(context.Context) (Snapshot, error) {
+	f.state.Now = time.Now()
+	return f.state, nil
+}
+
+func (f *fakeMaster) Leave(context.Context, []string, resource.Leave) (func(), error) {
+	f.leaving = true
+	return func() { f.leaving = false }, nil
+}
+
+func (f *fakeMaster) Resign(context.Context, []string) error {
+	f.resigned, f.next.Since = true, time.Now()
+	f.state.Roles["edge"] = f.next
+	return nil
+}
+
+func (f *fakeMaster) AwaitHost(context.Context) (apply.Outcome, error) { return apply.Outcome{}, nil }
+
+func (f *fakeMaster) SpeakerState(context.Context) (speaker.State, error) {
+	var edge vrrp.RouterStatus
+	edge.Name, edge.Heard = "edge", f.heard
+	return speaker.State{Routers: []vrrp.RouterStatus{edge}}, nil
+}
+
+func (f *fakeMaster) Addresses(context.Context) ([]netif.PresentAddress, error) { return f.present, nil }
+
+func (f *fakeMaster) Claimants(_ context.Context, _ string, of []netip.Addr, _ time.Duration) (map[netip.Addr]string, error) {
+	return map[netip.Addr]string{of[0]: f.claimant}, nil
+}
+
+func TestDecisionsOfAFailover(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		routers []string
+		prepare func(*fakeMaster)
+		resigns bool
+		why     string // a part of the refusal or the problem
+		err     error
+	}{
+		{name: "success", resigns: true},
+		{name: "unknown router", routers: []string{"egde"}, err: api.ErrInvalid},
+		{name: "stopping", prepare: func(f *fakeMaster) { f.state.Stopping = true }, err: node.ErrStopping},
+		{name: "backup", prepare: func(f *fakeMaster) { f.state.Roles["edge"] = f.next }, why: "master of no virtual router"},
+		{name: "single node", prepare: func(f *fakeMaster) { delete(f.state.Routers[0].Priorities.ByNode, "lvs2") }, why: "lists only this node"},
+		{name: "a resource does not stop", why: "db still runs: this node stays master", prepare: func(f *fakeMaster) {
+			f.state.Resources = map[string]resource.Report{"edge": {Unstopped: "db still runs"}}
+		}},
+		{name: "no successor", resigns: true, why: "no other director took over", prepare: func(f *fakeMaster) {
+			f.next = desired.Role{State: vrrp.Master, Reason: vrrp.ReasonHandoverTimeout}
+		}},
+		{name: "the address stays", resigns: true, why: "192.0.2.100/24 is still on eth0", prepare: func(f *fakeMaster) {
+			f.present = []netif.PresentAddress{{Address: configtest.VIP, Ours: true}}
+		}},
+		{name: "no host answers", resigns: true, prepare: func(f *fakeMaster) { f.claimant = "" }, why: "no host answers for 192.0.2.100"},
+		{name: "no advert", resigns: true, prepare: func(f *fakeMaster) { f.heard = nil }, why: "no advert of a successor"},
+		{name: "the speaker hangs", resigns: true, prepare: func(f *fakeMaster) { f.next.State = vrrp.Leaving }, err: context.DeadlineExceeded},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFakeMaster()
+				if c.prepare != nil {
+					c.prepare(f)
+				}
+				p := New(f, f, nil, node.Env{Record: func(journal.Event) {}, Log: slog.New(slog.DiscardHandler)})
+				result, err := p.Failover(t.Context(), api.FailoverRequest{Routers: c.routers})
+				why := result.Refused
+				for _, h := range result.Handovers {
+					why += h.Problem
+				}
+				if !errors.Is(err, c.err) || !strings.Contains(why, c.why) || result.Done != (c.why == "" && c.err == nil) {
+					t.Errorf("result %+v, error %v; want the reason %q, error %v", result, err, c.why, c.err)
+				}
+				if f.resigned != c.resigns || f.leaving || p.Busy() {
+					t.Errorf("resigned: %v (want %v), still leaving: %v, still busy: %v", f.resigned, c.resigns, f.leaving, p.Busy())
+				}
+			})
+		})
+	}
+}

@@ -1,0 +1,168 @@
+package splitbrain
+
+import (
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+var lvs2 = Location{Interface: "eth0", Address: netip.MustParseAddr("192.0.2.2")}
+
+// rig is a detector whose node has been master of all routers for a minute, and has heard lvs2 in an earlier process.
+type rig struct {
+	*Detector
+	v node.View
+}
+
+func newRig(c *config.Config) *rig {
+	since := time.Unix(1000, 0)
+	r := &rig{
+		New(map[string]Location{"lvs2": lvs2}, slog.New(slog.DiscardHandler)),
+		node.View{Index: node.NewIndex(c), Now: since.Add(time.Minute), Roles: make(map[string]desired.Role)},
+	}
+	for _, router := range r.v.Routers {
+		r.v.Roles[router.Name] = desired.Role{State: vrrp.Master, Since: since, MasterSince: since, Epoch: since}
+		r.Adopt(router.Name, r.v.Roles[router.Name], router.Interval)
+	}
+	return r
+}
+
+// after lets time pass, and returns the work. No work may remain due, because the director's loop would spin.
+func (r *rig) after(t *testing.T, d time.Duration) Work {
+	t.Helper()
+	r.v.Now = r.v.Now.Add(d)
+	work := r.Advance(r.v)
+	if node.Reached(r.Next(), r.v.Now) {
+		t.Errorf("work is still due at %v after Advance at %v", r.Next(), r.v.Now)
+	}
+	return work
+}
+
+func (r *rig) hearRival() {
+	rival := vrrp.Transition{Router: "edge", From: vrrp.Master, To: vrrp.Master, Reason: vrrp.ReasonRival, Master: lvs2.Address}
+	r.Transition(rival, r.v.Roles["edge"], time.Second, r.v.Now)
+}
+
+func (r *rig) answerBy(mac string) {
+	q := r.Advance(r.v).Queries[0]
+	r.Answer(r.v, Answer{Query: q, Claimants: map[netip.Addr]string{q.Addresses[0]: mac}})
+}
+
+func TestEvidenceOfASecondMaster(t *testing.T) {
+	beacon := func(routers int, from Location) func(*rig) {
+		return func(r *rig) { r.Beacon(r.v, peer.Beacon{Node: "lvs2", Routers: routers}, from) }
+	}
+	for _, c := range []struct {
+		name     string
+		happens  func(*rig)
+		evidence string // empty if there is no split brain
+	}{
+		{"its advert", (*rig).hearRival, status.ByAdverts},
+		{"its advert just after the takeover", func(r *rig) {
+			r.v.Now = r.v.Roles["edge"].Since.Add(time.Second)
+			r.hearRival()
+		}, ""},
+		{"an answer", func(r *rig) { r.answerBy("02:00:00:00:00:02") }, status.ByARP},
+		{"no answer", func(r *rig) { r.answerBy("") }, ""},
+		{"the beacon of a master", beacon(1, lvs2), status.ByBeacons},
+		{"the beacon of a backup", beacon(0, lvs2), ""},
+		{"a beacon from another address", beacon(1, Location{"eth0", netip.MustParseAddr("192.0.2.66")}), ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := newRig(configtest.Pair("lvs1"))
+			c.happens(r)
+			var got string
+			for _, e := range r.after(t, 0).Events {
+				got += e.Reason
+			}
+			if got != c.evidence || r.Ongoing("edge") != (c.evidence != "") {
+				t.Errorf("evidence %q, ongoing %v; want %q", got, r.Ongoing("edge"), c.evidence)
+			}
+		})
+	}
+}
+
+func TestEndOfASplitBrain(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		role    desired.Role
+		outcome string
+	}{
+		{"won", desired.Role{State: vrrp.Master}, "this node stays master and announces its addresses again"},
+		{"lost", desired.Role{State: vrrp.Backup, Reason: vrrp.ReasonPreempted}, "this node gave way: " + string(vrrp.ReasonPreempted)},
+		{"fault", desired.Role{State: vrrp.Init, Reason: vrrp.ReasonLinkDown}, "this node left the election: " + string(vrrp.ReasonLinkDown)},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r, won := newRig(configtest.Pair("lvs1")), c.role.State == vrrp.Master
+			r.hearRival()
+			if work := r.after(t, forgetAfter); len(work.Events) != 1 || !r.Ongoing("edge") {
+				t.Fatalf("the split brain has ended too early: %+v", work.Events)
+			}
+			if !won {
+				r.v.Roles["edge"] = c.role
+				r.Transition(vrrp.Transition{Router: "edge", From: vrrp.Master, To: c.role.State, Reason: c.role.Reason}, c.role, time.Second, r.v.Now)
+			}
+			work := r.after(t, time.Second)
+			if len(work.Events) != 1 || work.Events[0].To != "over" || work.Events[0].Reason != c.outcome {
+				t.Errorf("events %+v, want the outcome %q", work.Events, c.outcome)
+			}
+			if announces(work) != won || slices.Contains(work.Won, "edge") != won {
+				t.Errorf("role events %+v, won %v; want them only if this node stays master", work.Roles, work.Won)
+			}
+		})
+	}
+}
+
+func announces(w Work) bool {
+	return slices.ContainsFunc(w.Roles, func(e RoleEvent) bool { return e.Router == "edge" && e.Reannounce })
+}
+
+func TestSilenceOfAnotherDirector(t *testing.T) {
+	for _, c := range []struct {
+		silent             time.Duration
+		beacons, announces bool
+	}{
+		{peer.Every, false, false},
+		{2 * peer.Every, true, false},
+		{unnoticedAfter, true, true},
+	} {
+		t.Run(c.silent.String(), func(t *testing.T) {
+			r := newRig(configtest.Pair("lvs1"))
+			r.v.Peers = []peer.Peer{{Message: peer.Message{Node: "lvs2"}, From: lvs2.Address, Interface: "eth0", Last: r.v.Now.Add(-c.silent)}}
+			r.Tick(r.v)
+			work := r.after(t, 0)
+			if sends := slices.Contains(work.Beacons, Beacon{peer.Beacon{Node: "lvs1", Routers: 1}, lvs2}); sends != c.beacons || announces(work) != c.announces {
+				t.Errorf("beacons %+v, role events %+v; want %+v", work.Beacons, work.Roles, c)
+			}
+		})
+	}
+}
+
+func TestQueriesAreLimited(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	for i := range maxQueries * maxQueryAddresses { // with edge, one router too many
+		router := c.VRRP[0]
+		router.Name, router.Addresses = fmt.Sprint("r", i), []netip.Prefix{netip.MustParsePrefix(fmt.Sprintf("198.51.100.%d/24", i+1))}
+		c.VRRP = append(c.VRRP, router)
+	}
+	r := newRig(c)
+	first := r.after(t, 0).Queries
+	if len(first) != maxQueries || slices.ContainsFunc(first, func(q Query) bool { return len(q.Addresses) != maxQueryAddresses }) {
+		t.Fatalf("queries %+v, want %d full ones", first, maxQueries)
+	}
+	r.Answer(r.v, Answer{Query: first[0]})
+	if rest := r.after(t, 0).Queries; len(rest) != 1 || len(rest[0].Addresses) != 1 {
+		t.Errorf("queries %+v, want one for the remaining router", rest)
+	}
+}
