@@ -69,7 +69,9 @@ func (f *fakeMaster) SpeakerState(context.Context) (speaker.State, error) {
 	return speaker.State{Routers: []vrrp.RouterStatus{edge}}, nil
 }
 
-func (f *fakeMaster) Addresses(context.Context) ([]netif.PresentAddress, error) { return f.present, nil }
+func (f *fakeMaster) Addresses(context.Context) ([]netif.PresentAddress, error) {
+	return f.present, nil
+}
 
 func (f *fakeMaster) Claimants(_ context.Context, _ string, of []netip.Addr, _ time.Duration) (map[netip.Addr]string, error) {
 	return map[netip.Addr]string{of[0]: f.claimant}, nil
