@@ -11,6 +11,8 @@ import (
 
 // Kind is one thing that can go wrong.
 type Kind struct {
+	// Subject tells apart kinds that are otherwise equal, such as those of two files. It is not shown.
+	Subject string
 	// Log is the message in the log, which has the given level. If it is empty, the problem is not logged.
 	Log   string
 	Level slog.Level

@@ -91,7 +91,9 @@ func (f *Folder) SetAsideDamaged(consequence string, err error) bool {
 	if f.NoteRead(err); !errors.Is(err, ErrStuck) {
 		err = damaged.SetAside()
 	}
-	f.problems.Set(problems.Kind{Log: "ignoring an unreadable state file: " + consequence, Level: slog.LevelError, After: ": " + consequence}, err)
+	f.problems.Set(problems.Kind{
+		Subject: damaged.Path, Log: "ignoring an unreadable state file: " + consequence, Level: slog.LevelError, After: ": " + consequence,
+	}, err)
 	return true
 }
 
