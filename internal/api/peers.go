@@ -46,7 +46,11 @@ type PairStatus struct {
 	Lines []string `json:"lines"` // one for each kind of state, the worst first
 	// Remedy is a command for this node that may improve the state, or a hint. It is empty if none is known.
 	Remedy string `json:"remedy,omitempty"`
-	// Served is set if every virtual address is held and has enough real servers. By names the masters.
+	// Evidence is the oldest evidence that the clients of this node are served, with its age. If some evidence is
+	// missing, it is what is unknown, and why. It is absent if there is nothing to add to Lines.
+	Evidence string `json:"evidence,omitempty"`
+	// Served is set if every virtual address is held and has enough real servers, and nothing shows that clients fail.
+	// By names the masters.
 	Served bool     `json:"served"`
 	By     []string `json:"by"`
 	// Nodes are the directors in the configuration, including this one. If the configuration names none, Nodes lists

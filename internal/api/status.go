@@ -273,6 +273,8 @@ type ServiceStatus struct {
 	Stats  *Stats       `json:"stats,omitempty"` // absent if the kernel does not have the service
 	Pool   PoolStatus   `json:"pool"`            // whether enough real servers are up
 	Real   []RealStatus `json:"real"`            // the real servers
+	// Traffic is what clients got from the service. It is absent if nothing is known, as on a backup.
+	Traffic *TrafficStatus `json:"traffic,omitempty"`
 	// Sorry is the server that gets new connections while the quorum is lost. It is not checked.
 	Sorry *RealStatus `json:"sorry,omitempty"`
 	// Leaving lists the servers that are no longer configured, but still have connections.
@@ -281,6 +283,19 @@ type ServiceStatus struct {
 	// Notified is the last notification about the quorum. It is absent before the first one.
 	Notified *NotifyStatus `json:"notified,omitempty"`
 }
+
+// TrafficStatus is what clients got from a service or a real server, according to the kernel.
+type TrafficStatus struct {
+	// Completed is how long ago a TCP connection completed, or an answer to a datagram returned through NAT. It is absent
+	// if none has since this node became master.
+	Completed *Milliseconds `json:"completed_ms_ago,omitempty"`
+	// Failed counts the attempts of clients that have failed since then. It is absent until they are enough for an alarm.
+	Failed int    `json:"failed,omitempty"`
+	Remedy string `json:"remedy,omitempty"` // the next step and the likely cause, if attempts fail
+}
+
+// Fails reports whether the attempts of clients fail. The receiver may be nil.
+func (t *TrafficStatus) Fails() bool { return t != nil && t.Failed > 0 }
 
 // PoolStatus is the state of the pool of a service.
 type PoolStatus struct {
@@ -329,6 +344,8 @@ type RealStatus struct {
 	Warning bool `json:"warning,omitempty"`
 	// Checks are the checks that determine the health.
 	Checks []CheckStatus `json:"checks,omitempty"`
+	// Traffic is what clients got from this server. It is absent if nothing is known.
+	Traffic *TrafficStatus `json:"traffic,omitempty"`
 	// Configured is the configured weight.
 	Configured uint32 `json:"configured_weight"`
 	// Weight is the weight in the kernel. It is absent if the kernel does not have the server.
@@ -344,6 +361,12 @@ type RealStatus struct {
 	Inactive uint32 `json:"inactive_connections"` // inactive connections
 	Stats    *Stats `json:"stats,omitempty"`      // absent if the kernel does not have the server
 	Error    string `json:"error,omitempty"`      // the reason if the kernel does not have the server as configured
+}
+
+// TakenOut returns "drain" or "disable" if an operator has ordered that for the server, and otherwise an empty string.
+func (r RealStatus) TakenOut() string {
+	o, _ := slicesx.Find(r.Overrides, func(o Override) bool { return o.What != OverrideWeight })
+	return o.What
 }
 
 // Stats are the kernel's counters since the entry was added.

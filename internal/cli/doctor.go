@@ -32,7 +32,8 @@ stations with the virtual addresses, listens for VRRP adverts, and measures how 
 this machine is. Its probes do not change the MAC address that other machines use for
 an address. Use --no-probe to skip these observations.
 
-Exit status 0: no faults. 1: at least one. 2: wrong usage or configuration.`,
+Exit status 0: no faults. 1: at least one, or the daemon reports that clients are not
+served. 2: wrong usage or configuration.`,
 		Example: "  haldir doctor\n  haldir doctor --json",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return c.run(cmd) },
 	}
@@ -59,10 +60,11 @@ func (c *doctorCommand) run(cmd *cobra.Command) error {
 	}
 	e := render.Examination{
 		Roles: append([]string{}, doctor.Roles(in)...), Findings: append([]doctor.Finding{}, doctor.Examine(in)...), Unknown: unknown,
+		Daemon: doctor.DaemonOf(in.Status),
 	}
 	if in.Config != nil {
 		e.Node = in.Config.Node
 	}
 	faulty := slices.ContainsFunc(e.Findings, func(f doctor.Finding) bool { return f.Severity == doctor.Fault })
-	return c.print(e, render.Doctor(e, c.paint()), !faulty)
+	return c.print(e, render.Doctor(e, c.paint()), !faulty && (e.Daemon == nil || !e.Daemon.Outage))
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/checker"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/director"
+	"github.com/haldir-lb/haldir/internal/daemon/evidence"
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
@@ -91,6 +92,7 @@ func (d Daemon) RunDirector(ctx context.Context, in *supervisor.Inherited, next 
 		RunProgram:      script.RunSafe,
 		DropRefusals:    nft.DropRefusals,
 		Post:            notify.Post,
+		Inspect:         new(evidence.Inspector).Inspect,
 		HowToOpen:       firewall.HowToOpen,
 		Examine:         func(ctx context.Context) error { return d.examineNext(ctx, next) },
 		Peers:           peer.NewUDP(log),

@@ -12,6 +12,8 @@ const (
 	Every = time.Second
 	// Silence is how long a peer can go without a message before it counts as silent. This allows for one lost message.
 	Silence = 2900 * time.Millisecond
+	// lostAfter is how long a link may carry no datagram of a director that is heard on other links.
+	lostAfter = 2 * Silence
 	// forgetAfter is the time after which a silent peer is removed, unless it is expected.
 	forgetAfter = time.Hour
 	// maxPeers limits the memory that forged messages can use.
@@ -36,10 +38,12 @@ type entry struct {
 	since    time.Time // of the first datagram
 	peer     Peer      // peer.At is zero before the first complete message
 	heard    time.Time // of the last datagram
+	resumed  time.Time // of the first datagram after a silence
 	onLink   time.Time // of the last datagram on peer.Interface
 	seq      uint64    // of the incomplete message
 	began    time.Time // of its first page
 	pages    []*Message
+	links    map[string]time.Time // of the last datagram on each interface
 }
 
 // Peer is the last complete message of another director.
@@ -50,6 +54,8 @@ type Peer struct {
 	At        time.Time // of its arrival
 	Since     time.Time // of the first datagram of this run
 	Last      time.Time // of the last datagram of this message; the sender repeats one page while nothing changes
+	// Lost lists the interfaces on which the director was heard before, but no longer is, although it is heard on others.
+	Lost []string
 }
 
 // Silent reports whether the director has stopped sending.
@@ -69,18 +75,25 @@ func (b *Book) Hear(now time.Time, d Datagram) bool {
 	b.forget(now)
 	e := b.peers[p.Run]
 	if e == nil {
-		e = &entry{node: p.Node, expected: b.Expects != nil && b.Expects(p.Node, d.From), since: now}
+		if d.Watched {
+			return false
+		}
+		e = &entry{links: make(map[string]time.Time), node: p.Node, expected: b.Expects != nil && b.Expects(p.Node, d.From), since: now}
 		if !b.makeRoom(now, e) {
 			return false
 		}
 		b.peers[p.Run] = e
 	}
-	return e.add(now, d, p)
+	e.links[d.Interface] = now
+	return !d.Watched && e.add(now, d, p)
 }
 
 // add adds a page to the message of a director. It reports whether the message is now complete. A page arrives again
 // on each link that two directors share, and its sender repeats it while nothing changes.
 func (e *entry) add(now time.Time, d Datagram, p page) bool {
+	if now.Sub(e.heard) > Silence {
+		e.resumed = now
+	}
 	e.heard = now
 	if d.Interface == e.peer.Interface {
 		e.onLink = now
@@ -117,6 +130,17 @@ func (e *entry) add(now time.Time, d Datagram, p page) bool {
 	e.peer = Peer{Message: joined(e.pages), From: d.From, Interface: d.Interface, At: now, Since: e.since, Last: now}
 	e.pages = nil
 	return true
+}
+
+// lost returns the value of Peer.Lost. After a silence on all links, each of them gets some time to work again.
+func (e *entry) lost(now time.Time) (all []string) {
+	for name, at := range e.links {
+		if e.heard.Sub(at) > lostAfter && e.heard.Sub(e.resumed) > lostAfter && !e.peer.Silent(now) {
+			all = append(all, name)
+		}
+	}
+	slices.Sort(all)
+	return all
 }
 
 // makeRoom removes an entry if the book has no room for a new one. It removes the oldest run of the same node if that
@@ -188,6 +212,7 @@ func (b *Book) Peers(now time.Time) []Peer {
 	var list []Peer
 	for _, e := range b.peers {
 		if !e.peer.At.IsZero() {
+			e.peer.Lost = e.lost(now)
 			list = append(list, e.peer)
 		}
 	}

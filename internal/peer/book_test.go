@@ -307,3 +307,38 @@ func TestOnlyExpectedNodesAreRemembered(t *testing.T) {
 		t.Errorf("peers = %q, want %q", got, want)
 	}
 }
+
+func TestLinkThatFallsSilentIsLost(t *testing.T) {
+	b, now := NewBook("a"), epoch
+	hear := func(seconds int, links ...string) []string {
+		for range seconds {
+			now = now.Add(time.Second)
+			for _, name := range links {
+				d := says(t, "lvs2", "b", 1)
+				d.Interface, d.Watched = name, name != "eth0"
+				b.Hear(now, d)
+			}
+		}
+		p := b.Peers(now)[0]
+		if p.Interface != "eth0" {
+			t.Errorf("the peer is on %s, which has no adverts", p.Interface)
+		}
+		return p.Lost
+	}
+	for i, step := range []struct {
+		seconds     int
+		links, lost []string
+	}{
+		{10, []string{"eth0"}, nil}, // a firewall may always have dropped them on eth1
+		{3, []string{"eth1", "eth0"}, nil},
+		{3, []string{"eth0"}, nil},
+		{5, []string{"eth0"}, []string{"eth1"}},
+		{1, []string{"eth0", "eth1"}, nil},
+		{20, nil, nil},
+		{2, []string{"eth0"}, nil},
+	} {
+		if got := hear(step.seconds, step.links...); !slices.Equal(got, step.lost) {
+			t.Errorf("step %d: lost %v, want %v", i, got, step.lost)
+		}
+	}
+}

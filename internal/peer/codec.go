@@ -132,10 +132,10 @@ func decode(data []byte) (page, error) {
 	}
 	texts := slices.Concat([]string{p.Node, p.Run, p.Release, p.Config, p.Reason, p.Signs}, p.Unserved, p.Keys)
 	for _, r := range p.Routers {
-		texts = append(texts, r.Name, r.State, r.Why, r.Lacks, r.Units, r.Move.State, r.Move.Asks, r.Move.Problem, r.Without.Zone())
+		texts = append(texts, r.Name, r.State, r.Why, r.Lacks, r.Outage, r.Units, r.Move.State, r.Move.Asks, r.Move.Problem, r.Without.Zone())
 	}
 	for _, a := range p.Alike {
-		texts = append(texts, a.State, a.Why, a.Lacks)
+		texts = append(texts, a.State, a.Why, a.Lacks, a.Outage)
 	}
 	for _, h := range p.Heard {
 		texts = append(texts, h.MAC, h.Address.Zone())

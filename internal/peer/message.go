@@ -113,6 +113,10 @@ type Router struct {
 	// Without is the first virtual address that the host cannot hold because of the problem in Lacks. It is zero if
 	// Lacks concerns only the services.
 	Without netip.Addr `json:"without,omitzero"`
+	// Serves is true if the sender is master, and has evidence that clients are served. Outage is the reason why they
+	// are not, if it knows one. Versions without these fields report neither.
+	Serves bool   `json:"serves,omitempty"`
+	Outage string `json:"outage,omitempty"`
 	// For is how long the router has been in State.
 	For int64 `json:"for_ms,omitempty"`
 	// Led is how long the router was master immediately before it entered State. It is 0 if the router was not master

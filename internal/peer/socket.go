@@ -62,12 +62,31 @@ func open(ctx context.Context, ifi net.Interface, isIPv6 bool) (*socket, error) 
 // send sends datagrams on a path, which must have the same interface and family as the socket.
 func (s *socket) send(p Path, datagrams [][]byte) error {
 	switch {
+	case p.Watched:
+		return s.sendWatched(p, datagrams[:min(1, len(datagrams))])
 	case len(p.Peers) > 0:
 		return s.sendToPeers(p, datagrams)
 	case p.IPv6:
 		return s.writeAll(datagrams, netip.Addr{}, s.ifi.Index, group6)
 	}
 	return s.writeAll(datagrams, netip.Addr{}, s.ifi.Index, group4)
+}
+
+// sendWatched sends datagrams from an address that stays on this host after a failover. Without such an address, the
+// other director would hear only a master.
+func (s *socket) sendWatched(p Path, datagrams [][]byte) error {
+	group := group4
+	if p.IPv6 {
+		group = netip.IPv6LinkLocalAllNodes() // no speaker joins the group of VRRP on this interface
+	}
+	all, err := s.ifi.Addrs()
+	for _, a := range all {
+		own, _ := netip.ParsePrefix(a.String())
+		if source := own.Addr(); source.IsValid() && source.Is6() == p.IPv6 && !slices.Contains(p.Virtual, source) {
+			return s.writeAll(datagrams, source, s.ifi.Index, group)
+		}
+	}
+	return err
 }
 
 // sendToPeers sends datagrams to every peer except this host. The source is this host's own address in p.Peers.

@@ -74,7 +74,9 @@ func (u *UDP) Run(ctx context.Context, sink func(Datagram)) error {
 			if err == nil {
 				err = s.send(p, out.datagrams)
 			}
-			errs = append(errs, err)
+			if !p.Watched { // the verdict reports the loss of such a link
+				errs = append(errs, err)
+			}
 		}
 		if err := errors.Join(errs...); last.Record(err) {
 			u.log.Warn("sending to the other directors failed; retrying", "error", err)
@@ -91,7 +93,8 @@ func (u *UDP) receive(s *socket, sink func(Datagram)) {
 			return
 		}
 		d := Datagram{From: from, Interface: s.ifi.Name, Payload: buffer[:n]}
-		if err == nil && n < len(buffer) && accepts(u.last.Load().paths, d, ttl) {
+		if paths := u.last.Load().paths; err == nil && n < len(buffer) && accepts(paths, d, ttl) {
+			d.Watched = slices.ContainsFunc(paths, func(p Path) bool { return p.Watched && p.Interface == d.Interface })
 			d.Payload = slices.Clone(d.Payload)
 			sink(d)
 		}
@@ -114,6 +117,7 @@ type Datagram struct {
 	From      netip.Addr
 	Interface string
 	Payload   []byte
+	Watched   bool // it came on a path with that flag
 }
 
 // Path is a way to the other directors: the multicast group of VRRP on an interface, or the addresses of unicast
@@ -122,11 +126,15 @@ type Path struct {
 	Interface string
 	IPv6      bool
 	Peers     []netip.Addr // empty for multicast
+	// Watched is true for an interface that has virtual addresses, but no adverts. Its datagrams only show that the
+	// directors hear each other there. They are sent only if the interface has another address than those in Virtual.
+	Watched bool
+	Virtual []netip.Addr
 }
 
 // Equal reports whether two paths are the same.
 func (p Path) Equal(q Path) bool {
-	return p.Interface == q.Interface && p.IPv6 == q.IPv6 && slices.Equal(p.Peers, q.Peers)
+	return p.Interface == q.Interface && p.IPv6 == q.IPv6 && p.Watched == q.Watched && slices.Equal(p.Peers, q.Peers)
 }
 
 // Link carries datagrams between directors.

@@ -94,9 +94,12 @@ function renderVerdict() {
     announce("No answer");
     return header;
   }
-  const [text, ...lines] = status.pair.lines;
+  const warns = status.pair.state === "ok" && (status.problems?.length || status.unknown?.length);
+  const [text, ...lines] = status.pair.lines.map((line) => (warns ? line.replace(/^OK/, "Warning") : line));
   header.className = severity[status.pair.state] ?? "bad";
+  if (warns) header.className = "warn";
   header.append(make("h1", text));
+  if (status.pair.evidence) header.append(make("p", status.pair.evidence));
   if (status.pair.remedy) header.append(make("p.first", make("b", "First: "), status.pair.remedy));
   const others = [...lines, ...(status.problems ?? []).filter((p) => !status.pair.lines.includes(p)), ...(status.unknown ?? []).map((u) => `unknown: ${u}`)];
   if (others.length) header.append(make("ul", others.slice(0, 20).map((p) => make("li", p)), others.length > 20 && make("li", `${others.length - 20} more`)));

@@ -16,6 +16,7 @@ type Examination struct {
 	Roles    []string         `json:"roles"`
 	Findings []doctor.Finding `json:"findings"`
 	Unknown  []facts.Unknown  `json:"unknown"`
+	Daemon   *doctor.Daemon   `json:"daemon,omitempty"`
 }
 
 // Doctor formats the findings.
@@ -46,9 +47,15 @@ func Doctor(e Examination, p Paint) string {
 	for _, u := range e.Unknown {
 		fmt.Fprintf(&b, "%s  %s: %s\n", p.middle("unknown"), u.What, u.Reason)
 	}
+	if d := e.Daemon; d != nil {
+		PrintLines(&b, p.bad("daemon ")+"  ", d.Problems...)
+		PrintLines(&b, p.head("next   ")+"  ", d.Next)
+	}
 	switch {
 	case faults > 0:
 		fmt.Fprintf(&b, "%s\n", p.bad(phrase.Count(faults, "fault")))
+	case e.Daemon != nil:
+		fmt.Fprintf(&b, "%s\n", p.middle("no faults on this host, but the daemon reports "+phrase.Count(len(e.Daemon.Problems), "problem")))
 	case len(e.Findings) > 0:
 		fmt.Fprintf(&b, "%s, but %d to consider\n", p.good("no faults"), len(e.Findings))
 	default:

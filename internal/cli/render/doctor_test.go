@@ -168,3 +168,16 @@ func golden(t *testing.T, name string, got []byte) {
 		t.Errorf("%s (-want +got):\n%s", name, d)
 	}
 }
+
+func TestDoctorRepeatsTheProblemsOfTheDaemon(t *testing.T) {
+	s := &api.Status{Pair: api.PairStatus{State: "not served"}, Problems: []string{"Not served: connections do not complete."}}
+	s.Services = []api.ServiceStatus{{Real: []api.RealStatus{
+		{Address: netip.MustParseAddrPort("192.0.2.11:80"), Health: "up"},
+		{Address: netip.MustParseAddrPort("192.0.2.12:80"), Health: "up", Traffic: &api.TrafficStatus{Failed: 3}},
+	}}}
+	want := "daemon   Not served: connections do not complete.\nnext     run haldir doctor on real server 192.0.2.12\n" +
+		"no faults on this host, but the daemon reports 1 problem\n"
+	if d := doctor.DaemonOf(s); !d.Outage || Doctor(Examination{Daemon: d}, false) != want {
+		t.Errorf("%+v:\n%s", d, Doctor(Examination{Daemon: d}, false))
+	}
+}

@@ -67,18 +67,26 @@ func Verdict(s api.Status) string {
 // renderVerdict shows the verdict on the pair, then the problems.
 func renderVerdict(b *strings.Builder, s api.Status, p Paint) {
 	for i, line := range s.Pair.Lines {
+		rest, ok := strings.CutPrefix(line, "OK")
+		warns := ok && s.Pair.Well() && len(s.Problems)+len(s.Unknown) > 0
+		if warns { // as the exit status
+			line = "Warning" + rest
+		}
 		if i == 0 {
 			line += phrase.IfSet(" Remedy: %s", s.Pair.Remedy)
 		}
 		switch {
+		case warns, s.Pair.State == string(verdict.Unknown):
+			line = p.middle(line)
 		case s.Pair.Well():
 			line = p.good(line)
-		case s.Pair.State == string(verdict.Unknown):
-			line = p.middle(line)
 		case i == 0:
 			line = p.bad(line)
 		}
 		fmt.Fprintln(b, line)
+	}
+	if s.Pair.Evidence != "" {
+		fmt.Fprintln(b, p.faint(s.Pair.Evidence))
 	}
 	for _, line := range s.Problems {
 		if !slices.Contains(s.Pair.Lines, line) {
@@ -184,7 +192,7 @@ func renderReal(b *strings.Builder, r api.RealStatus, now time.Time, p Paint) {
 	}
 	fmt.Fprintf(b, "  %-21s %s weight %-5s active %-6d inactive ", r.Address, p.health(r.Health, fmt.Sprintf("%-9s", r.Health)), weight, r.Active)
 	notes := slicesx.Map(r.Overrides, func(o api.Override) string { return renderOverride(o, now) })
-	notes = append(notes, phrase.IfSet("rising to weight %d", r.Rising), describeChecked(r.Checked))
+	notes = append(notes, phrase.IfSet("rising to weight %d", r.Rising), describeChecked(r.Checked), describeTraffic(r.Traffic))
 	if r.Health == "down" {
 		notes = append(notes, r.Reason, r.Detail, "since "+Age(r.HealthSince, now))
 	} else if r.Warning {
@@ -201,6 +209,17 @@ func renderReal(b *strings.Builder, r api.RealStatus, now time.Time, p Paint) {
 	} else {
 		fmt.Fprintf(b, "%d\n", r.Inactive)
 	}
+}
+
+// describeTraffic returns what clients got from a real server, or an empty string if that is unknown.
+func describeTraffic(t *api.TrafficStatus) string {
+	switch {
+	case t.Fails():
+		return fmt.Sprintf("%d attempts of clients failed", t.Failed)
+	case t == nil || t.Completed == nil:
+		return ""
+	}
+	return "answered a client " + Short(t.Completed.Duration()) + " ago"
 }
 
 func renderProcess(b *strings.Builder, c api.ProcessStatus, now time.Time, p Paint) {

@@ -116,9 +116,15 @@ func routerRow(r api.RouterStatus, now time.Time, p Paint) []cell {
 }
 
 func serviceRow(s api.ServiceStatus, p Paint) []cell {
-	up, active := 0, uint32(0)
+	up, active, unused := 0, uint32(0), make(map[string]int)
 	for _, r := range s.Real {
-		if r.Health == "up" || r.Health == "unchecked" {
+		switch order := r.TakenOut(); {
+		case order != "":
+			unused[order]++
+		case r.Health != "up" && r.Health != "unchecked":
+		case r.Traffic.Fails() || s.Traffic.Fails() || s.Pool.State == "unreached":
+			unused["failing"]++
+		default:
 			up++
 		}
 		active += r.Active
@@ -130,11 +136,16 @@ func serviceRow(s api.ServiceStatus, p Paint) []cell {
 	case up < len(s.Real):
 		colour = p.middle
 	}
+	servers := fmt.Sprintf("%d of %d up", up, len(s.Real))
+	if len(unused)+len(s.Leaving) > 0 {
+		servers = phrase.Join(fmt.Sprintf("%d of %d in use", up, len(s.Real)), phrase.IfSet("%d failing", unused["failing"]),
+			phrase.IfSet("%d drained", unused[api.OverrideDrain]), phrase.IfSet("%d disabled", unused[api.OverrideDisable]), phrase.IfSet("%d leaving", len(s.Leaving)))
+	}
 	connections := fmt.Sprintf("%d active", active)
 	if s.Loaded != nil && !*s.Loaded {
 		connections = "not loaded here"
 	}
-	return []cell{{s.Name, p.head}, {s.Listen + " " + s.Protocol, nil}, {fmt.Sprintf("%d of %d up", up, len(s.Real)), colour}, {connections, nil}}
+	return []cell{{s.Name, p.head}, {s.Listen + " " + s.Protocol, nil}, {servers, colour}, {connections, nil}}
 }
 
 func directorRow(d api.DirectorStatus, p Paint) []cell {

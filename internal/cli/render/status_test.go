@@ -121,3 +121,18 @@ func TestStatusReportsNewlyInstalledVersion(t *testing.T) {
 		t.Errorf("hint for a different version: %q, want the installed version and the command", got)
 	}
 }
+
+func TestOverviewDoesNotContradictItself(t *testing.T) {
+	s := api.Status{Pair: api.PairStatus{State: "ok", Lines: []string{"OK: lvs1 serves, lvs2 can take over."}}}
+	s.Services = []api.ServiceStatus{{Name: "web", Leaving: make([]api.LeavingStatus, 1), Real: []api.RealStatus{
+		{Health: "up"}, {Health: "down"}, {Health: "up", Traffic: &api.TrafficStatus{Failed: 3}},
+		{Health: "up", Overrides: []api.Override{{What: api.OverrideDrain}}}, {Health: "up", Overrides: []api.Override{{What: api.OverrideDisable}}},
+	}}}
+	if got := Overview(s, false); !strings.HasPrefix(got, "OK: ") || !strings.Contains(got, "1 of 5 in use, 1 failing, 1 drained, 1 disabled, 1 leaving") {
+		t.Errorf("without problems:\n%s", got)
+	}
+	s.Problems = []string{"a server is down"}
+	if got := Verdict(s); !strings.HasPrefix(got, "Warning: lvs1 serves") {
+		t.Errorf("with a problem:\n%s", got)
+	}
+}

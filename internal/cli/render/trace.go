@@ -40,7 +40,11 @@ func Journey(j trace.Journey, p Paint) string {
 		b.WriteByte('\n')
 	}
 	for i, hop := range j.Hops {
-		line(fmt.Sprintf("hop %d", i+1), "%s -> %s", hop.From, hop.To)
+		assumed := ""
+		if hop.Assumed {
+			assumed = p.middle(" (assumed)")
+		}
+		line(fmt.Sprintf("hop %d", i+1), "%s -> %s%s", hop.From, hop.To, assumed)
 		line("", "MAC %s -> %s", cmp.Or(hop.SourceMAC, "unknown"), cmp.Or(hop.DestinationMAC, "unknown"))
 		if hop.Outer != nil {
 			line("", "in %s, outer IP %s -> %s", hop.Outer.Type, hop.Outer.Source, hop.Outer.Destination)

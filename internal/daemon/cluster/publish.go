@@ -11,6 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/evidence"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
@@ -68,6 +69,7 @@ type Own struct {
 	Lacking  map[string]track.Lack
 	Moves    map[string]status.Moved
 	Units    map[string]string // see peer.Router
+	Clients  map[string]evidence.Finding
 	// Events returns the events of the journal since a time.
 	Events func(since time.Time) []journal.Event
 }
@@ -195,6 +197,9 @@ func routerOf(v node.View, own *Own, router *config.VRRP, at time.Time) peer.Rou
 	}
 	if role.State == vrrp.Master {
 		r.For = at.Sub(role.MasterSince).Milliseconds()
+	}
+	if found := own.Clients[block]; role.Holds() {
+		r.Serves, r.Outage = found.Serves(), safetext.Line(found.Outage, peer.MaxReason)
 	}
 	if r.Lacks == "" && own.Examined {
 		r.Lacks = peer.Nothing

@@ -29,9 +29,9 @@ type Inputs struct {
 	Risen  map[string]time.Time           // by target: when this director saw it come up
 	// Pools holds the previous pools. The quorum of a pool depends on its previous value.
 	Pools map[ipvsctl.ServiceKey]Pool
-	// Served marks the services to which clients connect successfully, although no real server
-	// answers this node at the virtual address.
-	Served    map[ipvsctl.ServiceKey]bool
+	// Completed holds when clients last connected to each service. They may succeed although no real server answers
+	// this node at the virtual address.
+	Completed map[ipvsctl.ServiceKey]time.Time
 	Overrides Overrides
 	Removed   []RemovedDest
 	Now       time.Time
@@ -116,7 +116,7 @@ func Compute(in Inputs) State {
 		router, key := s.Router(listen), ServiceKey(s, listen)
 		role := in.Roles[router]
 		pool := decidePool(s.Pool, members(&s, listen, &in), in.Pools[key].Quorum, in.Now)
-		if pool.Unreached && in.Served[key] {
+		if pool.Unreached && in.Completed[key].After(in.unreachedSince(&s, listen)) {
 			pool.State = PoolOK
 		}
 		d.Pools[key] = pool

@@ -84,7 +84,7 @@ type Pool struct {
 	// Sorry is true if the sorry server gets the new connections.
 	Sorry bool
 	// Unreached is true if no server answers this node at the virtual address. If clients get answers there, State is
-	// still PoolOK; see Inputs.Served.
+	// still PoolOK; see Inputs.Completed.
 	Unreached bool
 	// Next is the time of the next step of a slow start; zero if there is none.
 	Next time.Time

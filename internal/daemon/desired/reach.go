@@ -88,3 +88,11 @@ func unreached(members []member) bool {
 	return slices.ContainsFunc(members, member.able) &&
 		!slices.ContainsFunc(members, func(m member) bool { return m.able() && !m.failsAtVIP() })
 }
+
+// unreachedSince returns when the last real server of a listener stopped answering at the virtual address.
+func (in *Inputs) unreachedSince(s *config.Service, listen netip.AddrPort) (since time.Time) {
+	for i := range s.Real {
+		since = Later(since, in.Health[in.Probes.ReachOf(s, i, listen)].Since)
+	}
+	return since
+}

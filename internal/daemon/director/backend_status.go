@@ -41,7 +41,7 @@ func (b backend) Status(ctx context.Context) (api.Status, error) {
 	kernel, cancel := context.WithTimeout(ctx, kernelTimeout)
 	defer cancel()
 	v.Addresses = status.ResultOf(d.Host.Addresses(kernel))
-	if slices.ContainsFunc(v.Config.VRRP, func(r config.VRRP) bool { return r.VMAC }) {
+	if slices.ContainsFunc(v.Config.VRRP, func(r config.VRRP) bool { return r.VMAC || len(r.Interfaces()) > 1 }) {
 		v.Links = status.ResultOf(d.Host.Links(kernel))
 	}
 	if len(v.Config.Services) > 0 {
@@ -77,6 +77,8 @@ func (b backend) viewLoop(v *status.View) []peer.Path {
 	v.Pair, v.Loaded, v.Children = d.pairOf(d.view(now).Clone()), d.tracking.loaded, d.children
 	v.Overrides, v.Records, v.Removed = d.orders.Active(), d.orders.Records(), d.drains.removed // never changed, only replaced
 	v.Health, v.Claims, v.Probes = maps.Clone(d.health.verdicts), maps.Clone(d.roles.claims), d.health.probes
+
+	v.Traffic = d.clients.report.Services
 
 	readings, _ := d.trackerStates(now)
 	readings.Health, readings.Numbers = v.Health, maps.Clone(readings.Numbers)

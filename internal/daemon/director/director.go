@@ -29,6 +29,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/reload"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/splitbrain"
+	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/supervisor"
@@ -86,6 +87,8 @@ type Options struct {
 	Post func(ctx context.Context, url string, body []byte) error
 	// HowToOpen returns a command that opens the firewall; firewall.HowToOpen outside tests.
 	HowToOpen func(context.Context, ...firewall.Path) (string, error)
+	// Inspect finds what stops clients on this host; that of an evidence.Inspector outside tests.
+	Inspect func(context.Context, time.Time, *config.Config) []doctor.Entrance
 	// Examine checks whether the installed program can replace the running one.
 	Examine func(context.Context) error
 	// Ready is called after the start and after each reload. Reloading is called before each reload.
@@ -112,6 +115,7 @@ type Director struct {
 	links       links
 	tracking    tracking
 	drains      drains
+	clients     clients
 	stop        stop
 	children    supervisor.Children
 

@@ -3,7 +3,6 @@ package director
 import (
 	"context"
 	"log/slog"
-	"maps"
 	"slices"
 	"time"
 
@@ -21,11 +20,10 @@ type drains struct {
 	// count.
 	services []ipvsctl.ServiceKey
 	wake     chan struct{}
-	served   served
 }
 
 func newDrains() drains {
-	return drains{wake: make(chan struct{}, 1), served: served{active: make(map[ipvsctl.ServiceKey]uint32), seen: make(map[ipvsctl.ServiceKey]bool)}}
+	return drains{wake: make(chan struct{}, 1)}
 }
 
 // drainInterval is how often the connections of draining servers are counted.
@@ -62,9 +60,9 @@ func (d *Director) countDraining(ctx context.Context) {
 
 // watch starts to count the connections on which the desired state depends. The argument ordered lists the services in which an operator
 // drains a server.
-func (s *drains) watch(ordered []ipvsctl.ServiceKey, pools map[ipvsctl.ServiceKey]desired.Pool) {
+func (s *drains) watch(ordered []ipvsctl.ServiceKey) {
 	removed := slicesx.Map(s.removed, func(p desired.RemovedDest) ipvsctl.ServiceKey { return p.Service.Key })
-	s.services = slices.Concat(ordered, removed, s.served.update(pools))
+	s.services = slices.Concat(ordered, removed)
 	slices.SortFunc(s.services, ipvsctl.ServiceKey.Compare)
 	if s.services = slices.Compact(s.services); len(s.services) > 0 {
 		syncx.Wake(s.wake)
@@ -76,48 +74,5 @@ func (s *drains) count(r desired.KernelReading, now time.Time) bool {
 	before := len(s.removed)
 	s.removed = slicesx.Filter(s.removed, func(p desired.RemovedDest) bool { return !r.OK || !p.Drained(r.Live) })
 	late := slices.ContainsFunc(s.removed, func(p desired.RemovedDest) bool { return !now.Before(p.Until) })
-	return len(s.removed) < before || late || r.OK && s.served.count(r.Live)
-}
-
-// served finds services that work for clients although the checks at their virtual address fail. IPVS counts a
-// connection as active only after the client has received an answer. So if the number of active connections
-// grows, only the path of the checks is broken.
-type served struct {
-	active map[ipvsctl.ServiceKey]uint32 // the last number of active connections
-	seen   map[ipvsctl.ServiceKey]bool   // clients have got answers
-}
-
-// update returns the services whose connections have to be counted. It forgets services that the checks reach again.
-func (s *served) update(pools map[ipvsctl.ServiceKey]desired.Pool) (keys []ipvsctl.ServiceKey) {
-	maps.DeleteFunc(s.seen, func(key ipvsctl.ServiceKey, _ bool) bool { return !pools[key].Unreached })
-	maps.DeleteFunc(s.active, func(key ipvsctl.ServiceKey, _ uint32) bool { return !pools[key].Unreached })
-	for key, pool := range pools {
-		if pool.Unreached && !s.seen[key] {
-			keys = append(keys, key)
-			if _, begun := s.active[key]; !begun {
-				s.active[key] = ^uint32(0) // the first count must not look like an increase
-			}
-		}
-	}
-	return keys
-}
-
-// count compares the number of active connections in the kernel with the number at the last call. It reports whether
-// any service shows its first increase.
-func (s *served) count(live ipvsctl.LiveTable) (found bool) {
-	for key, before := range s.active {
-		service, loaded := live.Find(key)
-		if !loaded || s.seen[key] {
-			continue
-		}
-		now := uint32(0)
-		for _, dest := range service.Dests {
-			now += dest.ActiveConns
-		}
-		s.active[key] = now
-		if now > before {
-			s.seen[key], found = true, true
-		}
-	}
-	return found
+	return len(s.removed) < before || late
 }

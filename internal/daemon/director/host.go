@@ -36,7 +36,7 @@ func (d *Director) deriveState(now time.Time) {
 	d.health.configure(c, d.index, len(d.roles.removed), d.drains.removed)
 	in := desired.Inputs{
 		Config: c, Roles: d.roles.of, Health: d.health.verdicts, Risen: d.health.risen, Pools: h.desired.Pools, Probes: d.health.probes,
-		Served: d.drains.served.seen, Overrides: d.orders.Active(), Removed: d.drains.removed, Directors: d.cluster.Directors(now), Now: now,
+		Completed: d.clients.report.Completed(), Overrides: d.orders.Active(), Removed: d.drains.removed, Directors: d.cluster.Directors(now), Now: now,
 	}
 	if c == d.index.Config {
 		in.Routers = d.index.Routers
@@ -45,7 +45,7 @@ func (d *Director) deriveState(now time.Time) {
 	if changed {
 		d.drains.removed = draining
 	}
-	d.drains.watch(d.orders.Draining(d.index.Config), state.Pools)
+	d.drains.watch(d.orders.Draining(d.index.Config))
 	reportPools(d.env, c.Services, h.desired.Pools, state.Pools)
 
 	h.generation++

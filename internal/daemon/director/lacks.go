@@ -82,6 +82,9 @@ func (h *hostFacts) findLack(v *config.VRRP) track.Lack {
 		if h.links.synced && !h.links.exist[a.Interface] {
 			return track.Lack{What: a.Interface + " does not exist", Address: a.Prefix.Addr()}
 		}
+		if up, known := h.links.up[a.Interface]; known && !up {
+			return track.Lack{What: a.Interface + " has no carrier", Address: a.Prefix.Addr()}
+		}
 	}
 	for _, f := range h.outcome.Addresses.Failed {
 		if f.Op != "adding" || !h.Holds(v.Name, f.Address) {

@@ -124,12 +124,12 @@ func TestHostThatLacksSomethingGivesTheRoleUp(t *testing.T) {
 				defer p.end()
 				one, two := p.nodes["lvs1"], p.nodes["lvs2"]
 				settle(time.Minute)
-				p.want("at the start", map[string]string{"lvs1": "OK: lvs1 serves", "lvs2": "OK: lvs1 serves"})
+				p.want("at the start", map[string]string{"lvs1": "OK: lvs1 has the address", "lvs2": "OK: lvs1 has the address"})
 				one.plug(false)
 				settle(3*time.Second + election)
 				p.wantMaster("without eth1 on lvs1", "lvs2")
 				settle(3 * time.Second)
-				standby := "Not redundant: lvs2 serves, but eth1 does not exist on lvs1."
+				standby := "Not redundant: lvs2 has the address, but eth1 does not exist on lvs1."
 				p.want("without eth1 on lvs1", map[string]string{"lvs1": standby, "lvs2": standby})
 
 				two.plug(false)
@@ -169,7 +169,7 @@ func TestHostWhoseKernelRefusesAnAddressGivesTheRoleUpOnce(t *testing.T) {
 		settle(3*time.Second + election)
 		p.wantMaster("after lvs1 cannot add the address", "lvs2")
 		p.stay("after lvs1 cannot add the address")
-		standby := "Not redundant: lvs2 serves, but cannot add 198.51.100.100/24: no room on lvs1."
+		standby := "Not redundant: lvs2 has the address, but cannot add 198.51.100.100/24: no room on lvs1."
 		p.want("after that", map[string]string{"lvs1": standby, "lvs2": standby})
 
 		one.refuse(nil)
@@ -269,7 +269,7 @@ func TestMasterThatCannotDoItsJobGivesTheRoleUp(t *testing.T) {
 				settle(4*time.Second + election)
 				p.wantMaster("after an error that lasts", "lvs2")
 				p.stay("after an error that lasts")
-				standby := "Not redundant (edge): lvs2 serves, but " + test.lacks + " on lvs1."
+				standby := "Not redundant (edge): lvs2 has the address, but " + test.lacks + " on lvs1."
 				p.want("after an error that lasts", map[string]string{"lvs1": standby, "lvs2": standby})
 				if state := one.stateOf("inner"); state != vrrp.Master {
 					t.Errorf("lvs1 is %v of the other virtual router, which lacks nothing", state)
@@ -425,7 +425,7 @@ func TestBackupWithoutSchedulerCannotTakeOver(t *testing.T) {
 		settle(time.Second)
 		two.reportLinks()
 		settle(15 * time.Second)
-		want := "Not redundant: lvs1 serves, but the kernel has no scheduler wlc for service web on lvs2."
+		want := "Not redundant: lvs1 has the address, but the kernel has no scheduler wlc for service web on lvs2."
 		p.want("without the scheduler on lvs2", map[string]string{"lvs1": want, "lvs2": want})
 	})
 }

@@ -109,7 +109,7 @@ func (d *Director) recordChange(name string, link changedLink) {
 		}
 	}
 	if link.state != "" {
-		if isTracked(c, name) {
+		if isTracked(c, name) || hasForeignAddress(d.index, name) {
 			d.touch()
 		}
 		if up && hasRouter && l.synced { // an interface that was up at the start already has its kernel parameters

@@ -75,6 +75,7 @@ func (d *Director) tick(now time.Time) {
 	if d.roles.lackMaster() {
 		d.speaker.requestState(d.Speaker, d.Log)
 	}
+	d.clients.derive(v, &d.health)
 	d.resources.Hear(v)
 	d.cluster.Tick(now)
 	d.splitBrain.Tick(v)
@@ -123,6 +124,7 @@ func (d *Director) receive(ctx context.Context, orphaned <-chan struct{}, reload
 
 	d.parts.Go(func() { d.countDraining(d.env.Background) })
 	d.parts.Go(func() { d.countConnections(d.env.Background) })
+	d.parts.Go(func() { watchClients(d.env.Background, d) })
 	if d.Streams != nil {
 		d.parts.Go(func() { d.pair.Run(d.env.Background) })
 	}

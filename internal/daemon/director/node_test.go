@@ -25,6 +25,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/checker"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
+	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peer"
@@ -353,6 +354,14 @@ func (n *testNode) startDirector() {
 			return nil
 		},
 		Post: func(context.Context, string, []byte) error { return applytest.ErrTest },
+		Inspect: func(_ context.Context, _ time.Time, c *config.Config) (open []doctor.Entrance) {
+			for _, v := range c.VRRP {
+				if len(c.Services) == 0 && c.KnowsServers(v) {
+					open = append(open, doctor.Entrance{Router: v.Name, State: doctor.Open, What: "a server listened"})
+				}
+			}
+			return open
+		},
 		HowToOpen: func(_ context.Context, paths ...firewall.Path) (string, error) {
 			return fmt.Sprint("open ", paths), nil
 		},

@@ -57,7 +57,7 @@ func (d *Director) syncPeers(v node.View) {
 	datagrams := d.cluster.Publish(v, &cluster.Own{
 		Release: d.Release, Probes: d.health.probes, Health: d.health.verdicts, Claims: d.roles.claims, Orders: d.orders.Active(),
 		Present: h.outcome.Addresses.Present, Firewall: d.speaker.drops(), Count: d.cluster.count,
-		Examined: h.examined(), Lacking: d.lacking(v), Moves: d.resources.Moves(), Units: d.resources.Units(),
+		Examined: h.examined(), Lacking: d.lacking(v), Moves: d.resources.Moves(), Units: d.resources.Units(), Clients: d.clients.findings,
 		Events: func(since time.Time) []journal.Event {
 			events, _ := d.journal.After(0, since)
 			return events
@@ -73,7 +73,7 @@ func (d *Director) pairOf(v node.View) status.Pair {
 	p := status.Pair{
 		Now: v.Now, Since: d.cluster.since, Config: v.Config, Roles: v.Roles, Priorities: v.Priorities, Maintenance: v.Maintenance,
 		Peers: v.Heard, Masters: v.Masters, Pools: v.Pools, OtherMasters: d.splitBrain.Report(),
-		Firewall: d.speaker.drops(), Lacking: d.lacking(v), Moves: d.resources.Moves(),
+		Firewall: d.speaker.drops(), Lacking: d.lacking(v), Moves: d.resources.Moves(), Clients: d.clients.derive(v, &d.health),
 	}
 	if d.links.synced && slices.ContainsFunc(v.Config.VRRP, func(b config.VRRP) bool { return b.Priority != 0 && !d.links.exist[b.Interface] }) {
 		p.Interfaces = slices.DeleteFunc(slices.Sorted(maps.Keys(d.links.exist)), func(name string) bool { return name == "lo" })

@@ -1,6 +1,7 @@
 package director
 
 import (
+	"net/netip"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -8,38 +9,9 @@ import (
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
-
-// Connections of clients outweigh the checks of this node, but only if they were established after the servers stopped answering the
-// checks.
-func TestServedClientsOutweighFailedChecks(t *testing.T) {
-	key := configtest.WebKey
-	live := func(active uint32) ipvsctl.LiveTable {
-		return ipvsctl.LiveTable{{Service: ipvsctl.Service{Key: key}, Dests: []ipvsctl.LiveDest{{ActiveConns: active}}}}
-	}
-	unreached := map[ipvsctl.ServiceKey]desired.Pool{key: {Unreached: true}}
-	s := served{active: make(map[ipvsctl.ServiceKey]uint32), seen: make(map[ipvsctl.ServiceKey]bool)}
-	if keys := s.update(unreached); len(keys) != 1 {
-		t.Fatalf("watched: %v", keys)
-	}
-	for i, step := range []struct {
-		active uint32
-		news   bool
-	}{{7, false}, {6, false}, {6, false}, {7, true}, {8, false}} {
-		if got := s.count(live(step.active)); got != step.news {
-			t.Errorf("step %d: news %v, want %v", i, got, step.news)
-		}
-	}
-	if keys := s.update(unreached); len(keys) != 0 || !s.seen[key] {
-		t.Errorf("still watched: %v, seen %v", keys, s.seen)
-	}
-	if s.update(map[ipvsctl.ServiceKey]desired.Pool{key: {}}); s.seen[key] {
-		t.Error("the service still counts as served after the end of the fault")
-	}
-}
 
 // A master whose own server is down does not serve clients, even if the tracker only lowers its priority.
 func TestPairWithoutItsServerIsNotServed(t *testing.T) {
@@ -97,10 +69,18 @@ func TestAServiceWithClientsIsServed(t *testing.T) {
 		if got := state(); got != "unreached" {
 			t.Errorf("without clients the pool is %s", got)
 		}
-		n.connections(dest("11"), 3)
-		settle(2 * time.Second)
-		if got := state(); got != "ok" {
-			t.Errorf("with clients the pool is %s", got)
+		for i, step := range [][2]string{{"SYN_RECV", "unreached"}, {"ESTABLISHED", "ok"}} {
+			n.host.Mu.Lock()
+			n.host.ConnTable = []ipvsctl.Connection{{
+				Protocol: ipvsctl.TCP, Client: netip.MustParseAddrPort("198.51.100.7:4000"), State: step[0],
+				Virtual: netip.MustParseAddrPort("192.0.2.100:80"), Dest: netip.MustParseAddrPort("192.0.2.11:80"),
+			}}
+			n.host.Mu.Unlock()
+			n.connections(dest("11"), uint32(i+1))
+			settle(4 * time.Second)
+			if got := state(); got != step[1] {
+				t.Errorf("with a connection in %s the pool is %s", step[0], got)
+			}
 		}
 	})
 }

@@ -44,8 +44,12 @@ func (d *Director) watchSplitBrain(now time.Time) {
 func ask(ctx context.Context, host apply.Host, q splitbrain.Query) splitbrain.Answer {
 	a := splitbrain.Answer{Query: q}
 	a.Claimants, a.Err = host.Claimants(ctx, q.Interface, q.Addresses, q.Timeout)
-	if len(a.Claimants) > 0 && len(q.Directors) > 0 {
-		a.Directors, _ = host.Claimants(ctx, q.Interface, q.Directors, q.Timeout) // without an answer, the name is unknown
+	if len(a.Claimants) == 0 {
+		return a
+	}
+	present, _ := host.Addresses(ctx) // after an error, or without an answer, the name is unknown
+	if known := q.Known(present); len(known) > 0 {
+		a.Known, _ = host.Claimants(ctx, q.Interface, known, q.Timeout)
 	}
 	return a
 }

@@ -146,6 +146,7 @@ func (d *Director) recordBlocked(b speaker.Blocked) {
 // howToOpen returns a command that makes the firewall of this host accept packets between directors
 // on these paths. The command covers outgoing packets if the argument sent is true, and incoming packets otherwise.
 func (o *Options) howToOpen(ctx context.Context, paths []peer.Path, sent bool) (string, error) {
+	paths = slicesx.Filter(paths, func(p peer.Path) bool { return !p.Watched })
 	all := slicesx.Map(paths, func(p peer.Path) firewall.Path { return firewall.Path{Interface: p.Interface, IPv6: p.IPv6, Out: sent} })
 	return o.HowToOpen(ctx, all...)
 }

@@ -115,5 +115,16 @@ func peerPaths(c *config.Config) []peer.Path {
 			}
 		}
 	}
+	// The other interfaces with virtual addresses get a watched path, which shows that the directors hear each other there.
+	for _, six := range []bool{false, true} {
+		for _, v := range c.VRRP {
+			for _, a := range v.VIPs() {
+				name := v.InterfaceOf(a)
+				if a.Is6() == six && len(v.Peers) == 0 && name != "lo" && !slices.ContainsFunc(paths, func(p peer.Path) bool { return p.Interface == name }) {
+					paths = append(paths, peer.Path{Interface: name, IPv6: six, Watched: true, Virtual: c.VIPs()})
+				}
+			}
+		}
+	}
 	return paths
 }

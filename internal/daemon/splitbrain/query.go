@@ -1,12 +1,14 @@
 package splitbrain
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -28,15 +30,40 @@ type Query struct {
 	// Directors are the known addresses of the other directors. If a host answers, their MAC addresses show whether it is one of them.
 	Directors []netip.Addr
 
+	servers []netip.Addr            // real servers of the same family
+	virtual map[netip.Addr][]string // node.Index.Holders
 	routers []string
+}
+
+// Known returns the addresses whose answers identify a claimant: those of the directors and real servers, and one of this host. A
+// station that answers for that one answers in the name of others, as the network of some clouds does for every address.
+func (q Query) Known(present []netif.PresentAddress) []netip.Addr {
+	all := slicesx.Include(slices.Clone(q.Directors), q.servers...)
+	own, found := slicesx.Find(present, func(p netif.PresentAddress) bool {
+		a := p.Prefix.Addr()
+		return p.Interface == q.Interface && !p.Ours && a.Is4() == q.Addresses[0].Is4() && q.virtual[a] == nil
+	})
+	isOwn := func(a netip.Addr) bool {
+		return slices.ContainsFunc(present, func(p netif.PresentAddress) bool { return p.Prefix.Addr() == a })
+	}
+	if all = slices.DeleteFunc(all, isOwn); found {
+		all = append(all, own.Prefix.Addr())
+	}
+	return all
+}
+
+// serversOf returns the addresses of some real servers in one family.
+func serversOf(v node.View, four bool) []netip.Addr {
+	all := slicesx.Filter(slices.SortedFunc(maps.Keys(v.Reals), netip.Addr.Compare), func(a netip.Addr) bool { return v.Reals[a] && a.Is4() == four })
+	return all[:min(len(all), maxQueryAddresses)]
 }
 
 // Answer is the result of a query.
 type Answer struct {
 	Query Query
-	// Claimants and Directors have the MAC address of each host that answered for an address of the query.
-	Claimants, Directors map[netip.Addr]string
-	Err                  error
+	// Claimants and Known have the MAC address of each host that answered for an address of the query, or of Query.Known.
+	Claimants, Known map[netip.Addr]string
+	Err              error
 }
 
 // Suspect schedules a query for each of these routers, because another host has claimed one of their addresses.
@@ -80,7 +107,7 @@ func (d *Detector) startQueries(v node.View) {
 			if d.queries+len(due) == maxQueries {
 				continue // until another query has ended
 			}
-			n, due = len(due), append(due, Query{Interface: ifname, Directors: directorsOf(v, address.Is4())})
+			n, due = len(due), append(due, Query{Interface: ifname, Directors: directorsOf(v, address.Is4()), servers: serversOf(v, address.Is4()), virtual: v.Holders})
 		}
 		q := &due[n]
 		q.Timeout, q.routers, q.Addresses = max(q.Timeout, r.queryTimeout()), append(q.routers, name), append(q.Addresses, address)
@@ -104,13 +131,23 @@ func (d *Detector) Answer(v node.View, a Answer) {
 	if a.Err != nil {
 		d.log.Debug("cannot query which hosts have our addresses", "addresses", a.Query.Addresses, "error", a.Err)
 	}
-	directors := make(map[string]netip.Addr) // by MAC address
-	for address, mac := range a.Directors {
-		directors[mac] = address
+	directors, servers, proxy := make(map[string]netip.Addr), make(map[string]netip.Addr), "" // by MAC address
+	for address, mac := range a.Known {
+		switch {
+		case slices.Contains(a.Query.Directors, address):
+			directors[mac] = address
+		case slices.Contains(a.Query.servers, address):
+			servers[mac] = address
+		default:
+			proxy = mac
+		}
 	}
 	for i, name := range a.Query.routers {
 		address := a.Query.Addresses[i]
 		claimant := a.Claimants[address]
+		if claimant == proxy {
+			claimant = ""
+		}
 		if r := d.others[name]; r != nil {
 			if a.Err == nil && r.stoppedAnswering(v.Now, claimant) {
 				d.changeRole(name, desired.RoleEvent{Reannounce: true}, v.Now)
@@ -118,6 +155,9 @@ func (d *Detector) Answer(v node.View, a Answer) {
 			if director := directors[claimant]; claimant != "" {
 				if director.IsValid() || claimant != r.With { // keep the known director if one answer is lost
 					r.Director = director
+				}
+				if server := servers[claimant]; server.IsValid() || claimant != r.With {
+					r.Server = server
 				}
 				r.Address = address
 			}

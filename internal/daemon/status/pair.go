@@ -13,6 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/evidence"
 	"github.com/haldir-lb/haldir/internal/daemon/verdict"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peer"
@@ -63,6 +64,8 @@ type Pair struct {
 	Interfaces []string
 	// Lacking maps block names to what this node lacks to serve the block's routers.
 	Lacking map[string]track.Lack
+	// Clients maps block names to what this node knows about their clients, while it is master.
+	Clients map[string]evidence.Finding
 }
 
 // Believing returns the pair without the messages of directors that are not Trusted.
@@ -128,7 +131,7 @@ func (v *Pair) newest(matches func(*peer.Peer) bool) *peer.Peer {
 }
 
 func (v *Pair) routerFacts(block config.VRRP) verdict.Router {
-	out := verdict.Router{Name: block.Name, Address: block.Name, Unnamed: v.unnamed, Unwatched: !v.Config.KnowsServers(block)}
+	out := verdict.Router{Name: block.Name, Address: block.Name, Unnamed: v.unnamed}
 	if moved := block.Moved(); len(moved) > 0 {
 		out.Address = moved[0].String()
 	} else if len(block.Addresses) > 0 {
@@ -154,7 +157,7 @@ func (v *Pair) routerFacts(block config.VRRP) verdict.Router {
 		}
 	}
 	if second := v.OtherMasters[name]; role.State == vrrp.Master && !remoteMaster && v.isForeign(second) {
-		out.Station = second.With
+		out.Station, out.Server = second.With, AddressText(second.Server)
 		if second.Address.IsValid() {
 			out.Address = second.Address.String()
 		}
@@ -170,6 +173,7 @@ func (v *Pair) routerFacts(block config.VRRP) verdict.Router {
 		out.On = append(out.On, verdict.On{Node: master, Master: true}) // not a configured director
 	}
 	v.compareAddresses(block, out.On)
+	v.addClients(&out, block)
 	leader := slices.ContainsFunc(v.Config.Trackers(block), func(t config.Tracker) bool { return t.Leader })
 	for i := range out.On {
 		out.On[i].Leader = leader
@@ -188,6 +192,9 @@ func (v *Pair) unreportedMaster(block config.VRRP, name string, role desired.Rol
 	if r.Evidence == ByARP {
 		if r.Director.IsValid() {
 			return v.directorAt(block, r.Director.String())
+		}
+		if r.Server.IsValid() {
+			return "real server " + r.Server.String()
 		}
 		return "the station " + r.With
 	}
@@ -507,7 +514,8 @@ func (v *View) pairStatus() api.PairStatus {
 	judged := verdict.Judge(facts)
 	return api.PairStatus{
 		State: string(judged.State), Text: judged.Text, Lines: judged.Lines, Remedy: cmp.Or(v.openFirewall(judged.State), judged.Remedy),
-		Served: judged.Served, By: append([]string{}, judged.By...), Nodes: slicesx.Map(facts.Nodes, func(n verdict.Node) string { return n.Name }),
+		Evidence: v.evidence(judged, facts),
+		Served:   judged.Served, By: append([]string{}, judged.By...), Nodes: slicesx.Map(facts.Nodes, func(n verdict.Node) string { return n.Name }),
 	}
 }
 
@@ -541,6 +549,8 @@ type OtherMaster struct {
 	// Director is the IP address of the director whose MAC address is in the field With. It is zero if there is no such
 	// director, or if With already holds the IP address.
 	Director netip.Addr
+	// Server is the address of the real server whose MAC address is in the field With, or zero.
+	Server netip.Addr
 	// Address is the virtual address for which the second master answered. It is zero if the second master sends
 	// adverts.
 	Address  netip.Addr

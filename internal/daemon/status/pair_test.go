@@ -96,7 +96,7 @@ func TestVerdictNamesAMasterThatOnlyOthersConfigure(t *testing.T) {
 			{Last: now, From: from, Message: peer.Message{Node: "lvs3", Run: "3", Routers: []peer.Router{{Name: "edge", State: vrrp.Master.String()}}}},
 		},
 	}
-	if got := verdict.Judge(pair.Facts()); !slices.Equal(got.By, []string{"lvs3"}) || got.Text != "OK: lvs3 serves, lvs2 can take over." {
+	if got := verdict.Judge(pair.Facts()); !slices.Equal(got.By, []string{"lvs3"}) || got.Text != "OK: lvs3 has the address, lvs2 can take over." {
 		t.Errorf("%q by %q, want lvs3", got.Text, got.By)
 	}
 }
@@ -127,9 +127,9 @@ func TestVerdictIncludesWhatAHostLacks(t *testing.T) {
 		want         string
 		wantObstacle string
 	}{
-		{"nothing", track.Lack{}, peer.Router{Lacks: peer.Nothing}, "OK: lvs1 serves, lvs2 can take over.", ""},
-		{"unknown", track.Lack{}, peer.Router{}, "OK: lvs1 serves, lvs2 can take over.", ""},
-		{"the standby", track.Lack{}, peer.Router{Lacks: lack.What, Without: vip}, "Not redundant: lvs1 serves, but eth1 does not exist on lvs2.", "eth1 does not exist there"},
+		{"nothing", track.Lack{}, peer.Router{Lacks: peer.Nothing}, "OK: lvs1 has the address, lvs2 can take over.", ""},
+		{"unknown", track.Lack{}, peer.Router{}, "OK: lvs1 has the address, lvs2 can take over.", ""},
+		{"the standby", track.Lack{}, peer.Router{Lacks: lack.What, Without: vip}, "Not redundant: lvs1 has the address, but eth1 does not exist on lvs2.", "eth1 does not exist there"},
 		{"the master", lack, peer.Router{Lacks: peer.Nothing}, "Nobody has 192.0.2.100: eth1 does not exist on lvs1.", ""},
 		{"both", lack, peer.Router{Lacks: lack.What, Without: vip}, "Nobody has 192.0.2.100: eth1 does not exist on lvs1.", ""},
 	} {

@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -201,7 +202,11 @@ func (v *View) unheard(d api.DirectorStatus) []netip.Addr {
 			if firstMissing([]netip.Addr{prefix.Addr()}, v.configured(d.Node)).IsValid() {
 				continue // it is not configured there, so the peer does not listen for it
 			}
-			at := v.Announced.Value[arp.Target{Interface: desired.InterfaceOf(r, prefix.Addr()), Address: prefix.Addr()}].Last
+			ifname := desired.InterfaceOf(r, prefix.Addr())
+			if slices.ContainsFunc(v.Links.Value, func(l netif.Link) bool { return l.Name == ifname && l.NoARP }) {
+				continue // clients reach this address by routes
+			}
+			at := v.Announced.Value[arp.Target{Interface: ifname, Address: prefix.Addr()}].Last
 			reported := v.Now.Add(-d.Age.Duration())
 			if at.IsZero() || reported.Sub(at) < reportTime || at.Before(v.Now.Add(-d.Known.Duration())) {
 				continue

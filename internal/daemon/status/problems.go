@@ -66,10 +66,10 @@ func (v *View) problems(s *api.Status) []string {
 			if real.Error != "" {
 				addf("%s: %s", what, real.Error)
 			}
-			if (real.Health == "up" || real.Health == "unchecked") && !takenOut(real) {
+			if (real.Health == "up" || real.Health == "unchecked") && real.TakenOut() == "" {
 				able++
 			}
-			if real.Health == "down" && !takenOut(real) {
+			if real.Health == "down" && real.TakenOut() == "" {
 				addf("%s: real server %s is down: %s", what, real.Address, whyDown(real))
 			}
 			if real.Warning {
@@ -79,6 +79,7 @@ func (v *View) problems(s *api.Status) []string {
 				addf("%s: real server %s has not been checked lately", what, real.Address)
 			}
 		}
+		trafficProblems(addf, what, service)
 		poolProblem(addf, what, service)
 		if able == 0 {
 			addf("%s has no real server for new connections", what)
@@ -139,11 +140,6 @@ func (v *View) renamed() string {
 		v.HostName, v.Config.Node, effect)
 }
 
-// takenOut reports whether an operator has drained or disabled a server.
-func takenOut(r api.RealStatus) bool {
-	return slices.ContainsFunc(r.Overrides, func(o api.Override) bool { return o.What != api.OverrideWeight })
-}
-
 func poolProblem(addf func(string, ...any), what string, s api.ServiceStatus) {
 	pool := s.Pool
 	weights := fmt.Sprintf("weight %v of %v is up, the quorum is %d", pool.Up, pool.All, pool.Quorum)
@@ -179,7 +175,11 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 		if v.isForeign(v.OtherMasters[r.Name]) {
 			what = "%s is not a director, but has the virtual address too"
 		}
-		addf("virtual router %q: "+what+", according to %s (since %s)", r.Name, second.With, second.Evidence, second.Since.Format(time.RFC3339))
+		who := second.With
+		if server := v.OtherMasters[r.Name].Server; server.IsValid() {
+			who += " (real server " + server.String() + ")"
+		}
+		addf("virtual router %q: "+what+", according to %s (since %s)", r.Name, who, second.Evidence, second.Since.Format(time.RFC3339))
 	}
 	holds := r.State == vrrp.Master.String() || r.State == vrrp.Leaving.String()
 	for _, u := range r.Units {

@@ -15,6 +15,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/evidence"
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/daemon/verdict"
@@ -55,6 +56,7 @@ type View struct {
 	Ours       func(ipvsctl.ServiceKey) bool
 	Claims     map[netip.Addr]Claim
 	Tracking   Tracking
+	Traffic    map[ipvsctl.ServiceKey]evidence.Service
 
 	Standing       []string // see problems.Set
 	Overrides      desired.Overrides
@@ -233,7 +235,8 @@ func (v *View) service(s config.Service, listen netip.AddrPort) api.ServiceStatu
 			out.Error = f.Error()
 		}
 	}
-	pool := v.Pools[desired.ServiceKey(s, listen)]
+	pool, traffic := v.Pools[desired.ServiceKey(s, listen)], v.Traffic[desired.ServiceKey(s, listen)]
+	out.Traffic = v.traffic(s, traffic.Outcome, traffic.Suspects...)
 	out.Pool = api.PoolStatus{
 		State: string(cmp.Or(pool.State, desired.PoolUndecided)), Quorum: s.Pool.Quorum, Up: desired.Hundredths(pool.Up), All: desired.Hundredths(pool.All),
 	}
@@ -302,6 +305,9 @@ func (v *View) real(s config.Service, real config.Real, targets []healthcheck.Ta
 		out.Weight = &dest.Weight
 		out.Active, out.Inactive = dest.ActiveConns, dest.InactiveConns
 		out.Stats = StatsOf(dest.Stats)
+		if dest.Weight > 0 {
+			out.Traffic = v.traffic(s, v.Traffic[live.Key].Servers[key], key.Address)
+		}
 	}
 	for _, f := range v.Applied.Table.Failed {
 		if f.Op.Service.Key == desired.ServiceKey(s, listen) && f.Op.Kind.OnDest() && f.Op.Dest.Key == key {

@@ -366,7 +366,7 @@ func TestPeersDifferencesAreProblems(t *testing.T) {
 		"not heard yet":           {func(v *View, p *peer.Peer) { p.Heard = nil; announcedAgo(v, 2*time.Second) }, ""},
 		"not heard, another link": {func(_ *View, p *peer.Peer) { p.Heard = nil; p.Interface = "eth1" }, ""},
 		"silent": {func(_ *View, p *peer.Peer) { p.Config, p.Heard, p.Last = "old", nil, noon.Add(-time.Minute) },
-			"Not redundant: lvs1 serves, but lvs2 has been silent for 1 min."},
+			"Not redundant: lvs1 has the address, but lvs2 has been silent for 1 min."},
 		"not heard, it began later": {func(_ *View, p *peer.Peer) { p.Heard, p.Since = nil, noon.Add(-10*time.Second) }, ""},
 	} {
 		v := healthy()

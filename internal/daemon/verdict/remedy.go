@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+
 	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
 )
 
@@ -21,6 +23,12 @@ func (f Facts) remedy(state State, r Router) string {
 	case state == CutOff && misnamed >= 0:
 		step, _ := r.On[misnamed].repair(true)
 		return step
+	case state == NotServed && r.outage().Remedy != "":
+		return r.outage().Remedy
+	case state == NotRedundant && r.Lost != "" && f.ready(r) != "":
+		return fmt.Sprintf("check the switch ports and the VLAN of %s on both nodes; if the master has lost that network, run haldir failover there", r.Lost)
+	case state == TwoMasters && r.Server != "":
+		return fmt.Sprintf("run haldir realserver apply on %s, which keeps the address there but stops its answers to ARP", r.Server)
 	case state == TwoMasters && r.Station != "":
 		return fmt.Sprintf("find that station with haldir arp %s and remove the address there, or choose a different one for this pair", r.Address)
 	case state == TwoMasters && r.Isolated:
@@ -77,6 +85,37 @@ func (f Facts) remedy(state State, r Router) string {
 		return all[0]
 	}
 	return ""
+}
+
+// outage returns the master of a router if nothing but an outage keeps it from serving, and otherwise the zero value.
+func (r Router) outage() On {
+	on, _ := slicesx.Find(r.On, func(on On) bool { return on.Master && on.Outage != "" && on.Missing+on.Lacks+on.Untaken == "" })
+	return on
+}
+
+// ready returns a node that could take a router over and reaches the real servers of all services, or an empty string.
+func (f Facts) ready(r Router) string {
+	on, _ := slicesx.Find(r.On, func(on On) bool {
+		state, _ := f.standby(on, nil)
+		return !on.Master && state.rank() <= Differs.rank()
+	})
+	return on.Node
+}
+
+// poolRemedy returns the first step if a master reaches too few real servers.
+func (f Facts) poolRemedy() string {
+	for _, r := range f.Routers {
+		if remedy := r.outage().Remedy; remedy != "" {
+			return remedy
+		}
+	}
+	for _, r := range f.Routers {
+		master, found := slicesx.Find(r.On, func(on On) bool { return on.Master && len(f.unserved([]string{on.Node})) > 0 })
+		if ready := f.ready(r); found && ready != "" {
+			return fmt.Sprintf("%s reaches them: run haldir failover on %s", ready, master.Node)
+		}
+	}
+	return "repair the real servers; haldir status has the result of each check"
 }
 
 // abandoned returns the node whose haldir has probably died without removing the addresses of a router, or an empty string.

@@ -54,7 +54,8 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 		"two masters with different keys": {func(f *Facts) {
 			f.Routers[0].On[1].Master, f.CopyKey = true, "copy pair.key to lvs2"
 		}, "copy pair.key to lvs2"},
-		"too few real servers":      {func(f *Facts) { f.Nodes[0].Unserved = []string{"web"} }, "repair the real servers"},
+		"too few real servers":      {func(f *Facts) { f.Nodes[0].Unserved = []string{"web"} }, "lvs2 reaches them: run haldir failover on lvs1"},
+		"too few on both":           {func(f *Facts) { f.Nodes[0].Unserved, f.Nodes[1].Unserved = []string{"web"}, []string{"web"} }, "repair the real servers"},
 		"server of the master down": {func(f *Facts) { f.Routers[0].On[0].Missing = "process haproxy is down" }, "start haproxy on lvs1"},
 		"no server on either node": {func(f *Facts) {
 			on := f.Routers[0].On

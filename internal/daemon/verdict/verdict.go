@@ -80,9 +80,14 @@ type Router struct {
 	// Station is the MAC address of a device that is not a director, but also uses the virtual address. It is empty if
 	// there is no such device.
 	Station string
+	// Server is the address of the real server that has this MAC address, if it is one.
+	Server string
+	// Lost names an interface of the router on which this node and another one no longer hear each other. Apart names
+	// the two nodes.
+	Lost, Apart string
 	// Isolated is set if a second master is heard only through the gateway.
 	Isolated bool
-	// Unwatched is set if nothing shows whether the servers behind the addresses answer.
+	// Unwatched is set if the master has no evidence that clients are served.
 	Unwatched bool
 }
 
@@ -97,6 +102,9 @@ type On struct {
 	// Missing describes what the node's host lacks to serve the router, as in "eth1 does not exist". The field Lacks is
 	// then the address that the node cannot hold for that reason. Lacks is empty if the reason concerns the services.
 	Missing string
+	// Outage describes why the clients of a master are not served, although its host lacks nothing. Remedy is the next
+	// step, which only the node itself knows.
+	Outage, Remedy string
 	// Untaken is set if a cloud does not route the addresses to the node. It completes a sentence that begins with the
 	// node's name, as in "is taking it".
 	Untaken string
@@ -148,6 +156,7 @@ func Judge(f Facts) Verdict {
 	var groups []*group
 	for _, r := range f.Routers {
 		masters := slicesx.Filter(r.On, func(on On) bool { return on.Master })
+		r.Unwatched = r.Unwatched || r.Lost != "" || len(masters) == 1 && len(f.unserved([]string{masters[0].Node})) > 0
 		found := f.judge(r, masters)
 		if found.state == NotServed && len(masters) > 0 {
 			r.Address = cmp.Or(masters[0].Lacks, r.Address)
@@ -163,16 +172,19 @@ func Judge(f Facts) Verdict {
 		groups[i].routers = append(groups[i].routers, r)
 	}
 	slices.SortStableFunc(groups, func(a, b *group) int { return cmp.Compare(b.state.rank(), a.state.rank()) })
+	services := f.unserved(v.By)
 	for _, g := range groups {
-		v.Lines = append(v.Lines, g.sentence(g.routers, len(groups) > 1))
+		if g.state != OK || v.Served && len(services) == 0 { // an outage is never followed by "OK"
+			v.Lines = append(v.Lines, g.sentence(g.routers, len(groups) > 1))
+		}
 	}
 	if len(groups) == 0 {
 		v.Lines = []string{"OK: no virtual router is configured."}
 	} else {
 		v.State, v.Remedy = groups[0].state, f.remedy(groups[0].state, groups[0].routers[0])
 	}
-	if services := f.unserved(v.By); len(services) > 0 {
-		v.State, v.Served, v.Remedy = NotServed, false, "repair the real servers; haldir status has the result of each check"
+	if len(services) > 0 {
+		v.State, v.Served, v.Remedy = NotServed, false, f.poolRemedy()
 		v.Lines = append([]string{fmt.Sprintf("Not served: too few real servers of %s answer clients.", list(services))}, v.Lines...)
 	}
 	if f.Unconfirmed && v.State.rank() >= TwoMasters.rank() {
@@ -212,6 +224,9 @@ type finding struct {
 
 // judge returns the state of one virtual router.
 func (f Facts) judge(r Router, masters []On) finding {
+	if len(masters) == 1 && r.Server != "" {
+		return finding{TwoMasters, fmt.Sprintf("real server %s answers for it, so clients may bypass %s", r.Server, masters[0].Node), masters[0].Node}
+	}
 	if len(masters) == 1 && r.Station != "" {
 		return finding{TwoMasters, fmt.Sprintf("clients may reach the MAC address %s instead of %s", r.Station, masters[0].Node), masters[0].Node}
 	}
@@ -219,6 +234,12 @@ func (f Facts) judge(r Router, masters []On) finding {
 		return finding{NotServed, masters[0].Missing, masters[0].Node}
 	}
 	state, text := f.compare(r, masters)
+	if len(masters) == 1 && masters[0].Outage != "" && state != NotServed {
+		return finding{NotServed, masters[0].Outage, masters[0].Node}
+	}
+	if r.Lost != "" && state.rank() <= Differs.rank() {
+		state, text = NotRedundant, fmt.Sprintf("%s has the address, but %s no longer hear each other on %s", masters[0].Node, r.Apart, r.Lost)
+	}
 	state, text = f.withFirewalls(r, state, text)
 	return finding{state: state, text: text}
 }

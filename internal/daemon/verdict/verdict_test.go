@@ -55,12 +55,12 @@ func TestVerdict(t *testing.T) {
 		}, NotRedundant, []string{"Not redundant (inside): lvs1 serves, but 192.0.2.103 is not configured on lvs2.", "Redundant with a difference (edge): lvs1 serves, lvs2 can take over, but has a different configuration."}},
 		{"the master lacks an address", func(f *Facts) {
 			f.Routers[1].On[0].Lacks, f.Routers[1].On[0].Why = "192.0.2.103", "is missing"
-		}, NotServed, []string{"Nobody has 192.0.2.103: it is missing on lvs1.", "OK (edge): lvs1 serves, lvs2 can take over."}},
+		}, NotServed, []string{"Nobody has 192.0.2.103: it is missing on lvs1."}},
 		{"the master cannot have an address", func(f *Facts) {
 			f.Routers[1].On[0].Missing, f.Routers[1].On[0].Lacks = "eth1 does not exist", "192.0.2.103"
-		}, NotServed, []string{"Nobody has 192.0.2.103: eth1 does not exist on lvs1.", "OK (edge): lvs1 serves, lvs2 can take over."}},
+		}, NotServed, []string{"Nobody has 192.0.2.103: eth1 does not exist on lvs1."}},
 		{"the master cannot load a service", func(f *Facts) { f.Routers[1].On[0].Missing = "ip_vs_mh is missing" }, NotServed,
-			[]string{"Not served: lvs1 has 192.0.2.101, but ip_vs_mh is missing there.", "OK (edge): lvs1 serves, lvs2 can take over."}},
+			[]string{"Not served: lvs1 has 192.0.2.101, but ip_vs_mh is missing there."}},
 		{"the standby could not have an address", func(f *Facts) {
 			f.Routers[1].On[1].Missing, f.Routers[1].On[1].Lacks = "eth1 does not exist", "192.0.2.103"
 		}, NotRedundant, []string{"Not redundant (inside): lvs1 serves, but eth1 does not exist on lvs2.", "OK (edge): lvs1 serves, lvs2 can take over."}},
@@ -123,9 +123,18 @@ func TestVerdict(t *testing.T) {
 			}
 		}, NotServed, []string{"Nobody has 192.0.2.100 and 192.0.2.101: link down on lvs1, tracker uplink is down on lvs2."}},
 		{"no real servers on either", func(f *Facts) { f.Nodes[0].Unserved, f.Nodes[1].Unserved = []string{"web"}, []string{"web"} }, NotServed,
-			[]string{"Not served: too few real servers of web answer clients.", "OK: lvs1 serves, lvs2 can take over."}},
+			[]string{"Not served: too few real servers of web answer clients."}},
 		{"no real servers on the standby", func(f *Facts) { f.Nodes[1].Unserved = []string{"web"} }, NotRedundant,
 			[]string{"Not redundant: lvs1 serves, but lvs2 reaches too few real servers of web."}},
+		{"clients fail", func(f *Facts) { f.Routers[0].On[0].Outage = "connections to web do not complete" }, NotServed,
+			[]string{"Not served: lvs1 has 192.0.2.100, but connections to web do not complete there."}},
+		{"one network is lost", func(f *Facts) {
+			f.Routers = f.Routers[:1]
+			f.Routers[0].Lost, f.Routers[0].Apart = "eth1", "lvs1 and lvs2"
+		}, NotRedundant,
+			[]string{"Not redundant: lvs1 has the address, but lvs1 and lvs2 no longer hear each other on eth1."}},
+		{"a real server answers ARP", func(f *Facts) { f.Routers = f.Routers[:1]; f.Routers[0].Server = "192.0.2.11" }, TwoMasters,
+			[]string{"Another station has 192.0.2.100: real server 192.0.2.11 answers for it, so clients may bypass lvs1."}},
 		{"a node alone", func(f *Facts) { f.Routers = f.Routers[:1]; f.Routers[0].On = f.Routers[0].On[:1] }, OK,
 			[]string{"OK: lvs1 serves; no other director is configured."}},
 		{"the best of several counts", func(f *Facts) {

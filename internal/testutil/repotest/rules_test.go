@@ -62,7 +62,7 @@ func TestClockIsReadInLoopsOnly(t *testing.T) {
 		"arp/announcer.go":      true,
 		"healthcheck/runner.go": true, "healthcheck/once.go": true,
 		"internal/drill/run.go": true, "internal/drill/guard.go": true, "internal/drill/death.go": true, "internal/drill/measure.go": true,
-		"internal/daemon/cleanup.go": true,
+		"internal/daemon/cleanup.go": true, "internal/daemon/evidence/watcher.go": true,
 	}
 	shells := []string{
 		"lab", "internal/supervisor", "internal/daemon/director", "internal/daemon/apply", "internal/daemon/speaker", "internal/api", "internal/daemon/notify",

@@ -1,0 +1,54 @@
+package director
+
+import (
+	"context"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/evidence"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+)
+
+// clients holds what the kernel shows about the clients of this node.
+type clients struct {
+	report evidence.Report
+	// findings is derived at each tick, because each turn of the loop may need it.
+	findings map[string]evidence.Finding
+}
+
+func (c *clients) inputs(v node.View, h *health) evidence.Inputs {
+	return evidence.Inputs{Now: v.Now, Config: v.Config, Roles: v.Roles, Pools: v.Pools, Probes: h.probes, Health: h.verdicts, Report: c.report}
+}
+
+// derive renews the findings, and returns them.
+func (c *clients) derive(v node.View, h *health) map[string]evidence.Finding {
+	if h.probes != nil {
+		c.findings = c.inputs(v, h).Findings()
+	}
+	return c.findings
+}
+
+// watchClients reads the kernel for the loop until ctx ends.
+func watchClients(ctx context.Context, d *Director) {
+	evidence.Watcher{
+		Kernel: evidence.Kernel{Services: d.Host.IPVS().ReadServices, Connections: d.Host.Connections, Addresses: d.Host.Addresses, Inspect: d.Inspect},
+		Work: func(ctx context.Context) (c *config.Config, listeners []evidence.Listener, err error) {
+			err = d.do(ctx, func() {
+				if c = d.index.Config; d.health.probes != nil {
+					listeners = d.clients.inputs(d.view(time.Now()), &d.health).Listeners()
+				}
+			})
+			return c, listeners, err
+		},
+		Sink: func(r evidence.Report) {
+			_ = d.do(ctx, func() {
+				d.clients.report = r
+				for _, pool := range d.host.desired.Pools {
+					if pool.Unreached { // clients may refute the tests at the virtual address
+						d.touch()
+					}
+				}
+			})
+		},
+	}.Run(ctx)
+}

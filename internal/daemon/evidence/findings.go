@@ -1,0 +1,227 @@
+package evidence
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/ipvsctl"
+)
+
+// Lifetime is how long evidence shows that clients are served, unless newer evidence contradicts it.
+const Lifetime = 5 * time.Minute
+
+// Report is what a Watcher has read from the kernel. Its maps and slices are never changed.
+type Report struct {
+	Services  map[ipvsctl.ServiceKey]Service
+	Entrances []Entrance
+	// Unread is the reason why Services is empty, if the kernel could not be read.
+	Unread error
+}
+
+// Completed returns when each listener last completed a connection. It omits those whose connections fail now.
+func (r Report) Completed() map[ipvsctl.ServiceKey]time.Time {
+	all := make(map[ipvsctl.ServiceKey]time.Time)
+	for key, s := range r.Services {
+		if s.Failed == 0 && !s.Completed.IsZero() {
+			all[key] = s.Completed
+		}
+	}
+	return all
+}
+
+// Finding is what is known about the clients of a [[vrrp]] block on its master.
+type Finding struct {
+	// Outage describes why clients are not served, and Remedy the next step. Both are empty if no outage is known.
+	Outage, Remedy string
+	// Doubt is the reason why it is unknown whether some clients are served.
+	Doubt string
+	// Proof describes the oldest evidence that clients are served, and At is its time.
+	Proof string
+	At    time.Time
+}
+
+// Serves reports whether there is evidence that the clients of all services and servers are served.
+func (f Finding) Serves() bool { return f.Outage == "" && f.Doubt == "" && f.Proof != "" }
+
+// Add combines two findings. The first outage and the first doubt stay.
+func (f Finding) Add(other Finding) Finding {
+	if f.Outage == "" {
+		f.Outage, f.Remedy = other.Outage, other.Remedy
+	}
+	if other.Proof != "" && (f.Proof == "" || other.At.Before(f.At)) {
+		f.Proof, f.At = other.Proof, other.At
+	}
+	f.Doubt = cmp.Or(f.Doubt, other.Doubt)
+	return f
+}
+
+// Inputs holds everything that the findings depend on.
+type Inputs struct {
+	Now    time.Time
+	Config *config.Config
+	Roles  map[string]desired.Role
+	Pools  map[ipvsctl.ServiceKey]desired.Pool
+	Probes *desired.Probes
+	Health map[string]healthcheck.Verdict
+	Report Report
+}
+
+// Findings returns the findings for the blocks whose addresses this node holds, by their names.
+func (in Inputs) Findings() map[string]Finding {
+	all := make(map[string]Finding)
+	for _, e := range in.Report.Entrances {
+		if in.Roles[config.RouterName(e.Router, false)].Holds() || in.Roles[config.RouterName(e.Router, true)].Holds() {
+			all[e.Router] = all[e.Router].Add(in.entrance(e))
+		}
+	}
+	for listen, s := range config.Listeners(in.Config.Services) {
+		if in.Roles[s.Router(listen)].Holds() {
+			all[s.VRRP] = all[s.VRRP].Add(in.listener(s.At(listen), listen))
+		}
+	}
+	return all
+}
+
+// entrance judges what clients find on this host.
+func (in Inputs) entrance(e Entrance) Finding {
+	switch e.State {
+	case doctor.Open:
+		return Finding{Proof: e.What, At: e.At}
+	case doctor.Doubtful:
+		return Finding{Doubt: e.What}
+	}
+	for listen, s := range config.Listeners(in.Config.Services) {
+		// Clients may arrive on another interface than the test packet.
+		concerned := s.Name == e.Service && listen.Addr().Is6() == e.Listen.Addr().Is6() && (s.FWMark != 0 || listen == e.Listen)
+		if concerned && in.Report.Services[desired.ServiceKey(*s, listen)].Completed.Sub(e.Since) > patience {
+			return Finding{}
+		}
+	}
+	return Finding{Outage: e.What, Remedy: e.Remedy}
+}
+
+// listener judges one listener of a service.
+func (in Inputs) listener(s config.Service, listen netip.AddrPort) Finding {
+	key, name := desired.ServiceKey(s, listen), s.Name
+	if s.FWMark == 0 {
+		name += " at " + listen.String()
+	}
+	traffic, pool := in.Report.Services[key], in.Pools[key]
+	switch {
+	case pool.State == desired.PoolUnreached:
+		servers := slicesx.Map(s.Real, func(r config.Real) netip.Addr { return r.Address })
+		return Finding{Outage: "no real server of " + s.Name + " answers at " + listen.String(), Remedy: Remedy(s, Outcome{}, servers...)}
+	case traffic.Failed > 0 && s.Protocol == "udp":
+		return Finding{Outage: "clients of " + name + " get no answers", Remedy: Remedy(s, traffic.Outcome, traffic.Suspects...)}
+	case traffic.Failed > 0:
+		return Finding{Outage: "connections to " + name + " do not complete", Remedy: Remedy(s, traffic.Outcome, traffic.Suspects...)}
+	}
+	tested := in.tested(&s, listen, pool)
+	switch at := later(tested, traffic.Completed); {
+	case at.IsZero() || in.Now.Sub(at) > Lifetime:
+		return Finding{Doubt: "whether clients of " + name + " get answers: " + in.doubt(s)}
+	case !traffic.Completed.IsZero() && in.Now.Sub(traffic.Completed) <= Lifetime: // clients prove more than a test
+		return Finding{Proof: "a client of " + name + " got an answer", At: traffic.Completed}
+	}
+	return Finding{Proof: "a real server of " + name + " passed a test at that address", At: tested}
+}
+
+// tested returns when a server in use last passed a test along the path of clients. No test takes their path with NAT,
+// where a server answers the director directly, whatever its route to clients is.
+func (in Inputs) tested(s *config.Service, listen netip.AddrPort, pool desired.Pool) (at time.Time) {
+	if s.Forward != "dr" && s.Forward != "tun" {
+		return at
+	}
+	for i := range min(len(s.Real), len(pool.Entries)) {
+		if pool.Entries[i].Weight == 0 {
+			continue
+		}
+		// The test at the virtual address is a TCP handshake, which shows nothing about other protocols.
+		if v := in.Health[in.Probes.ReachOf(s, i, listen)]; s.Protocol == "tcp" && passed(v) && v.Reason == healthcheck.ReasonConnected {
+			at = later(at, v.Checked)
+		}
+		for _, t := range in.Probes.TargetsAt(s, i, listen) {
+			if v := in.Health[t.ID]; t.Mark != 0 && passed(v) && v.Reason != healthcheck.ReasonNotRefused {
+				at = later(at, v.Checked)
+			}
+		}
+	}
+	return at
+}
+
+func passed(v healthcheck.Verdict) bool {
+	return v.Status == healthcheck.Up && v.Falling == 0 && !v.Known
+}
+
+// doubt returns why there is no evidence for a service.
+func (in Inputs) doubt(s config.Service) string {
+	direct := s.Forward == "dr" || s.Forward == "tun"
+	switch {
+	case in.Report.Unread != nil:
+		return in.Report.Unread.Error()
+	case s.Protocol == "udp" && direct:
+		return `they bypass the director (a check with via = "vip" would test them)`
+	case s.Protocol == "udp":
+		return "none has passed lately"
+	case s.Protocol != "tcp":
+		return "haldir does not follow " + strings.ToUpper(s.Protocol)
+	case direct:
+		return "none has connected lately, and no test at the virtual address has had a result"
+	}
+	return "none has connected lately, and only a client tests the way back"
+}
+
+// Remedy returns the likely cause of failed attempts at some servers, and the next step.
+func Remedy(s config.Service, o Outcome, servers ...netip.Addr) string {
+	where, cause := safetext.List(slicesx.Map(servers, netip.Addr.String)), "a firewall drops requests or answers"
+	switch {
+	case o.Answers:
+		return "answers return to this director, but probably do not reach the clients: check its routes, and run haldir doctor on it"
+	case slices.ContainsFunc(servers, netip.Addr.IsLoopback):
+		return "the server on this director probably does not listen on the virtual address: run haldir doctor on it"
+	case s.Forward == "nat":
+		cause = "the route back to clients bypasses this director"
+	case s.Forward == "tun":
+		cause = "the tunnel, the virtual address or the route to clients is missing there"
+	case s.Forward == "dr":
+		cause = "the virtual address or the route to clients is missing there"
+	}
+	return fmt.Sprintf("run haldir doctor on %s; probably %s", where, cause)
+}
+
+// Listeners returns the listeners whose traffic this node has to watch: those whose addresses it holds.
+func (in Inputs) Listeners() (all []Listener) {
+	for listen, s := range config.Listeners(in.Config.Services) {
+		if in.Roles[s.Router(listen)].Holds() {
+			protocol, _ := ipvsctl.ParseProtocol(s.Protocol) // the configuration has validated it
+			l := Listener{Key: desired.ServiceKey(*s, listen), Protocol: protocol, Marked: s.MarkedAt(listen)}
+			l.Replies = protocol == ipvsctl.UDP && in.replies(s.At(listen), listen)
+			all = append(all, l)
+		}
+	}
+	return all
+}
+
+// replies reports whether a real server answers the datagrams of a check at the port of its service.
+func (in Inputs) replies(s config.Service, listen netip.AddrPort) bool {
+	for i, real := range s.Real {
+		for _, t := range in.Probes.TargetsAt(&s, i, listen) {
+			port := desired.DestKey(real, listen).Port
+			same := port == 0 || cmp.Or(t.Real, t.Address).Port() == port
+			if same && (t.Type == "udp" || t.Type == "dns") && in.Health[t.ID].Reason == healthcheck.ReasonAnswered {
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -1,0 +1,85 @@
+package evidence
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/ipvsctl"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+func TestServesNeedsEvidence(t *testing.T) {
+	const test = "dr 192.0.2.100:80 to 192.0.2.11:80"
+	tested := func(reason healthcheck.Reason, ago time.Duration) func(*Inputs) {
+		return func(in *Inputs) {
+			in.Health[test] = healthcheck.Verdict{Status: healthcheck.Up, Reason: reason, Checked: epoch.Add(-ago)}
+		}
+	}
+	traffic := func(o Outcome) func(*Inputs) {
+		return func(in *Inputs) {
+			key := desired.ServiceKey(in.Config.Services[0], vip)
+			in.Report.Services = map[ipvsctl.ServiceKey]Service{key: {Outcome: o, Suspects: []netip.Addr{servers[0].Address}}}
+		}
+	}
+	dropped := func(in *Inputs) {
+		closed := doctor.Entrance{Router: "edge", Service: "web", Listen: vip, State: doctor.Closed, What: "the firewall drops it", Remedy: "open it"}
+		in.Report.Entrances = confirmed(age(epoch, age(epoch.Add(-time.Minute), nil, []doctor.Entrance{closed}), []doctor.Entrance{closed}))
+	}
+	nat, udp := func(in *Inputs) { in.Config.Services[0].Forward = "nat" }, func(in *Inputs) { in.Config.Services[0].Protocol = "udp" }
+	passes := tested(healthcheck.ReasonConnected, time.Second)
+	type changes = []func(*Inputs)
+	for name, c := range map[string]struct {
+		changes changes
+		want    string // a part of the outage with its remedy, the doubt or the proof
+		serves  bool
+	}{
+		"only checks pass":      {nil, "no test at the virtual address has had a result", false},
+		"a test passes":         {changes{passes}, "passed a test", true},
+		"the test has no reply": {changes{tested("", time.Second)}, "no test at the virtual address", false},
+		"the test is old":       {changes{tested(healthcheck.ReasonConnected, time.Hour)}, "no test at the virtual address", false},
+		"UDP by DR":             {changes{udp, passes}, `via = "vip"`, false},
+		"NAT without clients":   {changes{nat, passes}, "only a client tests the way back", false},
+		"NAT with a client":     {changes{nat, traffic(Outcome{Completed: epoch})}, "a client of web at 192.0.2.100:80 got an answer", true},
+		"NAT an hour ago":       {changes{nat, traffic(Outcome{Completed: epoch.Add(-time.Hour)})}, "none has connected lately", false},
+		"NAT without a route":   {changes{nat, traffic(Outcome{Failed: 5})}, "run haldir doctor on 192.0.2.11; probably the route back", false},
+		"NAT with answers":      {changes{nat, traffic(Outcome{Failed: 5, Answers: true})}, "answers return to this director", false},
+		"clients refute a test": {changes{passes, traffic(Outcome{Failed: 5})}, "connections to web at 192.0.2.100:80 do not complete", false},
+		"a firewall":            {changes{passes, dropped}, "the firewall drops it open it", false},
+		"clients pass it":       {changes{dropped, traffic(Outcome{Completed: epoch})}, "got an answer", true},
+	} {
+		up := healthcheck.Verdict{Status: healthcheck.Up}
+		in := Inputs{
+			Now: epoch, Config: configtest.Pair("lvs1"), Roles: map[string]desired.Role{"edge": {State: vrrp.Master}},
+			Health: map[string]healthcheck.Verdict{configtest.Web1: up, configtest.Web2: up},
+		}
+		for _, change := range c.changes {
+			change(&in)
+		}
+		in.Probes = desired.NewProbes(in.Config)
+		in.Pools = desired.Compute(desired.Inputs{Config: in.Config, Roles: in.Roles, Health: in.Health}).Pools
+		got := in.Findings()["edge"]
+		if got.Serves() != c.serves || !strings.Contains(strings.Join([]string{got.Outage, got.Remedy, got.Doubt, got.Proof}, " "), c.want) {
+			t.Errorf("%s: %+v, want %q", name, got, c.want)
+		}
+		if in.Roles["edge"] = (desired.Role{State: vrrp.Backup}); len(in.Findings())+len(in.Listeners()) > 0 {
+			t.Errorf("%s: a backup has findings or listeners", name)
+		}
+	}
+}
+
+func TestServerGetsTimeToBindANewAddress(t *testing.T) {
+	closed := []doctor.Entrance{{State: doctor.Closed, What: "nothing listens"}}
+	first := age(epoch, nil, closed)
+	if got := confirmed(first)[0]; got.State != doctor.Doubtful {
+		t.Errorf("at first: %+v", got)
+	}
+	if got := confirmed(age(epoch.Add(inspectEvery), first, closed))[0]; got.Entrance != closed[0] {
+		t.Errorf("at the next inspection: %+v", got)
+	}
+}

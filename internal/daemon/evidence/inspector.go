@@ -1,0 +1,96 @@
+package evidence
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/linux/nft"
+	"github.com/haldir-lb/haldir/internal/linux/nftrace"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// Entrance is what clients find on this host, with its age.
+type Entrance struct {
+	doctor.Entrance
+	Since, At time.Time // when it was first and last found
+}
+
+// age adds the times to new findings about entrances.
+func age(now time.Time, before []Entrance, found []doctor.Entrance) []Entrance {
+	return slicesx.Map(found, func(e doctor.Entrance) Entrance {
+		if old, known := slicesx.Find(before, func(old Entrance) bool { return old.Entrance == e }); known {
+			return Entrance{e, old.Since, now}
+		}
+		return Entrance{e, now, now}
+	})
+}
+
+// confirmed turns entrances that were found closed only just now into doubts, because a server may need a moment to
+// start, or to bind an address that has just arrived.
+func confirmed(all []Entrance) []Entrance {
+	return slicesx.Map(all, func(e Entrance) Entrance {
+		if e.State == doctor.Closed && e.At.Sub(e.Since) < inspectEvery {
+			e.State, e.What = doctor.Doubtful, "whether clients get answers: "+e.What
+		}
+		return e
+	})
+}
+
+// The firewall is tested again after each change, but the pause between two tests doubles up to maxRetest while the
+// rules keep changing. A firewall that drops requests is also tested again after maxRetest, because a rule may depend
+// on a rate.
+const (
+	minRetest = 4 * time.Second
+	maxRetest = time.Minute
+)
+
+// Inspector examines the sockets and the firewall of this host. The zero value is ready to use.
+type Inspector struct {
+	packets    []nftrace.Packet // of the last test of the firewall
+	result     *facts.Segment
+	generation uint32 // of the rules after that test
+	at         time.Time
+	pause      time.Duration
+	closed     bool // the last inspection found an entrance closed
+}
+
+// Inspect returns what clients find on this host. It sends test packets through the firewall only if its rules or the
+// ports have changed.
+func (i *Inspector) Inspect(ctx context.Context, now time.Time, c *config.Config) []doctor.Entrance {
+	protocols, needed := doctor.EntranceProtocols(c)
+	if !needed {
+		return nil
+	}
+	in := doctor.Input{Config: c, Host: facts.ReadEntrances(ctx, protocols)}
+	if packets := doctor.EntrancePackets(in); len(packets) > 0 {
+		generation, _ := nft.Generation() // after an error, the test reports the cause
+		if i.due(now, packets, generation) {
+			i.packets, i.result, i.at = packets, facts.LookAtFirewall(ctx, packets), now
+			i.generation, _ = nft.Generation() // the test adds and removes rules
+		}
+		in.Segment = i.result
+	}
+	found := doctor.Entrances(in)
+	i.closed = slices.ContainsFunc(found, func(e doctor.Entrance) bool { return e.State == doctor.Closed })
+	return found
+}
+
+// due reports whether the firewall has to be tested now.
+func (i *Inspector) due(now time.Time, packets []nftrace.Packet, generation uint32) bool {
+	waited := now.Sub(i.at)
+	switch {
+	case !slices.Equal(packets, i.packets):
+		return true
+	case waited < i.pause:
+		return false
+	case generation != i.generation || i.result.Untraced != "":
+		i.pause = min(max(2*i.pause, minRetest), maxRetest)
+		return true
+	}
+	i.pause = 0
+	return i.closed && waited >= maxRetest
+}

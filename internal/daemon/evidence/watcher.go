@@ -1,0 +1,130 @@
+package evidence
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
+	"github.com/haldir-lb/haldir/ipvsctl"
+)
+
+const (
+	// readEvery is the pause between two readings of the traffic. The kernel updates its counters as often.
+	readEvery = 2 * time.Second
+	// inspectEvery is the pause between two inspections of this host.
+	inspectEvery = 4 * time.Second
+	// sampleLimit and sampleBound limit the size and the duration of a sample. The time to read the whole connection
+	// table grows with the square of its size.
+	sampleLimit = 4096
+	sampleBound = 200 * time.Millisecond
+	// kernelBound limits the wait for any other answer of the kernel.
+	kernelBound = 3 * time.Second
+)
+
+// Kernel is what a Watcher reads.
+type Kernel struct {
+	Services    func(context.Context, []ipvsctl.ServiceKey) (ipvsctl.LiveTable, error)
+	Connections func(context.Context, func(ipvsctl.Connection) bool) error
+	Addresses   func(context.Context) ([]netif.PresentAddress, error)
+	// Inspect is the method of an Inspector.
+	Inspect func(context.Context, time.Time, *config.Config) []doctor.Entrance
+}
+
+// Watcher reads the kernel regularly. It belongs to the goroutine that calls Run.
+type Watcher struct {
+	Kernel
+	// Work returns the running configuration, and the result of Inputs.Listeners.
+	Work func(context.Context) (*config.Config, []Listener, error)
+	// Sink receives each new report.
+	Sink func(Report)
+}
+
+// Run watches until ctx ends.
+func (w Watcher) Run(ctx context.Context) {
+	var mu sync.Mutex
+	var report Report
+	publish := func(change func()) {
+		mu.Lock()
+		defer mu.Unlock()
+		change()
+		w.Sink(report)
+	}
+	var traffic Traffic
+	var entrances []Entrance
+	var both sync.WaitGroup
+	defer both.Wait()
+	both.Go(func() {
+		w.repeat(ctx, readEvery, func(_ *config.Config, listeners []Listener) {
+			if len(listeners)+len(traffic.services) > 0 {
+				services, err := w.Read(ctx, &traffic, listeners)
+				publish(func() { report.Services, report.Unread = services, err })
+			}
+		})
+	})
+	w.repeat(ctx, inspectEvery, func(c *config.Config, _ []Listener) {
+		now, before := time.Now(), len(entrances)
+		if entrances = age(now, entrances, w.Inspect(ctx, now, c)); before+len(entrances) > 0 {
+			publish(func() { report.Entrances = confirmed(entrances) })
+		}
+	})
+}
+
+// repeat calls a function with the present work until ctx ends.
+func (w Watcher) repeat(ctx context.Context, pause time.Duration, do func(*config.Config, []Listener)) {
+	for {
+		c, listeners, err := w.Work(ctx)
+		if err != nil {
+			return
+		}
+		do(c, listeners)
+		if syncx.Sleep(ctx, pause) != nil {
+			return
+		}
+	}
+}
+
+// Read reads the counters, and a sample of the connections if they have changed.
+func (k Kernel) Read(ctx context.Context, t *Traffic, listeners []Listener) (map[ipvsctl.ServiceKey]Service, error) {
+	if len(listeners) == 0 {
+		*t = Traffic{}
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, kernelBound)
+	defer cancel()
+	table, err := k.Services(ctx, slicesx.Map(listeners, func(l Listener) ipvsctl.ServiceKey { return l.Key }))
+	var sample *Sample
+	if err == nil && t.NeedsSample(listeners, table) {
+		sample, err = k.sample(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return t.Record(time.Now(), listeners, table, sample), nil
+}
+
+// sample reads the beginning of the connection table.
+func (k Kernel) sample(ctx context.Context) (*Sample, error) {
+	own, err := k.Addresses(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s := &Sample{Own: slicesx.Map(own, func(a netif.PresentAddress) netip.Addr { return a.Prefix.Addr() })}
+	bounded, cancel := context.WithTimeout(ctx, sampleBound)
+	defer cancel()
+	err = k.Connections(bounded, func(c ipvsctl.Connection) bool {
+		s.Entries = append(s.Entries, c)
+		return len(s.Entries) < sampleLimit
+	})
+	if errors.Is(err, context.DeadlineExceeded) {
+		return s, nil
+	}
+	s.Whole = len(s.Entries) < sampleLimit
+	return s, err
+}

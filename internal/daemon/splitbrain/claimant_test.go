@@ -1,0 +1,36 @@
+package splitbrain
+
+import (
+	"log/slog"
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// A real server may answer for a virtual address. The network of some clouds answers for every address.
+func TestClaimantIsIdentifiedByItsOtherAddresses(t *testing.T) {
+	const mac = "12:34:56:78:9a:bc"
+	vip, server := configtest.VIP.Prefix.Addr(), netip.MustParseAddr("192.0.2.11")
+	present := []netif.PresentAddress{{Address: configtest.VIP}, {Address: netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.2/24")}}}
+	for _, cloud := range []bool{false, true} {
+		v := node.View{Index: node.NewIndex(configtest.Pair("lvs1")), Now: time.Now()}
+		d, r := New(nil, slog.New(slog.DiscardHandler)), &otherMaster{role: desired.Role{State: vrrp.Master}}
+		d.others["edge"] = r
+		q := Query{Interface: "eth0", Addresses: []netip.Addr{vip}, servers: serversOf(v, true), virtual: v.Holders, routers: []string{"edge"}}
+		a := Answer{Query: q, Claimants: map[netip.Addr]string{vip: mac}, Known: map[netip.Addr]string{}}
+		for _, address := range q.Known(present) {
+			if cloud || address == server {
+				a.Known[address] = mac
+			}
+		}
+		if d.Answer(v, a); r.Since.IsZero() != cloud || (r.Server == server) == cloud {
+			t.Errorf("in a cloud: %v; the second master is %+v", cloud, r.OtherMaster)
+		}
+	}
+}

@@ -1,0 +1,328 @@
+package lab
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/linux/nft"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/osthread"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
+)
+
+// site is a lab with one director and one service, in which mistakes are made.
+type site struct {
+	*pair
+	family   networks
+	protocol string
+	tested   bool // haldir can test the real servers at the virtual address
+}
+
+// mistake is a classic mistake of an operator.
+type mistake struct {
+	name     string
+	forwards []string
+	// set makes the mistake, or repairs it.
+	set func(s *site, wrong bool) error
+	// found is a part of the verdict without any client, if haldir can find the mistake then.
+	found string
+	// answered is the share of requests that the client is expected to get through. It only shows that set works.
+	answered share
+}
+
+// share is how many of its latest requests a client got through.
+type share string
+
+const (
+	allThrough  share = "all"
+	someThrough share = "some"
+	noneThrough share = "none"
+)
+
+var mistakes = []mistake{
+	{"none", forwards, func(*site, bool) error { return nil }, "", allThrough},
+	{"no virtual address", []string{ForwardDR, ForwardTUN}, (*site).unprepare, "no real server of", noneThrough},
+	{"no route back", forwards, func(s *site, wrong bool) error { return s.route(wrong, 0, "rs1", "rs2") }, "", noneThrough},
+	{"one server without a route back", forwards, func(s *site, wrong bool) error { return s.route(wrong, 0, "rs2") }, "", someThrough},
+	{"a route back past the director", []string{ForwardNAT}, func(s *site, wrong bool) error { return s.route(wrong, hostRouter, "rs1", "rs2") }, "", noneThrough},
+	{"a firewall on the director", forwards, (*site).firewall, "the firewall drops requests", noneThrough},
+}
+
+// TestVerdictAgreesWithClients makes each mistake, and compares the verdict with what a real client gets: before the
+// client comes, while it tries, and after the repair. The sites run side by side, because they mostly wait.
+func TestVerdictAgreesWithClients(t *testing.T) {
+	testenv.Long(t)
+	testenv.IPVS(t)
+	haldirBinary(t)
+	var sites sync.WaitGroup
+	defer sites.Wait()
+	run := func(name, forward string, family networks, service Service, play func(*site)) {
+		sites.Go(func() { t.Run(name, func(t *testing.T) { play(newSite(t, forward, family, service)) }) })
+	}
+	for _, forward := range forwards {
+		for name, family := range map[string]networks{"IPv4": ipv4, "IPv6": ipv6} {
+			run(forward+" "+name, forward, family, Service{Protocol: "tcp"}, func(s *site) {
+				for _, m := range mistakes {
+					if slices.Contains(m.forwards, forward) {
+						s.fromTheStart(m)
+					}
+				}
+			})
+		}
+	}
+	later := func(s *site) { s.afterSuccess(mistakes[2], mistakes[3]) }
+	run("dr with a mark", ForwardDR, ipv4, Service{Protocol: "tcp", Extra: "fwmark = 7"}, later)
+	run("nat with UDP", ForwardNAT, ipv6, Service{Protocol: "udp"}, later)
+}
+
+func newSite(t *testing.T, forward string, family networks, service Service) *site {
+	service.Name, service.Port = "web", servicePort
+	spec := DefaultSpec(forward)
+	spec.Lab.Directors, spec.Lab.IPv6, spec.Services = 1, family == ipv6, []Service{service}
+	spec.Lab.Interval, spec.Lab.CheckEvery, spec.Lab.CheckFall = 500*time.Millisecond, 3*time.Second, 5
+	c := newCluster(t, spec, Options{Haldir: haldirBinary(t)})
+	s := &site{&pair{Cluster: c, t: t, d1: c.Node("d1")}, family, service.Protocol, forward != ForwardNAT}
+	var text strings.Builder
+	spec.Services = nil
+	text.WriteString(spec.Configuration())
+	spec.writeService(&text, service, family)
+	s.must(os.WriteFile(c.ConfigPath, []byte(text.String()), 0o644))
+	s.must(c.StartServers(bound(t, patience)))
+	return s
+}
+
+// fromTheStart makes a mistake before the director starts.
+func (s *site) fromTheStart(m mistake) {
+	s.must(m.set(s, true))
+	s.must(s.d1.StartDirector())
+	// Without clients there is no alarm unless haldir finds the mistake, and no "serves" unless it has a test.
+	want := "OK: d1 has the address"
+	if m.found != "" {
+		want = m.found
+	} else if s.tested {
+		want = "OK: d1 serves"
+	}
+	s.expect(m.name+", without clients", func(status api.Status) error {
+		if pool := status.Services[0].Pool; pool.Up != pool.All {
+			return errors.New("not all real servers are up")
+		}
+		if !strings.Contains(strings.Join(status.Pair.Lines, "\n"), want) || status.Pair.Served != (m.found == "") || status.Pair.Served && len(status.Problems) > 0 {
+			return fmt.Errorf("want %q", want)
+		}
+		return nil
+	})
+	c := s.startClient()
+	s.agree(m.name, c, m.answered)
+	if m.answered != allThrough {
+		s.must(m.set(s, false))
+		s.agree(m.name+", repaired", c, allThrough)
+	}
+	c.stop()
+	s.must(s.d1.StopDirector(bound(s.t, patience)))
+	s.must(os.RemoveAll(s.d1.StateDir()))
+}
+
+// afterSuccess makes mistakes while a client is served.
+func (s *site) afterSuccess(list ...mistake) {
+	s.must(s.d1.StartDirector())
+	c := s.startClient()
+	defer c.stop()
+	s.expect("some answers", func(api.Status) error {
+		if _, n := c.latest(); n < 30 {
+			return fmt.Errorf("there were %d", n)
+		}
+		return nil
+	})
+	for _, m := range list {
+		s.agree("before "+m.name, c, allThrough)
+		s.monitor("before "+m.name, allThrough)
+		s.must(m.set(s, true))
+		s.agree(m.name+", after success", c, m.answered)
+		s.monitor(m.name, m.answered)
+		s.must(m.set(s, false))
+	}
+}
+
+// expect waits until the status is right, and logs how long that took.
+func (s *site) expect(what string, right func(api.Status) error) {
+	s.t.Helper()
+	begin := time.Now()
+	s.await(what, func(ctx context.Context) error {
+		status, err := s.d1.Status(ctx)
+		if err == nil {
+			if err = right(status); err == nil {
+				s.t.Logf("%s: after %v: %s %s", what, time.Since(begin).Round(time.Second), status.Pair.Text, status.Pair.Evidence)
+				return nil
+			}
+		}
+		_ = syncx.Sleep(ctx, time.Second) // the sites share the processors
+		return fmt.Errorf("%w; the status is %q, %q", err, status.Pair.Lines, status.Problems)
+	})
+}
+
+// agree waits until the client gets a share of its requests through, and the status agrees with it.
+func (s *site) agree(what string, c *asker, want share) {
+	s.t.Helper()
+	rs1, rs2 := host(s.family.segment, hostReal).String(), host(s.family.segment, hostReal+1).String()
+	s.expect(what, func(status api.Status) error {
+		got, _ := c.latest()
+		problems := strings.Join(status.Problems, "\n")
+		agrees := map[share]bool{
+			allThrough:  status.Pair.Served && problems == "" && strings.Contains(status.Pair.Evidence, "a client of"),
+			someThrough: status.Pair.Served && strings.Contains(problems, rs2) && !strings.Contains(problems, rs1+":") && !strings.Contains(problems, rs1+"]"),
+			noneThrough: !status.Pair.Served && status.Pair.Remedy != "",
+		}
+		if got != want || !agrees[got] {
+			return fmt.Errorf("the client gets %q of its requests through, want %s and a status that agrees", got, want)
+		}
+		return nil
+	})
+}
+
+// monitor waits until the command agrees with the client, as a monitoring system runs it. On a busy machine it may
+// first give up waiting for the director.
+func (s *site) monitor(what string, got share) {
+	s.t.Helper()
+	want := map[share]string{allThrough: "0 OK: d1 serves", someThrough: "1 Warning: d1 serves", noneThrough: "2 Not served: "}[got]
+	s.await(what+": status --check", func(ctx context.Context) error {
+		out, err := s.d1.Haldir(ctx, "status", "--check", "--run-dir", s.d1.RunDir())
+		code := 0
+		if exit, failed := errors.AsType[*exec.ExitError](err); failed {
+			code = exit.ExitCode()
+		}
+		if text := fmt.Sprint(code, " ", out); !strings.HasPrefix(text, want) || strings.Contains(out, "\nOK") {
+			return fmt.Errorf("it ends with %s, want %q", text, want)
+		}
+		return nil
+	})
+}
+
+// unprepare removes the setup of the real servers.
+func (s *site) unprepare(wrong bool) (err error) {
+	for _, n := range s.Nodes(KindReal) {
+		if wrong {
+			err = errors.Join(err, n.RemoveRealServer(bound(s.t, patience)))
+		} else {
+			err = errors.Join(err, n.ApplyRealServer(bound(s.t, patience)))
+		}
+	}
+	return err
+}
+
+// route sends the packets of some real servers for the client to a wrong gateway. With host number 0 they have none.
+func (s *site) route(wrong bool, gateway int, servers ...string) (err error) {
+	route := &netlink.Route{Dst: ipNet(s.family.clientSide), Type: unix.RTN_UNREACHABLE}
+	if gateway != 0 {
+		route = &netlink.Route{Dst: route.Dst, Gw: host(s.family.segment, gateway).AsSlice()}
+	}
+	for _, name := range servers {
+		change := s.Node(name).ns.links.RouteDel
+		if wrong {
+			change = s.Node(name).ns.links.RouteAdd
+		}
+		err = errors.Join(err, change(route))
+	}
+	return err
+}
+
+// firewall drops the requests for the service on the director.
+func (s *site) firewall(wrong bool) error {
+	return s.onDirectors("changing the firewall", func(conn *nftables.Conn) {
+		table := &nftables.Table{Family: nftables.TableFamilyINet, Name: "filter"}
+		if nft.Remove(conn, table); !wrong {
+			return
+		}
+		chain := conn.AddChain(&nftables.Chain{
+			Table: conn.AddTable(table), Name: "input", Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookInput, Priority: nftables.ChainPriorityFilter,
+		})
+		port := nft.MatchBytes(expr.PayloadBaseTransportHeader, 2, binary.BigEndian.AppendUint16(nil, servicePort))
+		conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: append(port, &expr.Verdict{Kind: expr.VerdictDrop})})
+	})
+}
+
+// asker is a client that begins a request twice a second, with the sockets of the kernel.
+type asker struct {
+	stop    func()
+	mu      sync.Mutex
+	results []share // in the order of the requests; empty until a request has ended
+}
+
+func (s *site) startClient() *asker {
+	ctx, cancel := context.WithCancel(s.t.Context())
+	var requests sync.WaitGroup
+	c := &asker{stop: func() { cancel(); requests.Wait() }}
+	s.t.Cleanup(c.stop)
+	ns, to := s.Node(Client).ns.fd, netip.AddrPortFrom(host(s.family.segment, hostVIP), servicePort)
+	requests.Go(func() {
+		for n := 0; syncx.Sleep(ctx, 500*time.Millisecond) == nil; n++ {
+			c.mu.Lock()
+			c.results = append(c.results, "")
+			c.mu.Unlock()
+			requests.Go(func() {
+				result := noneThrough
+				osthread.Do(func() {
+					if netns.Set(ns) == nil && ask(ctx, s.protocol, to) == nil {
+						result = allThrough
+					}
+				})
+				c.mu.Lock()
+				defer c.mu.Unlock()
+				c.results[n] = result
+			})
+		}
+	})
+	return c
+}
+
+// ask returns nil if a responder answers.
+func ask(ctx context.Context, protocol string, to netip.AddrPort) error {
+	const timeout = 2500 * time.Millisecond
+	conn, err := (&net.Dialer{Timeout: timeout}).DialContext(ctx, protocol, to.String())
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close() }()
+	if err = conn.SetDeadline(time.Now().Add(timeout)); err == nil && protocol == "udp" {
+		_, err = conn.Write([]byte("haldir lab: who are you?"))
+	}
+	if err == nil {
+		_, err = conn.Read(make([]byte, 16))
+	}
+	return err
+}
+
+// latest returns the share of the last six requests before the first open one, and the number of all answers.
+func (c *asker) latest() (got share, answers int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	ended := c.results
+	if open := slices.Index(ended, ""); open >= 0 {
+		ended = ended[:open]
+	}
+	answers = len(slices.DeleteFunc(slices.Clone(ended), func(s share) bool { return s != allThrough }))
+	if len(ended) < 6 {
+		return "", answers
+	}
+	if kinds := slices.Compact(slices.Clone(ended[len(ended)-6:])); len(kinds) == 1 {
+		return kinds[0], answers
+	}
+	return someThrough, answers
+}
