@@ -54,6 +54,9 @@ func (t *Table) ReadKeys(file []vrrp.HMACKey, err error, now time.Time) {
 	}
 }
 
+// FreezeKeys ends the replacement of keys, because the node stops and its speaker gets no new ones.
+func (t *Table) FreezeKeys() { t.frozen = true }
+
 // AwaitsNewKey reports whether adverts are still signed with a key that the file has replaced. The table then needs HearAdverts.
 func (t *Table) AwaitsNewKey() bool { return !t.keys.signsNew() }
 
@@ -61,7 +64,7 @@ func (t *Table) AwaitsNewKey() bool { return !t.keys.signsNew() }
 // have changed.
 func (t *Table) renewKeys(now time.Time) bool {
 	k := &t.keys
-	if reflect.DeepEqual(k.used, k.file) {
+	if t.frozen || reflect.DeepEqual(k.used, k.file) {
 		return false
 	}
 	_, ready, behind := k.compare(t.otherNodes(now))

@@ -40,6 +40,7 @@ type Table struct {
 	unproven *peer.Book   // holds the messages that do not count; see Receive
 	masters  []netip.Addr // the source addresses of adverts, the latest last
 	keys     advertKeys
+	frozen   bool // the keys in use stay
 
 	due       time.Time    // see Next
 	news      bool         // a director has appeared or changed since the last call of Advance

@@ -70,3 +70,18 @@ func TestRepliesAreLimited(t *testing.T) {
 		t.Error("the tick does not pass on the remaining news")
 	}
 }
+
+func TestNewKeySignsOnceTheOtherNodeHasItUnlessThisOneStops(t *testing.T) {
+	old, next := []vrrp.HMACKey{{ID: 1, Secret: []byte("old")}}, []vrrp.HMACKey{{ID: 2, Secret: []byte("new")}}
+	for _, stops := range []bool{false, true} {
+		table := newTable()
+		table.ResumeKeys(SavedKeys{Used: old}, next, nil, noon)
+		if stops {
+			table.FreezeKeys()
+		}
+		hear(t, table, peer.Message{Node: "lvs2", Run: "x", Seq: 1, Keys: proofs(next, "lvs2")}, noon)
+		if table.Advance(noon); table.AwaitsNewKey() != stops {
+			t.Errorf("stops: %v, and key %d signs", stops, table.Keys()[0].ID)
+		}
+	}
+}

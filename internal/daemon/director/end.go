@@ -49,6 +49,7 @@ func (d *Director) beginStop(reason string) {
 	d.Log.Info("stopping: handing over", "reason", reason)
 	d.record(journal.Event{Kind: journal.KindStop, Subject: d.index.Config.Node, To: "stopping", Reason: reason})
 	d.reloader.Stop()
+	d.cluster.FreezeKeys()
 	masters := d.resources.Masters(d.roles.view())
 	d.stop.begun, d.stop.resigns = true, len(masters) == 0
 	d.touch()
