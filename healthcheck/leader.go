@@ -13,6 +13,8 @@ func (t Target) denies(r Result) bool {
 	switch r.Reason {
 	case ReasonRefused:
 		return t.Type == "tcp" && t.Options == "" // only the leader opens the port
+	case ReasonStatus:
+		return !strings.HasPrefix(r.Detail, "status 4") // such as 404: the server has not understood the question
 	case ReasonTimeout, ReasonUnreachable, ReasonProhibited, ReasonClosed, ReasonReset, ReasonMalformed, ReasonTooLong,
 		ReasonTLS, ReasonCertificate, ReasonExpires, ReasonLogin, ReasonError:
 		return false

@@ -36,8 +36,12 @@ func TestLeaderIsAskedAtAnyAddressOfThisHost(t *testing.T) {
 	listener, err := net.Listen("tcp", "198.51.100.77:0")
 	testenv.Must(t, err)
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path != "/yes" {
+		switch r.URL.Path {
+		case "/yes":
+		case "/no":
 			w.WriteHeader(http.StatusServiceUnavailable)
+		default:
+			w.WriteHeader(http.StatusNotFound)
 		}
 	})}
 	go func() { _ = server.Serve(listener) }()
@@ -52,6 +56,7 @@ func TestLeaderIsAskedAtAnyAddressOfThisHost(t *testing.T) {
 	}{
 		{"http", `{"path":"/yes"}`, port, true, ReasonAnswered},
 		{"http", `{"path":"/no"}`, port, true, ReasonNotLeader},
+		{"http", `{"path":"/typo"}`, port, true, ReasonStatus},
 		{"http", `{"path":"/yes"}`, port, false, ReasonRefused},
 		{"http", `{"path":"/yes"}`, 1, true, ReasonRefused},
 		{"tcp", "", port, true, ReasonConnected},

@@ -17,7 +17,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
-	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/track"
@@ -353,8 +352,7 @@ func TestMessagesDoNotFollowAFlappingInterface(t *testing.T) {
 		for i := range 6 {
 			one.plug(i%2 == 0)
 			settle(2 * time.Second)
-			var told []peer.Router
-			told = two.lastMessage().Routers
+			told := two.lastMessage().Routers
 			if len(told) != 1 || told[0].Priority != track.LastResort || told[0].Why != "eth1 does not exist" {
 				t.Errorf("after change %d, lvs1 reports %+v, want a last resort without eth1", i+1, told)
 			}

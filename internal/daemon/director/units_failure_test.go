@@ -38,6 +38,11 @@ func TestUnitThatDiesAfterEachStartLeadsToAHandover(t *testing.T) {
 		}
 
 		result, err := one.director.backend.Failback(t.Context())
+		if err != nil || result.Done || !strings.HasPrefix(result.Handovers[0].Problem, "this node cannot take it now: the last start failed") {
+			t.Errorf("failback just after the failure: %+v, %v", result, err)
+		}
+		one.reconfigure(api.ReconfigureRequest{})
+		result, err = one.director.backend.Failback(t.Context())
 		if err != nil || result.Done || result.Handovers[0].Problem != "this node is master, but the last start failed ("+failure+")" {
 			t.Errorf("failback before the repair: %+v, %v", result, err)
 		}

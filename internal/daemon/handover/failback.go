@@ -45,6 +45,8 @@ func (s *Snapshot) misplacedRouters() (p plan) {
 				p.give = append(p.give, v)
 			}
 		case preferred != s.Config.Node || role.State.Holds():
+		case s.failure(v) != "":
+			why = "this node cannot take it now: " + s.failure(v) + " (remedy: mend the cause, then run haldir reload)"
 		case role.Ceded:
 			p.take = append(p.take, v)
 		default:
@@ -58,6 +60,15 @@ func (s *Snapshot) misplacedRouters() (p plan) {
 		p.refused = "nothing to do: as far as this node can tell, each virtual router is on its preferred node"
 	}
 	return p
+}
+
+// failure returns why this node would probably not get the resources of a router; empty if nothing is known.
+func (s *Snapshot) failure(v config.VRRP) string {
+	block := config.Block(v.Name)
+	if _, has := s.Resources[block]; !has {
+		return ""
+	}
+	return s.Pair.Lacking[block].What
 }
 
 // whyOutranked returns why another node would not take a router over: its trackers have reduced its priority below

@@ -71,12 +71,17 @@ func (f Facts) remedy(state State, r Router) string {
 			if state == NotServed {
 				elect = []string{"find out why the cluster has no leader; if it has one, correct the tracker"}
 			}
+		case complete && on.Leader && on.Can && on.Why == "" && state == NotRedundant:
+			elect = []string{"find out which node is the leader; if only one is, correct the tracker, which must be up only there"}
 		case complete && (on.Can && on.Why == "" || on.Passing != ""): // it is about to take over
 		default:
 			step, server := on.repair(n.Here)
-			if on.Master && server {
+			switch {
+			case on.Master && server:
 				serve = append(serve, step)
-			} else {
+			case on.Master:
+				repair = slices.Insert(repair, 0, step)
+			default:
 				repair = append(repair, step)
 			}
 		}
@@ -139,6 +144,9 @@ func (on On) repair(here bool) (step string, server bool) {
 		return fmt.Sprintf("if the name is wrong, correct interface in the configuration of %s (it has %s) and run haldir reload there; otherwise set up %s",
 			on.Node, list(on.Interfaces), strings.TrimSuffix(on.Why, " does not exist")), false
 	}
+	if step := on.repairResource(); step != "" {
+		return step, false
+	}
 	names, never, down := downServers(on.Missing)
 	if on.Missing == "" && drain().MatchString(on.Why) {
 		return fmt.Sprintf("if %s is not kept out on purpose, correct this there: %s%s", on.Node, on.Why, details), false
@@ -196,4 +204,23 @@ func downServers(missing string) (names []string, never, down bool) {
 		}
 	}
 	return nil, false, false
+}
+
+// failedUnit matches the name of a unit, and what has happened to it.
+var failedUnit = lazyregexp.New(`([^\s(]+\.[a-z]+) (was stopped|has failed|ended|did not start)`)
+
+// repairResource returns how to repair a node whose units or cloud addresses have failed; empty if something else has.
+func (on On) repairResource() string {
+	unit, earlier := failedUnit().FindStringSubmatch(on.Missing), strings.HasPrefix(on.Missing, "the last ")
+	switch {
+	case unit != nil && unit[2] == "was stopped":
+		return fmt.Sprintf("run systemctl start %s on %s", unit[1], on.Node)
+	case unit != nil && earlier:
+		return fmt.Sprintf("systemctl status %s on %s shows the cause; mend it, then run haldir reload there", unit[1], on.Node)
+	case unit != nil:
+		return fmt.Sprintf("systemctl status %s on %s shows the cause", unit[1], on.Node)
+	case earlier:
+		return fmt.Sprintf("mend the cause on %s, then run haldir reload there", on.Node)
+	}
+	return ""
 }

@@ -30,6 +30,15 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 		"standby with a tracker":  {func(f *Facts) { f.Routers[0].On[1].Why = "tracker uplink is down" }, "repair lvs2: tracker uplink is down;"},
 		"drained standby":         {func(f *Facts) { f.Routers[0].On[1].Why = "file /etc/haldir/drain down" }, "if lvs2 is not kept out on purpose"},
 		"replica without the key": {func(f *Facts) { f.Routers[0].On[1].Missing = "http 127.0.0.1:8008/primary is down" }, "if lvs2 is a replica, add leader = true"},
+		"two leaders":             {func(f *Facts) { f.Routers[0].On[1].Leader = true }, "find out which node is the leader"},
+		"unit stopped by hand":    {func(f *Facts) { f.Routers[0].On[0].Missing = "wg@0.service was stopped" }, "run systemctl start wg@0.service on lvs1"},
+		"unit that failed on the standby": {func(f *Facts) { f.Routers[0].On[1].Missing = "the last start failed (a.service has failed)" },
+			"systemctl status a.service on lvs2 shows the cause; mend it, then run haldir reload there"},
+		"unit that fails on both": {func(f *Facts) {
+			f.Routers[0].On = []On{{Node: "lvs1", Can: true, Missing: "the last start failed (a.service has failed)"}, {Node: "lvs2", Master: true, Missing: "a.service has failed"}}
+		}, "systemctl status a.service on lvs2 shows the cause"},
+		"cloud that refused the standby": {func(f *Facts) { f.Routers[0].On[1].Missing = "the last attempt to take 203.0.113.10 failed (403)" },
+			"mend the cause on lvs2, then run haldir reload there"},
 		"no leader": {func(f *Facts) {
 			f.Routers[0].On = []On{{Node: "lvs1", Why: track.NotLeader}, {Node: "lvs2", Why: track.NotLeader}}
 		}, "find out why the cluster has no leader"},

@@ -360,6 +360,8 @@ func (f Facts) standby(on On, unserved []string) (State, string) {
 		return Differs, fmt.Sprintf("%s can take over, but has a different configuration", n.Name)
 	case on.follows():
 		return OK, n.Name + " is not the leader"
+	case on.Leader:
+		return NotRedundant, n.Name + " also claims to be the leader"
 	}
 	return OK, n.Name + " waits to take over"
 }

@@ -32,6 +32,8 @@ func TestVerdict(t *testing.T) {
 		{"all is well", func(*Facts) {}, OK, []string{"OK: lvs1 serves, lvs2 can take over."}},
 		{"a replica", func(f *Facts) { f.Routers = f.Routers[:1]; f.Routers[0].On[1] = On{Node: "lvs2", Why: track.NotLeader} }, OK,
 			[]string{"OK: lvs1 is the leader and serves; lvs2 follows if it becomes the leader."}},
+		{"two leaders", func(f *Facts) { f.Routers = f.Routers[:1]; f.Routers[0].On[1].Leader = true }, NotRedundant,
+			[]string{"Not redundant: lvs1 serves, but lvs2 also claims to be the leader."}},
 		{"no leader", func(f *Facts) {
 			f.Routers = []Router{{Address: "192.0.2.100", On: []On{{Node: "lvs1", Why: track.NotLeader}, {Node: "lvs2", Why: track.NotLeader}}}}
 		}, NotServed, []string{"Nobody has 192.0.2.100: lvs1 is not the leader, lvs2 is not the leader."}},

@@ -66,6 +66,9 @@ func (d *Driver) Run(ctx context.Context, j resource.Job) error {
 
 // Report implements resource.Driver.
 func (d *Driver) Report(j resource.Job, o resource.Outcome) []journal.Event {
+	if o.Lost != nil && j.Goal == resource.Away {
+		d.Log.Warn("stopping a unit, because this node is not master", "router", j.Block.Name, "found", o.Lost)
+	}
 	if o.Problem != "" && !o.Repeated {
 		d.Log.Error("units do not follow their virtual router", "router", j.Block.Name, "problem", o.Problem)
 	}
