@@ -28,7 +28,7 @@ func TestDatabaseExampleFollowsPatroni(t *testing.T) {
 	db1.direct("database-pair.toml")
 	db2.direct("database-pair.toml")
 	c.patroni(db2, "192.0.2.3")
-	db2.await("haldir status | head -n 1", "Not redundant: db2 serves, but http 127.0.0.1:8008/primary is down on db1. Remedy: start or repair what listens on port 8008 on db1")
+	db2.await("haldir status | head -n 1", "Not redundant: db2 has the address, but http 127.0.0.1:8008/primary is down on db1. Remedy: start or repair what listens on port 8008 on db1")
 	defer c.write()()
 	c.patroni(db1, "192.0.2.2")
 	c.leads(db2, db1)
@@ -68,7 +68,7 @@ func TestDatabaseExampleFollowsPatroni(t *testing.T) {
 	c.switches.Run(t, "ip link set db2.eth0 down")
 	db2.Crash()
 	c.takesWrites(db1)
-	db1.await("haldir status | head -n 1", "Not redundant: db1 serves, but db2 has been silent")
+	db1.await("haldir status | head -n 1", "Not redundant: db1 has the address, but db2 has been silent")
 }
 
 func newCluster(t *testing.T) *cluster {
@@ -115,7 +115,7 @@ func (c *cluster) leads(leader, replica host) {
 	c.takesWrites(leader)
 	leader.await(`su postgres -c "cd /; psql -XAtc 'select state from pg_stat_replication'"`, "streaming")
 	for _, h := range []host{leader, replica} {
-		h.await("haldir status --check", fmt.Sprintf("OK: %s is the leader and serves; %s follows if it becomes the leader.", leader.name, replica.name))
+		h.await("haldir status --check", fmt.Sprintf("OK: %s is the leader and has the address; %s follows if it becomes the leader.", leader.name, replica.name))
 		h.await(`haldir status --json | grep -A 2 '"problems"' | tr -d ' \n'`, `"problems":[]`)
 	}
 }
