@@ -1,0 +1,28 @@
+package vrrp
+
+import (
+	"net/netip"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// A packet is seen before the firewall, and once more behind it. Every further copy is a recording.
+func TestRecordedAdvertIsDroppedBeforeTheFirewall(t *testing.T) {
+	now, source := time.Now(), netip.MustParseAddr("192.0.2.1")
+	s := &signer{newest: new(atomic.Uint64), wrong: new(atomic.Uint64), early: true}
+	s.newest.Store(numberAt(now))
+	r := &router{cfg: &RouterConfig{Interval: time.Second}, signers: map[netip.Addr]*signer{source: s}}
+	if got := new(loop).checkNumber(now, r, &Datagram{Source: source, Early: true}, numberAt(now)); got != DropReplay {
+		t.Errorf("%q, want %q", got, DropReplay)
+	}
+}
+
+func TestLengthOfAnHMACKey(t *testing.T) {
+	for octets, want := range map[int]bool{31: false, 32: true, 64: true, 65: false} {
+		h := &HMAC{Mode: HMACEnforce, Keys: []HMACKey{{ID: 1, Secret: make([]byte, octets)}}}
+		if err := h.validate(); (err == nil) != want {
+			t.Errorf("%d octets: %v", octets, err)
+		}
+	}
+}
