@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 )
@@ -20,15 +21,17 @@ const (
 	readBound = 20 * time.Second
 )
 
-// Bound limits a server's connections, requests and response times, so that no client can block the others.
-func Bound(server *http.Server) {
-	c := &clients{handler: server.Handler, connContext: server.ConnContext}
+// Bound limits a server's connections, requests and response times, so that no client can block the others. It never
+// refuses a request whose path begins with one of urgent. If there are too many requests, such a connection counts as idle instead.
+func Bound(server *http.Server, urgent ...string) {
+	c := &clients{urgent: urgent, handler: server.Handler, connContext: server.ConnContext}
 	server.Handler, server.ConnContext, server.ConnState = c, c.context, c.stateChanged
 }
 
 // clients are the connected clients of one server.
 type clients struct {
 	handler     http.Handler
+	urgent      []string
 	connContext func(context.Context, net.Conn) context.Context // may be nil
 
 	mu     sync.Mutex
@@ -70,19 +73,23 @@ func (c *clients) remove(conn net.Conn) {
 	c.idle, c.active = slices.DeleteFunc(c.idle, is), slices.DeleteFunc(c.active, is)
 }
 
-// begin records that a request has arrived, and reports whether it may be handled.
+// begin records that a request has arrived, and reports whether there is room for it.
 func (c *clients) begin(conn net.Conn) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.remove(conn)
+	if len(c.active) >= MaxRequests {
+		c.idle = append(c.idle, conn)
+		return false
+	}
 	c.active = append(c.active, conn)
-	return len(c.active) <= MaxRequests
+	return true
 }
 
 // ServeHTTP implements http.Handler.
 func (c *clients) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	conn, _ := r.Context().Value(connKey{}).(net.Conn)
-	if !c.begin(conn) {
+	if !c.begin(conn) && !slices.ContainsFunc(c.urgent, func(prefix string) bool { return strings.HasPrefix(r.URL.Path, prefix) }) {
 		w.Header().Set("Connection", "close")
 		refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("busy with %d other requests: try again later", MaxRequests))
 		return

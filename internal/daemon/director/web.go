@@ -29,9 +29,10 @@ var webDown = problems.Kind{Log: "cannot serve metrics; retrying", Level: slog.L
 type webServer struct {
 	env     node.Env
 	node    web.Node
-	address netip.AddrPort // zero if it is off
-	end     func()         // stops the server
-	turn    sync.Mutex     // held by the running server; the next one waits for it
+	names   func() []string // of this node
+	address netip.AddrPort  // zero if it is off
+	end     func()          // stops the server
+	turn    sync.Mutex      // held by the running server; the next one waits for it
 }
 
 // serve moves the server to a new address, or stops it if at is zero. If the server cannot listen
@@ -64,8 +65,12 @@ func (s *webServer) serve(at netip.AddrPort) {
 
 // run serves requests until ctx ends or the server fails.
 func (s *webServer) run(ctx context.Context, listener net.Listener) error {
+	handler := web.Handler(s.node)
+	if at, ok := listener.Addr().(*net.TCPAddr); ok && at.IP.IsLoopback() {
+		handler = web.OnlyFor(s.names, handler)
+	}
 	server := &http.Server{
-		Handler:           web.Handler(s.node),
+		Handler:           handler,
 		ReadHeaderTimeout: webTimeout,
 		ReadTimeout:       webTimeout,
 		WriteTimeout:      2 * webTimeout,
@@ -75,6 +80,6 @@ func (s *webServer) run(ctx context.Context, listener net.Listener) error {
 		BaseContext:       func(net.Listener) context.Context { return ctx },
 	}
 	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
-	api.Bound(server)
+	api.Bound(server, "/master/") // a load balancer would mistake a refusal for a backup
 	return server.Serve(listener)
 }

@@ -1,0 +1,24 @@
+package web
+
+import (
+	"net/http"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strings"
+)
+
+// OnlyFor refuses requests for a host that is no IP address, localhost or one of the names. Otherwise a web site could point its own
+// name at loopback, and read the page through the browser of an operator. /metrics and /master/NAME answer to any name.
+func OnlyFor(names func() []string, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		host := strings.TrimSuffix((&url.URL{Host: r.Host}).Hostname(), ".")
+		is := func(name string) bool { return strings.EqualFold(name, host) }
+		_, err := netip.ParseAddr(host)
+		if err == nil || host == "" || is("localhost") || r.URL.Path == "/metrics" || strings.HasPrefix(r.URL.Path, "/master/") || slices.ContainsFunc(names(), is) {
+			next.ServeHTTP(w, r)
+			return
+		}
+		http.Error(w, "this page answers only to an IP address, localhost and the name of its node", http.StatusMisdirectedRequest)
+	})
+}
