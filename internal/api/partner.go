@@ -30,8 +30,7 @@ type Change struct {
 	// Digest identifies the configuration on the node From. It is set if that configuration reads values from other
 	// files, because those values might differ between nodes.
 	Digest string `json:"digest,omitempty"`
-	// Before holds the files that the change replaces. In a rollback, a node that already had the change returns to
-	// these files, as the other nodes do.
+	// Before is ignored. Version 0.3.0 sends the files that the change replaces.
 	Before []config.Text `json:"before,omitempty"`
 }
 
@@ -57,7 +56,7 @@ type Exchange struct {
 }
 
 // Confirmed is a configuration that an operator has confirmed for all directors with the same key. A director that
-// was away applies it on its return, if it still runs one of the replaced configurations.
+// was away applies it on its return, if it still runs one of the replaced configurations. Without a digest, it ends all older ones.
 type Confirmed struct {
 	Stamp    int64    `json:"stamp,omitempty"` // as in StandingOrder
 	Digest   string   `json:"digest,omitempty"`

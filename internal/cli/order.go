@@ -97,11 +97,11 @@ func newDrain(out output) *cobra.Command {
 and remove it. New connections go to other servers, even if the service is persistent.
 The drain continues if you interrupt this command, and lasts across restarts and
 reloads, until ` + "`haldir undrain`" + `. If the pair has a key (see haldir pair key), it
-holds on both directors. Otherwise drain the server on the other director too, or
-a takeover brings it back.
+holds on both directors, and this command waits on either. Otherwise drain the server
+on the other director too, or a takeover brings it back.
 
 Exit status 0: the server was removed, and no connection was cut. 1: connections
-were cut at the deadline, or another user ended the drain.`,
+were cut at the deadline, another user ended the drain, or the master cannot be asked.`,
 		Example: "  haldir drain web 192.0.2.11 --reason 'new kernel'\n  haldir drain web 192.0.2.11 --timeout 1h --no-wait",
 	}
 	cmd.Flags().DurationVar(&timeout, "timeout", 0, "cut the remaining connections after this time (default: the drain time of the service; negative: never)")
@@ -132,13 +132,21 @@ func (c *orderCommand) drain(ctx context.Context, order api.Order) error {
 		if d == nil {
 			return fmt.Errorf("another user ended the drain of %s %s", server.Service, server.Real)
 		}
-		if !server.Master || !d.Ended.IsZero() {
+		elsewhere := !server.Master && len(server.Others) > 0
+		if missed := render.Missed(server.Others); elsewhere && d.Ended.IsZero() && missed != "" {
+			return fmt.Errorf("%s %s is draining, but this node does not have its connections, and cannot ask %s", server.Service, server.Real, missed)
+		}
+		if !server.Master && !elsewhere || !d.Ended.IsZero() {
 			showProgress(c.stderr, "")
 			server.Others = others
 			return c.print(server, render.Drained(server, *d), d.Left == 0)
 		}
 		most = max(most, server.Active+server.Inactive)
-		showProgress(c.stderr, render.DrainProgress(server, *d, most))
+		if elsewhere {
+			showProgress(c.stderr, fmt.Sprintf("draining %s %s: waiting for the connections on the other node", server.Service, server.Real))
+		} else {
+			showProgress(c.stderr, render.DrainProgress(server, *d, most))
+		}
 		if syncx.Sleep(ctx, drainPollInterval) != nil {
 			return fmt.Errorf("interrupted; %s %s is still draining (haldir undrain stops that)", server.Service, server.Real)
 		}

@@ -48,6 +48,7 @@ unless you run haldir confirm.
 order that the output shows. Both return to their previous configurations after the
 time of --confirm (2m) unless you run haldir confirm on one of them. Only that
 replaces the files of the other node. A node that is away applies them when it returns.
+If it could not, the change is refused.
 
 Exit status 0: applied and verified in the kernel. 1: applied, but the kernel does
 not match yet, or /run is full: then an earlier configuration returns if the director
@@ -100,9 +101,9 @@ A second rollback undoes the first one. It is refused if the first one undid a c
 that was waiting for haldir confirm. haldir keeps the previous configuration only until
 it stops.
 
-Exit status 0: applied and verified in the kernel. 1: applied, but the kernel does
-not match yet, or /run is full: then an earlier configuration returns if the director
-process crashes. 2: refused, nothing was changed.`,
+Exit status 0: applied and verified in the kernel. 1: applied, but the other node was
+not reached, the kernel does not match yet, or /run is full: then an earlier
+configuration returns if the director process crashes. 2: refused, nothing was changed.`,
 		Example: "  haldir rollback --dry-run\n  haldir rollback",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return c.reload(cmd.Context(), request) },
 	}
@@ -117,9 +118,9 @@ func newConfirm(out output) *cobra.Command {
 		Short: "Keep the change that haldir reload --confirm applied",
 		Long: `Keep the configuration that haldir reload --confirm applied.
 
-Exit status 0: confirmed. 1: confirmed, but a node cannot store the change. It runs the
-change and tries again, but a restart in the meantime returns to the previous
-configuration. 2: no change is waiting to be confirmed.`,
+Exit status 0: confirmed. 1: confirmed, but a node that has the change was not reached,
+or cannot store it. It tries again, but a restart in the meantime returns to the
+previous configuration. 2: no change is waiting to be confirmed.`,
 		Example: "  haldir reload --confirm 2m\n  haldir confirm",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			result, err := c.client().Confirm(cmd.Context())
@@ -133,7 +134,7 @@ configuration. 2: no change is waiting to be confirmed.`,
 			if result.Follows != "" {
 				text = "confirmed: this node now changes to the configuration of " + result.Follows
 			}
-			return c.print(result, text+"\n", len(result.Unstored) == 0)
+			return c.print(result, text+"\n", len(result.Unstored) == 0 && render.Missed(result.Others) == "")
 		},
 	}, c.addSocket, c.addJSON)
 }
@@ -179,7 +180,7 @@ func (c *reloadCommand) reload(ctx context.Context, request api.ReconfigureReque
 	if refused {
 		return &statusError{code: exitUsage}
 	}
-	return outcome(result.Problem == "")
+	return outcome(result.Problem == "" && render.Missed(result.Others) == "")
 }
 
 // tryNewTrackers tries the new and changed trackers in the daemon's configuration file before a reload. It also returns

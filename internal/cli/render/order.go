@@ -34,6 +34,12 @@ func Others(all []api.Partnership) string {
 	return listOthers(all, "also on", "will follow when it can be reached")
 }
 
+// Missed lists the other directors that a command has not reached, with the reasons. It is empty if there are none.
+func Missed(all []api.Partnership) string {
+	missed := slicesx.Filter(all, func(o api.Partnership) bool { return o.Problem != "" })
+	return strings.Join(slicesx.Map(missed, func(o api.Partnership) string { return o.Node + ": " + o.Problem }), "; ")
+}
+
 // listOthers returns a clause about each of the other directors. It uses the text in done for a director that has
 // followed, and the text in later for one that has not.
 func listOthers(all []api.Partnership, done, later string) (text string) {

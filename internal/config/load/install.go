@@ -83,8 +83,19 @@ func Install(path string, files []config.Text) (err error) {
 	return nil
 }
 
+// closeForCredential takes all access to a file from other users, if its next text has a password or token.
+func closeForCredential(path, text string) error {
+	var next source
+	next.Text = text
+	info, err := os.Stat(path)
+	if err != nil || !next.hasCredential() {
+		return err
+	}
+	return os.Chmod(path, info.Mode().Perm()&^0o007)
+}
+
 // installText replaces one file as a whole, unless the content is unchanged. It preserves the file's owner, group and mode,
-// and any symbolic link to the file. It returns a function that undoes the replacement.
+// and any symbolic link to the file. Only a file that gets a password or token is closed to other users. It returns a function that undoes the replacement.
 func installText(t config.Text) (undo func() error, err error) {
 	at, err := filepath.EvalSymlinks(t.Name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -99,6 +110,9 @@ func installText(t config.Text) (undo func() error, err error) {
 	before, err := os.ReadFile(at)
 	if err != nil || safetext.Decode(string(before)) == t.Text {
 		return func() error { return nil }, err
+	}
+	if err := closeForCredential(at, t.Text); err != nil {
+		return nil, err
 	}
 	if err := os.Remove(at + keptSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err

@@ -131,8 +131,7 @@ func (all Overrides) Obey(c *config.Config, order api.Order, by string, now time
 		}
 		o.What, o.Weight = api.OverrideWeight, order.Weight
 	case "undrain", "enable", "configured":
-		ends := map[string]string{"undrain": api.OverrideDrain, "enable": api.OverrideDisable, "configured": api.OverrideWeight}
-		o.What, o.Revoked = ends[order.Action], true
+		o.What, o.Revoked = revokes[order.Action], true
 		if !slices.ContainsFunc(all, same) {
 			return all, false, nil
 		}
@@ -140,6 +139,20 @@ func (all Overrides) Obey(c *config.Config, order api.Order, by string, now time
 		return all, false, fmt.Errorf("unknown action %q: drain, undrain, disable, enable, weight, configured", order.Action)
 	}
 	return append(slices.DeleteFunc(slices.Clone(all), same), o), true, nil
+}
+
+// revokes maps an action to the override that it ends.
+var revokes = map[string]string{"undrain": api.OverrideDrain, "enable": api.OverrideDisable, "configured": api.OverrideWeight}
+
+// Revocation returns the record of an order that ends an override, whether or not this node has that override. For other orders it
+// returns nothing.
+func Revocation(c *config.Config, order api.Order, by string, now time.Time) Overrides {
+	s, real, err := FindReal(c, order.Service, order.Real)
+	if err != nil || revokes[order.Action] == "" {
+		return nil
+	}
+	o := api.Override{What: revokes[order.Action], By: by, At: now.Round(0), Reason: order.Reason}
+	return Overrides{{Service: s.Name, Real: real.String(), Override: o, Stamp: order.Stamp, Revoked: true}}
 }
 
 // DropUnconfigured returns the overrides of configured real servers, and a message for each override that it drops.

@@ -52,7 +52,7 @@ func (b backend) Order(ctx context.Context, order api.Order) (api.Server, error)
 		return b.awaitCut(ctx, order, by, cut)
 	}
 	var others []api.Partnership
-	if changed && !order.Here {
+	if err == nil && !order.Here {
 		others = d.pair.ExchangeAll(ctx)
 	}
 	if changed {
@@ -111,6 +111,12 @@ func (b backend) Server(ctx context.Context, service, real string) (api.Server, 
 	err := d.doErr(ctx, func() (err error) {
 		if s, r, err = desired.FindReal(d.index.Config, service, real); err == nil {
 			out = api.Server{Service: s.Name, Real: r.String(), Master: desired.HoldsAny(s, r, d.roles.of), Overrides: d.orders.Active().Of(s.Name, r)}
+			drain, found := slicesx.Find(d.orders.Active(), func(o desired.Override) bool {
+				return o.What == api.OverrideDrain && o.Service == out.Service && o.Real == out.Real
+			})
+			if found && !out.Master {
+				*out.Draining(), out.Others = d.pair.DrainElsewhere(drain)
+			}
 		}
 		return err
 	})

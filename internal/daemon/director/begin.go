@@ -68,7 +68,7 @@ func (d *Director) begin(ctx context.Context) error {
 	d.Log.Info("director started", "node", c.Node, "takes_over", replacement, "routers", len(c.VRRP), "services", len(c.Services))
 	d.record(journal.Event{Kind: journal.KindStart, Subject: c.Node, To: howBegun(replacement), Detail: "haldir " + d.Release})
 	_ = d.reloader.Remember() // the status shows the error
-	d.orders.DropUnconfigured(c)
+	d.orders.Reconfigure(c, true)
 	if c.UsesHMAC() {
 		saved := d.files.keys.Load("if the pair key is being replaced, the previous key is lost")
 		keys, err := readAdvertKeys(c, d.AdvertKeys)

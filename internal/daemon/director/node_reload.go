@@ -56,7 +56,9 @@ func (n reloadNode) Activate(ctx context.Context, next reload.Candidate) (droppe
 		d.configure(x, now)
 		d.cluster.ReadKeys(next.Keys, nil, now)
 		d.drains.removed = slices.Concat(d.drains.removed, d.health.probes.Removed(d.host.desired.Table, old, d.roles.effective(), d.roles.of, now))
-		dropped = d.orders.DropUnconfigured(x.Config)
+		if next.Differs() {
+			dropped = d.orders.Reconfigure(x.Config, next.Back)
+		}
 		if len(next.Live) > 0 {
 			_, changed := config.Different(before, x.Config)
 			desired.NewProbes(x.Config).AdoptPool(changed, next.Live, d.health.verdicts, now)

@@ -186,7 +186,9 @@ func TestNodeThatReturnsGetsTheConfiguration(t *testing.T) {
 				if dies != "before" {
 					reboot()
 				}
-				p.confirm("lvs1")
+				if kept, err := one.director.backend.Confirm(as(t.Context(), "alice")); err != nil || (len(kept.Others) == 0) != (dies == "before") {
+					t.Errorf("confirm: %+v, %v, want lvs2 named only if it had the change", kept, err)
+				}
 				// The disk of the other node is full when it returns.
 				obstacle := filepath.Join(two.path+".new", "in the way")
 				if err := os.MkdirAll(obstacle, 0o700); err != nil {

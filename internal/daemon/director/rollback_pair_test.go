@@ -12,31 +12,31 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/partner"
 )
 
-// An operator has reloaded the change on one node first, so only the other one changes. Both return if it is not confirmed.
-func TestNodeThatHadTheChangeReturnsToo(t *testing.T) {
+// An operator has reloaded the change on one node first, so only the other one changes. Only that one returns if it is not confirmed.
+func TestNodeThatHadTheChangeKeepsIt(t *testing.T) {
 	for _, had := range []string{"lvs1", "lvs2"} {
 		for _, by := range []string{"lvs1", "lvs2", "the clock"} {
 			t.Run(had+" had it, undone by "+by, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					p := startWithFiles(t)
 					defer p.end()
-					p.nodes[had].write(fileWith(51, 7) + "# a comment of this node\n")
+					p.nodes[had].write(fileWith(51, 7))
 					p.nodes[had].reconfigure(api.ReconfigureRequest{})
 					if had == "lvs1" {
 						p.nodes["lvs2"].write(fileWith(51, 7))
 					}
 					result := p.nodes["lvs2"].reconfigure(api.ReconfigureRequest{Pair: true})
-					if !result.Applied || result.Nodes[0].Until == nil || result.Nodes[1].Until == nil {
-						t.Errorf("reload: %+v, want it to wait for a confirmation on both", result)
+					if !result.Applied || result.Until == nil || result.Nodes[0].Until == nil || result.Nodes[1].Until != nil {
+						t.Errorf("reload: %+v, want it to wait for a confirmation on the node that changes", result)
 					}
 					if n := p.nodes[by]; n == nil {
 						settle(partner.DefaultConfirm + time.Second)
-					} else if back := n.reconfigure(api.ReconfigureRequest{Previous: true}); len(back.Changes) == 0 || len(back.Others) != 1 || back.Others[0].Problem != "" {
-						t.Errorf("rollback: %+v, want it on both", back)
+					} else if back := n.reconfigure(api.ReconfigureRequest{Previous: true}); !back.Applied || (by == had) != (len(back.Others) == 1) {
+						t.Errorf("rollback: %+v, want it on the node that has changed", back)
 					}
 					for name, n := range p.nodes {
-						if got := n.weights(); !strings.HasPrefix(got, "1 ") {
-							t.Errorf("running and in the file of %s is %s, want the previous configuration", name, got)
+						if got := n.weights(); strings.HasPrefix(got, "7 ") != (name == had) {
+							t.Errorf("running and in the file of %s is %s, want what it ran before the reload of the pair", name, got)
 						}
 					}
 				})
@@ -45,8 +45,8 @@ func TestNodeThatHadTheChangeReturnsToo(t *testing.T) {
 	}
 }
 
-// The node that had the change keeps its own file when the change is confirmed, and accepts the next one.
-func TestNodeThatHadTheChangeKeepsItsFile(t *testing.T) {
+// A node that differs only in a comment gets the files too, and accepts the next change.
+func TestCommentsAreCopied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startWithFiles(t)
 		defer p.end()
@@ -54,13 +54,13 @@ func TestNodeThatHadTheChangeKeepsItsFile(t *testing.T) {
 		own := fileWith(51, 7) + "# a comment of this node\n"
 		two.write(own)
 		two.reconfigure(api.ReconfigureRequest{})
-		for i, weight := range []int{7, 8} {
+		for _, weight := range []int{7, 8} {
 			one.write(fileWith(51, weight))
 			if result := one.reconfigure(api.ReconfigureRequest{Pair: true}); !result.Applied {
 				t.Errorf("weight %d: %+v", weight, result)
 			}
 			p.confirm("lvs1")
-			if text, err := os.ReadFile(two.path); err != nil || (string(text) == own) != (i == 0) {
+			if text, err := os.ReadFile(two.path); err != nil || string(text) != fileWith(51, weight) {
 				t.Errorf("weight %d: the file of lvs2 is %q, %v", weight, text, err)
 			}
 		}
@@ -118,5 +118,38 @@ func TestCorrectedFileIsNoProblem(t *testing.T) {
 		if got := one.problems(); strings.Contains(got, fileDiffers) {
 			t.Errorf("problems %q, but the file is corrected", got)
 		}
+	})
+}
+
+// The nodes stop hearing each other while a change waits, but can still connect.
+func TestRollbackReachesANodeThatIsNotHeard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startWithFiles(t)
+		defer p.end()
+		one := p.nodes["lvs1"]
+		one.write(fileWith(51, 7))
+		one.reconfigure(api.ReconfigureRequest{Pair: true})
+		p.wire.setCut(true)
+		settle(3 * partner.ExchangeInterval)
+		one.reconfigure(api.ReconfigureRequest{Previous: true})
+		p.wantWeights("after the rollback", "1 7", "1 1")
+	})
+}
+
+func TestMissedConfirmationArrivesBeforeTheDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startWithFiles(t)
+		defer p.end()
+		one := p.nodes["lvs1"]
+		one.write(fileWith(51, 7))
+		one.reconfigure(api.ReconfigureRequest{Pair: true})
+		p.lines.setCut(true)
+		settle(3 * partner.ExchangeInterval)
+		if result, err := one.director.backend.Confirm(as(t.Context(), "alice")); err != nil || len(result.Others) != 1 || result.Others[0].Problem == "" {
+			t.Errorf("%+v, %v, want it to name lvs2", result, err)
+		}
+		p.lines.setCut(false)
+		settle(3 * partner.ExchangeInterval)
+		p.wantWeights("once the nodes talk again", "7 7", "7 7")
 	})
 }

@@ -12,7 +12,10 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -87,6 +90,9 @@ func (p *Procedures) maintenanceOn(ctx context.Context, request api.MaintenanceR
 		if _, problems := s.withSuccessor(masters); len(problems) > 0 {
 			return refuse(result, problems), nil
 		}
+	}
+	if problems := s.unserved(); careful && len(problems) > 0 {
+		return refuse(result, problems), nil
 	}
 	file, err := statefile.Stage(p.state.Path(MaintenanceFile), next)
 	if err != nil {
@@ -168,10 +174,38 @@ func (p *Procedures) awaitElection(ctx context.Context, force bool) (Snapshot, e
 func (s *Snapshot) electing() bool {
 	return s.Maintenance == nil && slices.ContainsFunc(s.Own, func(r vrrp.RouterConfig) bool {
 		role := s.Roles[r.Name]
+		if role.State == vrrp.Init && s.Barred(r.Name) == vrrp.ReasonWaiting {
+			return !s.servedElsewhere(r.Name)
+		}
 		if role.State == vrrp.Init {
 			return s.Barred(r.Name) == "" && s.Now.Sub(role.Since) < shortFailure
 		}
 		return role.State == vrrp.Backup && !role.Master.IsValid() && s.Now.Before(role.ElectionEnd(s.InForce(r.Name)))
+	})
+}
+
+// unserved returns the virtual routers from which only a tracker keeps this node, while no other node is known to serve. That tracker
+// may be about to come up.
+func (s *Snapshot) unserved() (problems []api.Handover) {
+	for _, r := range s.Own {
+		role := s.Roles[r.Name]
+		if role.State == vrrp.Init && s.Barred(r.Name) == vrrp.ReasonTracker && !s.servedElsewhere(r.Name) {
+			problems = append(problems, api.Handover{Router: r.Name, Problem: "no other node is known to be able to serve"})
+		}
+	}
+	return problems
+}
+
+// servedElsewhere reports whether another node is master of a virtual router, or can be. A master that sends only adverts, such as
+// keepalived, counts if no other director was ever heard.
+func (s *Snapshot) servedElsewhere(router string) bool {
+	if len(s.Peers) == 0 {
+		return len(s.Masters) > 0
+	}
+	facts := s.Pair.Facts()
+	r, _ := slicesx.Find(facts.Routers, func(r verdict.Router) bool { return r.Name == router || r.Name == config.Block(router) })
+	return slices.ContainsFunc(r.On, func(on verdict.On) bool {
+		return (on.Master || on.Can) && slices.ContainsFunc(s.Alive(), func(p peer.Peer) bool { return p.Node == on.Node && p.Node != s.Config.Node })
 	})
 }
 

@@ -25,13 +25,15 @@ type Book struct {
 	log      *slog.Logger
 	active   desired.Overrides
 	records  desired.Overrides
-	keys     []string // the IDs of the pair keys
+	dropped  desired.Overrides // by the last change of the configuration; a rollback restores them
+	keys     []string          // the IDs of the pair keys
 	revision uint64
 }
 
 // NewBook returns a book with the results of Active and Records in an earlier process.
 func NewBook(active, records desired.Overrides, log *slog.Logger) *Book {
-	b := &Book{log: log, records: records}
+	b := &Book{log: log}
+	b.dropped, b.records = records.Split()
 	b.set(slicesx.Map(active, func(o desired.Override) desired.Override {
 		o.Reason = safetext.Line(o.Reason, api.MaxReason) // earlier releases saved the reasons as they were typed
 		return o
@@ -42,8 +44,13 @@ func NewBook(active, records desired.Overrides, log *slog.Logger) *Book {
 // Active returns the overrides that are in effect.
 func (b *Book) Active() desired.Overrides { return b.active }
 
-// Records returns the revoked overrides and the orders about maintenance.
-func (b *Book) Records() desired.Overrides { return b.records }
+// Records returns the revoked overrides, the orders about maintenance, and the overrides that a rollback would restore.
+func (b *Book) Records() desired.Overrides {
+	if len(b.dropped) == 0 {
+		return b.records
+	}
+	return slices.Concat(b.records, b.dropped)
+}
 
 // Shared returns the orders that hold for both nodes of a pair.
 func (b *Book) Shared() desired.Overrides { return b.all().Shared() }
@@ -64,6 +71,9 @@ func (b *Book) set(next desired.Overrides) {
 func (b *Book) Apply(v node.View, order api.Order, by string) ([]journal.Event, error) {
 	order.Stamp = b.all().NextStamp(v.Now)
 	next, changed, err := b.active.Obey(v.Config, order, by, v.Now)
+	if err == nil && !changed && !order.Here {
+		b.set(slices.Concat(b.active, desired.Revocation(v.Config, order, by, v.Now))) // another node may have the override
+	}
 	if err != nil || !changed {
 		return nil, err
 	}
@@ -106,18 +116,27 @@ func eventOf(order api.Order, by string) journal.Event {
 	return e
 }
 
-// DropUnconfigured removes the overrides of services and real servers that a configuration does not have. It returns a line of text
-// for each.
-func (b *Book) DropUnconfigured(c *config.Config) []string {
-	kept, dropped := b.active.DropUnconfigured(c)
-	for _, line := range dropped {
+// Reconfigure removes the overrides of services and real servers that a new configuration does not have, and returns a line of text for
+// each. If back is set, that configuration may be the previous one, and gets the overrides back that the last change has removed.
+func (b *Book) Reconfigure(c *config.Config, back bool) (lines []string) {
+	var waiting desired.Overrides
+	if back {
+		restored, _ := b.dropped.DropUnconfigured(c)
+		waiting = without(b.dropped, restored)
+		next, _ := b.all().Merge(restored)
+		b.active, b.records = next.Split()
+	}
+	kept, lines := b.active.DropUnconfigured(c)
+	for _, line := range lines {
 		b.log.Warn(line)
 	}
-	if len(dropped) > 0 {
-		b.active = kept
-		b.revision++
-	}
-	return dropped
+	b.active, b.dropped = kept, slices.Concat(waiting, without(b.active, kept))
+	b.revision++
+	return lines
+}
+
+func without(all, some desired.Overrides) desired.Overrides {
+	return slicesx.Filter(all, func(o desired.Override) bool { return !slices.Contains(some, o) })
 }
 
 // Draining returns the services whose connections EndDrains needs.

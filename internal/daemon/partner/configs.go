@@ -2,6 +2,8 @@ package partner
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -24,24 +26,29 @@ const maxReplaced = 16
 // retryFollow is the pause before a director tries again to apply a change that it has missed.
 const retryFollow = 30 * time.Second
 
-// otherConfig is the configuration of another director with the same key. If both directors have the same configuration,
-// only the field waits is set.
+// otherConfig is the configuration of another director with the same key. It is empty if both directors have the same
+// configuration.
 type otherConfig struct {
 	digest      string
 	files       []config.Text
 	differences []string // compared with our configuration, whose digest is in the field here
 	here        string
-	waits       bool // the last change waits to be confirmed
 }
 
 // ConfirmedFile is the file in the state directory with the last change that was confirmed for the pair.
 const ConfirmedFile = "confirmed.json"
 
-// configs shares the configuration that was last confirmed for the pair, and knows how the configurations of the partners differ.
+// unfollowed stands while this node cannot apply a change that it has missed.
+var unfollowed = problems.Kind{Log: "cannot apply the configuration of the other node; retrying", Level: slog.LevelError}
+
+// configs shares the latest intention for the configuration, and knows how the configurations of the partners differ. The intention is
+// an api.Confirmed. With a digest, it offers the configuration that this node has run ever since it was confirmed for the pair. Without
+// one, it says that an operator has changed a single node since, and ends all older offers.
 type configs struct {
 	reloader *reload.Reloader
 	env      node.Env
 	wake     func() // starts an exchange
+	known    *acquaintances
 
 	mu          sync.Mutex
 	file        *statefile.File[api.Confirmed]
@@ -53,10 +60,40 @@ type configs struct {
 
 func newConfigs(r *reload.Reloader, state *statefile.Folder, env node.Env, wake func()) *configs {
 	file := statefile.NewFile[api.Confirmed](state, ConfirmedFile, problems.Kind{Log: "cannot save the confirmed change", Level: slog.LevelError, Quiet: true})
-	return &configs{
-		reloader: r, env: env, wake: wake, different: make(map[string]otherConfig),
+	c := &configs{
+		reloader: r, env: env, wake: wake, known: newAcquaintances(state), different: make(map[string]otherConfig),
 		file: file, confirmed: file.Load("a director that was away may keep its old configuration"),
 	}
+	if c.confirmed.Digest != "" && c.confirmed.Digest != r.State().Settled() { // this node has started with other files
+		c.confirmed = api.Confirmed{Stamp: c.confirmed.Stamp}
+	}
+	r.OnLocalChange(c.withdraw)
+	return c
+}
+
+// withdraw ends every offer, because an operator has changed only this node.
+func (c *configs) withdraw() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.setConfirmed(api.Confirmed{Stamp: c.nextStamp()})
+	c.wake()
+}
+
+// nextStamp returns a stamp that is higher than all known ones. The caller holds the mutex.
+func (c *configs) nextStamp() int64 {
+	next := max(time.Now().UnixMilli(), c.confirmed.Stamp+1)
+	for _, other := range c.known.all() {
+		next = max(next, other.Stamp+1)
+	}
+	return next
+}
+
+// replacing returns the digests from which a node may follow once a change of the configuration with this digest is confirmed.
+func (c *configs) replacing(digest string) []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	all := append(slices.Clone(c.confirmed.Replaced), digest)
+	return all[max(0, len(all)-maxReplaced):]
 }
 
 // others returns the configurations of the partners, by node.
@@ -83,28 +120,41 @@ func (c *configs) Export(_ context.Context, to *api.Exchange, theirs api.Exchang
 
 // Merge implements Shared. If this node missed a change that was confirmed for the pair, it applies that change.
 func (c *configs) Merge(_ context.Context, theirs api.Exchange, answered bool) error {
-	if !answered {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		if theirs.Confirmed.Stamp > max(c.confirmed.Stamp, c.followed) {
-			c.wake() // this node may have missed the change, and has to ask for its files
+	c.known.update(theirs.Node, func(a *acquaintance) {
+		if a.Stamp, a.Waits = theirs.Confirmed.Stamp, theirs.Waits; !theirs.Waits {
+			a.Digest = theirs.Digest
 		}
-		return nil
-	}
+	})
 	running := c.reloader.State().Config
-	known := c.compare(running, c.others()[theirs.Node], theirs)
+	var known otherConfig
+	if answered {
+		known = c.compare(running, c.others()[theirs.Node], theirs)
+	}
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.different[theirs.Node] = known
+	if answered {
+		c.different[theirs.Node] = known
+	}
 	missed, now, s := theirs.Confirmed, time.Now(), c.reloader.State()
-	again := missed.Stamp <= c.followed
+	again, meant := missed.Stamp <= c.followed, slices.Contains(missed.Replaced, s.Settled())
 	switch {
-	case missed.Stamp <= c.confirmed.Stamp, missed.Digest != theirs.Digest, again && now.Before(c.followAgain):
-	case !s.Until.IsZero(), s.Config != running:
-	case theirs.Digest == running.Digest():
+	case missed.Stamp <= c.confirmed.Stamp:
+	case missed.Digest == "":
 		c.setConfirmed(missed)
-	case slices.Contains(missed.Replaced, running.Digest()) && known.digest == theirs.Digest:
+	case !answered:
+		if !again {
+			c.wake() // this node may have missed the change, and has to ask for its files
+		}
+	case missed.Digest != theirs.Digest, theirs.Waits, s.Config != running:
+	case s.WaitsOnPair() && meant && missed.Digest == running.Digest(): // this node has missed only the confirmation
+		c.env.Go(func() {
+			_, _ = c.reloader.Confirm(c.env.As("haldir, as on "+theirs.Node), reload.AllNodes, c.installed)
+		})
+	case !s.Until.IsZero():
+	case missed.Digest == running.Digest():
+		c.setConfirmed(missed)
+	case meant && known.digest == theirs.Digest && (!again || !now.Before(c.followAgain)):
 		c.followed, c.followAgain = missed.Stamp, now.Add(retryFollow)
 		c.env.Go(func() { c.follow(theirs.Node, missed, known.files, again) })
 	}
@@ -114,12 +164,11 @@ func (c *configs) Merge(_ context.Context, theirs api.Exchange, answered bool) e
 // compare returns what is known of a partner's configuration after its answer.
 func (c *configs) compare(running *config.Config, known otherConfig, theirs api.Exchange) otherConfig {
 	if theirs.Digest == running.Digest() {
-		return otherConfig{waits: theirs.Waits}
+		return otherConfig{}
 	}
 	if theirs.Files != nil {
 		known.digest, known.files, known.here = theirs.Digest, theirs.Files, ""
 	}
-	known.waits = theirs.Waits
 	// If this node has reloaded since its request, the other node did not know that it had to send its files.
 	if known.digest == theirs.Digest && known.here != running.Digest() {
 		known.here = running.Digest()
@@ -144,8 +193,11 @@ func (c *configs) follow(from string, change api.Confirmed, files []config.Text,
 	}
 	request.DryRun = false
 	result, err := c.reloader.Reconfigure(ctx, request, reload.AllNodes)
-	if err != nil {
-		c.env.Log.Error("cannot apply the configuration of the other node", "node", from, "error", err)
+	if len(result.Errors) > 0 {
+		err = errors.New(result.Errors[0])
+	}
+	if !result.Applied && err != nil {
+		c.env.Problems.Set(unfollowed, fmt.Errorf("this node refuses the files of %s, which were confirmed for the pair: %w", from, err))
 	}
 	if result.Applied {
 		c.mu.Lock()
@@ -157,21 +209,20 @@ func (c *configs) follow(from string, change api.Confirmed, files []config.Text,
 
 // installed records a confirmed change for directors that are away.
 func (c *configs) installed(change reload.Installed) {
+	replaced := c.replacing(change.Before)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.confirmed.Digest == change.Digest {
 		return
 	}
-	replaced := append(slices.Clone(c.confirmed.Replaced), change.Before)
-	c.setConfirmed(api.Confirmed{
-		Stamp: max(time.Now().UnixMilli(), c.confirmed.Stamp+1), Digest: change.Digest, Replaced: replaced[max(0, len(replaced)-maxReplaced):],
-	})
+	c.setConfirmed(api.Confirmed{Stamp: c.nextStamp(), Digest: change.Digest, Replaced: replaced})
 	c.wake() // for a node that has returned in the meantime
 }
 
 // setConfirmed records the last change that was confirmed for the pair. The caller holds the mutex.
 func (c *configs) setConfirmed(change api.Confirmed) {
 	c.confirmed = change
+	c.env.Problems.Set(unfollowed, nil)
 	c.file.Set(change)
 }
 

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"sync/atomic"
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
@@ -68,11 +69,39 @@ func (p *Pair) useKeys() error {
 	p.env.Go(func() {
 		defer p.serving.Store(false)
 		defer stop()
-		if err := api.ServePartner(serving, tls.NewListener(listener, &tls.Config{GetConfigForClient: current}), p, p.env.Log); err != nil {
+		if err := api.ServePartner(serving, tls.NewListener(keyedListener{listener, &p.tls}, &tls.Config{GetConfigForClient: current}), p, p.env.Log); err != nil {
 			p.env.Log.Error("cannot answer other directors; retrying", "error", err)
 		}
 	})
 	return nil
+}
+
+// keyedListener accepts connections that last only as long as the keys with which they were opened.
+type keyedListener struct {
+	net.Listener
+	current *atomic.Pointer[tls.Config]
+}
+
+func (l keyedListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return keyedConn{conn, l.current, l.current.Load()}, nil
+}
+
+type keyedConn struct {
+	net.Conn
+	current *atomic.Pointer[tls.Config]
+	opened  *tls.Config
+}
+
+func (c keyedConn) Read(data []byte) (int, error) {
+	n, err := c.Conn.Read(data)
+	if c.current.Load() != c.opened {
+		return 0, net.ErrClosed
+	}
+	return n, err
 }
 
 // reason returns why a request to another director failed, without the name of the request.

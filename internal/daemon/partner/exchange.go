@@ -31,7 +31,7 @@ const silent, notAsked = "it is silent", "it has not been asked yet"
 // Run exchanges records with the other directors after each call of Wake and from time to time, until ctx ends.
 func (p *Pair) Run(ctx context.Context) {
 	_ = p.node.Visit(ctx, func(v node.View, b *override.Book) error {
-		p.followMaintenance(v, b) // a crash may have prevented it
+		p.resumeMaintenance(v, b)
 		return nil
 	})
 	for {
@@ -130,7 +130,11 @@ func (p *Pair) exchangeWith(ctx context.Context, other peer.Peer) error {
 	if err != nil {
 		return err
 	}
-	return p.merge(ctx, other.Node, theirs, true)
+	if err := p.merge(ctx, other.Node, theirs, true); err != nil {
+		return err
+	}
+	p.configs.known.update(other.Node, func(a *acquaintance) { a.Interface, a.Address = other.Interface, other.From })
+	return nil
 }
 
 // Exchange implements api.Partner.

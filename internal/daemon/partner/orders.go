@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
@@ -28,12 +29,34 @@ func (o orders) Export(ctx context.Context, to *api.Exchange, _ api.Exchange) er
 // Merge implements Shared.
 func (o orders) Merge(ctx context.Context, theirs api.Exchange, _ bool) error {
 	return o.pair.node.Visit(ctx, func(v node.View, b *override.Book) error {
+		drains := slicesx.Filter(theirs.Orders, func(o desired.Override) bool { return o.What == api.OverrideDrain })
+		o.pair.drains.Store(theirs.Node, desired.Overrides(drains).Received(v.Config, theirs.At.Sub(v.Now)))
 		events, maintenance := b.Merge(v, theirs)
 		if o.pair.record(events); maintenance {
 			o.pair.followMaintenance(v, b)
 		}
 		return nil
 	})
+}
+
+// DrainElsewhere returns how far the partners are with a drain, for a node that does not have the connections. It also returns the
+// result of the last exchange with each partner.
+func (p *Pair) DrainElsewhere(drain desired.Override) (api.Override, []api.Partnership) {
+	others := p.last.Load().results
+	if drain.Here || len(others) == 0 {
+		return drain.Override, nil
+	}
+	drain.Ended, drain.Left = time.Time{}, 0
+	for _, other := range others {
+		stored, _ := p.drains.Load(other.Node)
+		theirs, _ := stored.(desired.Overrides)
+		for _, o := range theirs {
+			if o.Service == drain.Service && o.Real == drain.Real && o.Stamp >= drain.Stamp && !o.Ended.IsZero() {
+				drain.Ended, drain.Left = o.Ended, max(drain.Left, o.Left)
+			}
+		}
+	}
+	return drain.Override, others
 }
 
 // OrderMaintenance passes an order on to another node. That node decides whether it follows the order, because only it
@@ -107,13 +130,21 @@ func (p *Pair) awaitAnswer(ctx context.Context, name string, stamp int64) (answe
 	return answer, err
 }
 
-// followMaintenance follows an order that was given on another node. It runs in Node.Visit.
+// resumeMaintenance compares the maintenance with its record at a start. It runs in Node.Visit.
+func (p *Pair) resumeMaintenance(v node.View, b *override.Book) {
+	switch o := b.MaintenanceOf(v.Config.Node); {
+	case o.Waits(): // a crash has prevented it
+		p.followMaintenance(v, b)
+	case o.Followed() != (v.Maintenance != nil): // an operator created or removed the maintenance file while haldir was down
+		p.answer(v, b, api.Override{})
+	}
+}
+
+// followMaintenance follows an order that was given on another node, or that this node has lost with its state directory. It runs in
+// Node.Visit.
 func (p *Pair) followMaintenance(v node.View, b *override.Book) {
 	o := b.MaintenanceOf(v.Config.Node)
-	if !o.Waits() {
-		if o.Followed() != (v.Maintenance != nil) { // an operator created or removed the maintenance file while haldir was down
-			p.answer(v, b, api.Override{})
-		}
+	if !o.Waits() && o.Followed() == (v.Maintenance != nil) {
 		return
 	}
 	request := api.MaintenanceRequest{On: !o.Revoked, Reason: o.Reason}
@@ -132,6 +163,7 @@ func (p *Pair) followMaintenance(v node.View, b *override.Book) {
 			return
 		}
 		p.env.Log.Warn("maintenance refused", "by", o.By, "reason", result.Refused)
+		p.env.Record(journal.Event{Kind: journal.KindOperator, Subject: "maintenance", To: "refused", By: o.By, Detail: result.Refused})
 		_ = p.node.Visit(p.env.Background, func(v node.View, b *override.Book) error {
 			p.answer(v, b, api.Override{By: o.By, Reason: result.Refused})
 			return nil

@@ -7,6 +7,7 @@ import (
 	"context"
 	"crypto/tls"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/haldir-lb/haldir/internal/api"
@@ -65,7 +66,8 @@ type Pair struct {
 	tls       atomic.Pointer[tls.Config]
 	serving   atomic.Bool // other directors can connect
 
-	last atomic.Pointer[outcome]
+	last   atomic.Pointer[outcome]
+	drains sync.Map // the drains of each partner as desired.Overrides, by node
 }
 
 // outcome is the result of an exchange with all other directors. It is replaced, never changed.
@@ -112,7 +114,7 @@ func (p *Pair) Report() Report {
 	r := Report{Partners: p.last.Load().results, KeyProblem: p.whyNoKey(""), Different: make(map[string][]string)}
 	for name, other := range p.configs.others() {
 		r.Different[name] = other.differences
-		r.OtherWaits = r.OtherWaits || other.waits
+		r.OtherWaits = r.OtherWaits || p.configs.known.all()[name].Waits
 	}
 	return r
 }

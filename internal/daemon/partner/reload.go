@@ -5,11 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
-	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/daemon/override"
@@ -66,6 +66,14 @@ func (p *Pair) Reload(ctx context.Context, request api.ReconfigureRequest) (api.
 		case "":
 		case silent:
 			away = append(away, api.NodeReload{Node: o.Node, Later: o.Problem})
+			running := p.Reloader.State().Config
+			replaced := p.configs.replacing(running.Digest())
+			if running.Digest() == next.Config.Digest() { // nothing will be confirmed, so only the present offer counts
+				replaced = replaced[:len(replaced)-1]
+			}
+			if why := whyNotFollowed(running, next.Config, p.configs.known.all()[o.Node].Digest, replaced); why != "" {
+				result.Errors = append(result.Errors, o.Node+": "+why)
+			}
 		default:
 			result.Errors = append(result.Errors, o.Node+": "+o.Problem)
 		}
@@ -73,7 +81,7 @@ func (p *Pair) Reload(ctx context.Context, request api.ReconfigureRequest) (api.
 	master := false
 	err = p.node.Visit(ctx, func(v node.View, b *override.Book) error {
 		master = slices.ContainsFunc(v.Routers, v.IsMaster)
-		result.Errors = append(result.Errors, splits(v, b, next, len(away) > 0)...)
+		result.Errors = append(result.Errors, splits(v, b, next)...)
 		return nil
 	})
 	if err != nil {
@@ -87,20 +95,26 @@ func (p *Pair) Reload(ctx context.Context, request api.ReconfigureRequest) (api.
 		wrong, _ := steps[i].run(ctx, api.ReconfigureRequest{DryRun: true, Change: change})
 		result.Errors = append(result.Errors, wrong...)
 	}
-	change.Before = p.replacedBy(steps)
 	if master { // apply the change on the backups first, because clients do not notice a failure there
 		steps = append(steps[1:], steps[0])
 	}
 	slices.SortStableFunc(steps, func(a, b pairStep) int { return cmp.Compare(a.rank(), b.rank()) })
 	if len(result.Errors) == 0 && !request.DryRun {
 		request.Pair, request.Confirm, request.Change = false, cmp.Or(request.Confirm, api.Of(DefaultConfirm)), change
+		until := time.Now().Add(request.Confirm.Duration()) // the other nodes answer with their own clocks
 		result.Errors = applyAll(ctx, steps, request)
 		result.Applied = len(result.Errors) == 0
-		p.Wake() // to learn that the other nodes wait for the confirmation
+		for _, s := range steps {
+			if result.Applied && s.Until != nil {
+				if result.Until = &until; s.Node != change.From {
+					p.configs.known.setWaits(s.Node, true)
+				}
+			}
+		}
+		p.Wake()
 	}
 	for _, s := range steps {
 		result.Nodes = append(result.Nodes, s.NodeReload)
-		result.Until = cmp.Or(result.Until, s.Until)
 	}
 	result.Nodes = append(result.Nodes, away...)
 	return result, nil
@@ -113,19 +127,6 @@ func (s pairStep) rank() int {
 		return 2
 	}
 	return min(len(s.First), 1)
-}
-
-// replacedBy returns the files that a change replaces. Normally these are the files of this node, which is steps[0]. If
-// this node already has the change, they are the files of a node that lacks it. If all nodes have the change, replacedBy
-// returns nil.
-func (p *Pair) replacedBy(steps []pairStep) []config.Text {
-	switch i := slices.IndexFunc(steps, func(s pairStep) bool { return len(s.Changes) > 0 }); {
-	case i == 0:
-		return p.Reloader.State().Config.Texts
-	case i > 0:
-		return p.configs.others()[steps[i].Node].files
-	}
-	return nil
 }
 
 // applyAll applies a change on one node after the other. If one node fails, all nodes return to their previous
@@ -154,13 +155,12 @@ func applyAll(ctx context.Context, steps []pairStep, request api.ReconfigureRequ
 	return nil
 }
 
-// splits returns an error for each [[vrrp]] block that would have two masters while only some nodes have a change. The
-// parameter absent is true if a node is away. That node would come back with the previous configuration.
-func splits(v node.View, b *override.Book, next reload.Candidate, absent bool) (wrong []string) {
+// splits returns an error for each [[vrrp]] block that would have two masters while only some nodes have a change.
+func splits(v node.View, b *override.Book, next reload.Candidate) (wrong []string) {
 	for _, deaf := range desired.Deaf(v.Config, next.Config) {
 		elects := slices.ContainsFunc(v.ByBlock[deaf.Block], func(name string) bool { return v.Roles[name].State != vrrp.Init })
 		able := slices.ContainsFunc(next.Others[deaf.Block].Behind, func(name string) bool { return !b.MaintenanceOf(name).Followed() })
-		if elects && (absent || able) {
+		if elects && able {
 			wrong = append(wrong, fmt.Sprintf("virtual router %q would have two masters until all nodes have this change (remedy: %s)",
 				deaf.Block, cmp.Or(deaf.Steps, "haldir maintenance on for one node, until the change is confirmed")))
 		}
@@ -176,41 +176,54 @@ func (p *Pair) Apply(ctx context.Context, request api.ReconfigureRequest) (api.R
 	case request.Previous && !p.Reloader.State().WaitsOnPair():
 		return api.ReloadResult{}, api.Invalid("no change of the pair waits to be confirmed")
 	}
-	return p.Reloader.Reconfigure(ctx, request, reload.AllNodes)
-}
-
-// RollBack returns to the previous configuration. While a change of the pair waits to be confirmed, all nodes roll back.
-// If the change is unconfirmed only on other nodes, because this node was away or has restarted, only those nodes roll
-// back.
-func (p *Pair) RollBack(ctx context.Context, request api.ReconfigureRequest) (api.ReloadResult, error) {
-	s, different := p.Reloader.State(), p.configs.others()
-	waits := !s.Until.IsZero()
-	others := slicesx.Filter(p.last.Load().reached, func(other peer.Peer) bool { return s.WaitsOnPair() || !waits && different[other.Node].waits })
-	if !waits {
-		if undone := p.undoOn(ctx, others); len(undone) > 0 {
-			return api.ReloadResult{At: time.Now(), Applied: true, Others: undone}, nil
-		}
-		others = nil
+	result, err := p.Reloader.Reconfigure(ctx, request, reload.AllNodes)
+	if result.Applied && request.Change != nil && request.Change.From != p.name() {
+		p.configs.known.setWaits(request.Change.From, true) // even if nothing has changed here
 	}
-	result, err := p.Reloader.Reconfigure(ctx, request, reload.ThisNode)
-	result.Others = p.undoOn(ctx, others)
 	return result, err
 }
 
-// undoOn undoes a change of the pair on other directors. It returns the directors that had such a change, and the
-// directors that did not answer.
-func (p *Pair) undoOn(ctx context.Context, others []peer.Peer) (asked []api.Partnership) {
-	for _, other := range others {
-		_, err := p.client(other, p.signature(ctx)).Apply(ctx, api.ReconfigureRequest{Previous: true})
-		switch {
-		case errors.Is(err, api.ErrInvalid): // it has no such change
-		case err != nil:
-			p.env.Log.Warn("the other node returns to its previous configuration only when its time is over", "node", other.Node, "error", err)
-			asked = append(asked, api.Partnership{Node: other.Node, Problem: reason(err)})
-		default:
-			asked = append(asked, api.Partnership{Node: other.Node})
+// RollBack returns to the previous configuration. While a change of the pair waits to be confirmed, all nodes that it has changed roll
+// back, and no others.
+func (p *Pair) RollBack(ctx context.Context, request api.ReconfigureRequest) (api.ReloadResult, error) {
+	undo := func(c *api.Client) error {
+		_, err := c.Apply(ctx, api.ReconfigureRequest{Previous: true})
+		return err
+	}
+	s := p.Reloader.State()
+	if s.Until.IsZero() {
+		if undone := p.endWaits(ctx, false, undo); len(undone) > 0 {
+			return api.ReloadResult{At: time.Now(), Applied: true, Others: undone}, nil
 		}
 	}
+	result, err := p.Reloader.Reconfigure(ctx, request, reload.ThisNode)
+	if s.WaitsOnPair() {
+		result.Others = p.endWaits(ctx, true, undo)
+	}
+	return result, err
+}
+
+// endWaits confirms or undoes a change of the pair on the partners on which it is known to wait. If all is set, it also asks those that
+// answered last. It uses the addresses at which they last answered, because the change may keep the nodes from hearing each other. It
+// returns the partners that had such a change, and those that did not answer.
+func (p *Pair) endWaits(ctx context.Context, all bool, end func(*api.Client) error) (asked []api.Partnership) {
+	known, reached := p.configs.known.all(), p.last.Load().reached
+	for _, name := range slices.Sorted(maps.Keys(known)) {
+		other := peer.Peer{Message: peer.Message{Node: name}, Interface: known[name].Interface, From: known[name].Address}
+		if !known[name].Waits && (!all || !slices.ContainsFunc(reached, func(r peer.Peer) bool { return r.Node == name })) {
+			continue
+		}
+		switch err := end(p.client(other, p.signature(ctx))); {
+		case errors.Is(err, api.ErrInvalid): // it has no such change
+		case err != nil:
+			p.env.Log.Warn("cannot reach the other node, on which a change may wait", "node", name, "error", err)
+			asked = append(asked, api.Partnership{Node: name, Problem: reason(err)})
+		default:
+			asked = append(asked, api.Partnership{Node: name})
+		}
+		p.configs.known.setWaits(name, false) // a node that stays away must not block later rollbacks of this one
+	}
+	p.Wake()
 	return asked
 }
 
@@ -225,25 +238,24 @@ func (p *Pair) Confirm(ctx context.Context) (api.ConfirmResult, error) {
 	if err != nil && !errors.Is(err, api.ErrInvalid) {
 		return result, err
 	}
-	different, by := p.configs.others(), p.signature(ctx)
+	different := p.configs.others()
 	ctx, cancel := context.WithTimeout(ctx, keepTimeout)
 	defer cancel()
-	for _, other := range p.last.Load().reached {
-		kept, e := p.client(other, by).Keep(ctx)
-		switch {
-		case errors.Is(e, api.ErrInvalid): // it has no such change
-		case e != nil:
-			result.Others = append(result.Others, api.Partnership{Node: other.Node, Problem: reason(e)})
-		default:
-			result.Others = append(result.Others, api.Partnership{Node: other.Node})
-			result.Unstored = append(result.Unstored, kept.Unstored...)
-			if err != nil { // only the other node had the change
-				result.Until, err = kept.Until, nil
-				if different[other.Node].digest != "" {
-					result.Follows = other.Node
-				}
-			}
-		}
+	result.Others = p.endWaits(ctx, true, func(c *api.Client) error {
+		kept, err := c.Keep(ctx)
+		result.Until, result.Unstored = cmp.Or(result.Until, kept.Until), append(result.Unstored, kept.Unstored...)
+		return err
+	})
+	if err == nil || len(result.Others) == 0 {
+		return result, err
 	}
-	return result, err
+	// Only other nodes had the change.
+	kept, found := slicesx.Find(result.Others, func(o api.Partnership) bool { return o.Problem == "" })
+	if !found {
+		return result, api.Invalid("no change waits to be confirmed here, and %s cannot be asked: %s", result.Others[0].Node, result.Others[0].Problem)
+	}
+	if different[kept.Node].digest != "" {
+		result.Follows = kept.Node
+	}
+	return result, nil
 }

@@ -29,36 +29,16 @@ func (r *Reloader) loadChange(running *config.Config, change *api.Change) (*conf
 		err = fmt.Errorf("a value differs from that on %s, and is not copied: it is in %s (remedy: make it the same on both nodes)", change.From, strings.Join(places, ", or in "))
 	}
 	if err == nil && change.From != running.Node {
-		if err = r.wouldLose(change.From, running, next.Texts); err == nil && len(load.Changes(running, next)) == 0 {
-			return running, nil // running holds the texts of the local files, whose comments might differ
-		}
+		err = r.wouldLose(change.From, running, next.Texts)
 	}
 	return next, err
 }
 
-// loadBefore loads the files that a change of the pair replaces on another node. It is used if this node already has the
-// change. It returns nil if there are no such files, or if they are not valid here.
-func (r *Reloader) loadBefore(running *config.Config, files []config.Text) *config.Config {
-	if len(files) == 0 {
-		return nil
-	}
-	placed, err := load.Placed(r.Path, files)
-	if err != nil {
-		return nil
-	}
-	before, err := r.LoadTexts(placed, config.HostValues{Node: running.Node})
-	if err != nil || len(load.Changes(running, before)) == 0 {
-		return nil
-	}
-	_ = before.Digest() // too slow while the state is locked
-	return before
-}
-
 // wouldLose returns an error if an operator has edited the files on this node without loading them, because the files of
-// another node would overwrite these edits. The files count as unedited if they contain the running configuration or the
-// texts in the parameter known.
+// another node would overwrite these edits. The files count as unedited if they contain the running configuration, the
+// texts that were last loaded from them, or the texts in the parameter known.
 func (r *Reloader) wouldLose(from string, running *config.Config, known []config.Text) error {
-	if err := load.Unloaded(r.Path, running.Texts, known); err != nil {
+	if err := load.Unloaded(r.Path, running.Texts, r.State().filed, known); err != nil {
 		return fmt.Errorf("%w (remedy: run haldir reload on %s, or copy the file of %s there)", err, running.Node, from)
 	}
 	return nil
@@ -99,6 +79,6 @@ func (r *Reloader) install(installed func(Installed)) {
 	}
 	r.env.Problems.Set(uninstalled, nil)
 	installed(Installed{Digest: s.Config.Digest(), Before: s.Before})
-	r.change(func(s *State) { s.From = "" })
+	r.change(func(s *State) { s.From, s.filed = "", s.Config.Texts })
 	_ = r.Remember()
 }

@@ -78,6 +78,7 @@ type Candidate struct {
 	Config *config.Config
 	Preview
 	Others map[string]desired.Others // see othersOf
+	Back   bool                      // it is the previous configuration
 
 	changes []string           // compared with the running one
 	before  *config.Config     // what a rollback returns to; nil if nothing has to be undone
@@ -85,6 +86,14 @@ type Candidate struct {
 	first   []string           // directors that must apply these changes first
 	splits  config.Diagnostics // virtual routers with a second master while only this node has the changes
 	unfiled bool               // after a rollback, the files have a different configuration
+}
+
+// Differs reports whether the candidate changes anything, and so becomes what a rollback undoes.
+func (c Candidate) Differs() bool { return c.before != nil }
+
+// foreign reports whether a request brings the files of another node.
+func foreign(request api.ReconfigureRequest, running *config.Config) bool {
+	return request.Change != nil && request.Change.From != running.Node
 }
 
 // Prepare reads the configuration that a request asks for, and finds out what it would change.
@@ -113,10 +122,12 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 	if err != nil {
 		return next, err
 	}
-	if next.changes = load.Changes(running, next.Config); len(next.changes) > 0 {
+	next.changes, next.Back = load.Changes(running, next.Config), request.Previous
+	if len(next.changes) == 0 && (foreign(request, running) || s.WaitsOnPair() && request.Previous) && !slices.Equal(running.Texts, next.Config.Texts) {
+		next.changes = []string{"the files differ only in their names, comments or layout"}
+	}
+	if len(next.changes) > 0 {
 		next.before = running
-	} else if request.Change != nil {
-		next.before = r.loadBefore(running, request.Change.Before)
 	}
 	digest := next.Config.Digest() // too slow for the loop, which then finds it computed
 	if digest == running.Digest() && len(desired.Deaf(running, next.Config)) > 0 {
@@ -141,15 +152,20 @@ func (r *Reloader) Refuse(ctx context.Context, request api.ReconfigureRequest, c
 	result := api.ReloadResult{At: time.Now(), Errors: ErrorLines(cause)}
 	if !request.DryRun {
 		r.env.Log.Error("configuration refused; nothing was changed", "errors", len(result.Errors), "first", result.Errors[0])
-		r.env.Record(eventOf(result, request, api.CallerOf(ctx).String()))
-		r.change(func(s *State) { s.Last = new(result) })
+		e := eventOf(result, request, api.CallerOf(ctx).String())
+		if foreign(request, r.State().Config) { // the status must not blame the files of this node
+			e.Detail = "the files of " + request.Change.From + ": " + e.Detail
+		} else {
+			r.change(func(s *State) { s.Last = new(result) })
+		}
+		r.env.Record(e)
 	}
 	return result, nil
 }
 
 // activate replaces the running configuration, and keeps the previous one for a rollback.
 func (r *Reloader) activate(ctx context.Context, request api.ReconfigureRequest, next Candidate) (api.ReloadResult, error) {
-	at := time.Now()
+	at, before := time.Now(), r.State()
 	dropped, err := r.node.Activate(ctx, next)
 	if err != nil {
 		return api.ReloadResult{}, err
@@ -161,11 +177,14 @@ func (r *Reloader) activate(ctx context.Context, request api.ReconfigureRequest,
 		if next.unfiled {
 			s.RolledBack = at
 		}
-		if s.From != "" && len(next.changes) == 0 {
-			s.From = next.Config.Node // nothing has to be installed
+		if request.Change == nil && !request.Previous {
+			s.filed = next.Config.Texts
 		}
 		result.Until, result.RolledBack = status.OptionalTime(s.Until), status.OptionalTime(s.RolledBack)
 	})
+	if request.Change == nil && !before.WaitsOnPair() && before.Config.Digest() != next.Config.Digest() {
+		r.onLocalChange()
+	}
 	result.Losses = next.losses
 	r.env.Log.Info("configuration reloaded", "changes", summary(result.Changes))
 	r.env.Record(eventOf(result, request, api.CallerOf(ctx).String()))

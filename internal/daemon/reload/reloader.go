@@ -55,6 +55,16 @@ type State struct {
 	Config *config.Config
 	Rollback
 	Last *api.ReloadResult // nil before the first reload
+
+	filed []config.Text // what was last loaded from the files of this node, or installed there
+}
+
+// Settled returns the digest of the running configuration, without a change of the pair that waits to be confirmed.
+func (s State) Settled() string {
+	if s.WaitsOnPair() {
+		return s.Before
+	}
+	return s.Config.Digest()
 }
 
 // Reloader owns the history of the configuration. It is safe for concurrent use.
@@ -68,14 +78,19 @@ type Reloader struct {
 	rereading syncx.Turn
 	reread    string // the stamp of the files that were read last; guarded by rereading
 
-	mu    sync.Mutex
-	state State
+	mu            sync.Mutex
+	state         State
+	onLocalChange func()
 }
 
 // New returns a Reloader. Its method First must be called before all others.
 func New(n Node, o Options, env node.Env) *Reloader {
-	return &Reloader{Options: o, node: n, env: env, turn: syncx.NewTurn(), rereading: syncx.NewTurn()}
+	return &Reloader{Options: o, node: n, env: env, turn: syncx.NewTurn(), rereading: syncx.NewTurn(), onLocalChange: func() {}}
 }
+
+// OnLocalChange sets a function that is called when a reload or a rollback has changed only this node. It must be set before the first
+// reload.
+func (r *Reloader) OnLocalChange(f func()) { r.onLocalChange = f }
 
 // State returns the present state.
 func (r *Reloader) State() State {

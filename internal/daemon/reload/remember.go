@@ -42,7 +42,9 @@ func (r *Reloader) First(restarted bool) (*config.Config, error) {
 		return r.state.Config, nil
 	}
 	r.state.RolledBack = time.Time{}
-	r.state.Config, err = r.Load(nil, nil)
+	if r.state.Config, err = r.Load(nil, nil); err == nil {
+		r.state.filed = r.state.Config.Texts
+	}
 	return r.state.Config, err
 }
 

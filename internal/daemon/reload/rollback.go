@@ -45,6 +45,9 @@ func (r *Rollback) changed(now time.Time, request api.ReconfigureRequest, replac
 	switch {
 	case replaced == nil:
 		next.previous, next.secrets = r.previous, r.secrets
+		if request.Change != nil { // a confirmed change may still have to be installed
+			next.From, next.Before = r.From, r.Before
+		}
 	case r.Until.IsZero(): // a second rollback must not return to an unconfirmed change
 		next.previous, next.secrets = replaced.Texts, replaced.Secrets
 		if request.Confirm != 0 {

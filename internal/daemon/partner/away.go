@@ -1,0 +1,36 @@
+package partner
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// whyNotFollowed returns why a node that is away would not get the next configuration when it returns, or "" if it would. That node
+// last ran the configuration with the digest theirs. The argument replaced lists the digests from which a node may follow.
+//
+// No accepted change alters how the nodes hear each other, so no series of such changes does.
+func whyNotFollowed(running, next *config.Config, theirs string, replaced []string) string {
+	const later = "repeat this when it is back"
+	const alone = later + ", or change each node with haldir reload"
+	switch {
+	case len(desired.Deaf(running, next)) > 0 || !slices.Equal(channels(running), channels(next)):
+		return "it is away, and would return as a second master, because this change alters how the nodes hear each other (remedy: " + later + ")"
+	case running.Digest() == next.Digest() && len(load.Changes(running, next)) > 0:
+		return "it is away, and would not notice a change of only [api] or [checks] (remedy: " + alone + ")"
+	case theirs != next.Digest() && !slices.Contains(replaced, theirs):
+		return "it is away, and would not follow, because it is not known to run a configuration that this change replaces (remedy: " + alone + ")"
+	}
+	return ""
+}
+
+// channels describes the ways on which a director talks to others, in a fixed order.
+func channels(c *config.Config) []string {
+	all := slicesx.Map(c.VRRP, func(v config.VRRP) string { return fmt.Sprintln(v.Interface, v.HMAC, v.Peers) })
+	slices.Sort(all)
+	return slices.Compact(all)
+}

@@ -1,0 +1,122 @@
+package partner
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"log/slog"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/override"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// fakeNode is lvs1 without a director.
+type fakeNode struct {
+	view node.View
+	book *override.Book
+}
+
+func (n fakeNode) Visit(_ context.Context, f func(node.View, *override.Book) error) error {
+	return f(n.view, n.book)
+}
+
+func (fakeNode) RereadAdvertKeys(context.Context) {}
+
+func fakePair(t *testing.T) (*Pair, fakeNode) {
+	log := slog.New(slog.DiscardHandler)
+	n := fakeNode{node.View{Index: node.NewIndex(configtest.Pair("lvs1")), Now: time.Now()}, override.NewBook(nil, nil, log)}
+	env := node.Env{Background: t.Context(), Go: func(f func()) { f() }, Record: func(journal.Event) {}, Log: log}
+	return &Pair{node: n, env: env}, n
+}
+
+func TestReinstalledNodeReturnsToItsMaintenance(t *testing.T) {
+	p, n := fakePair(t)
+	var got []api.MaintenanceRequest
+	p.Maintenance = func(_ context.Context, request api.MaintenanceRequest) (api.MaintenanceResult, error) {
+		got = append(got, request)
+		return api.MaintenanceResult{Done: true}, nil
+	}
+	record := desired.Override{Real: "lvs1", Stamp: 1, Override: api.Override{What: api.OverrideMaintenance, Ended: n.view.Now, Reason: "disk"}}
+	testenv.Must(t, orders{p}.Merge(t.Context(), api.Exchange{Node: "lvs2", At: n.view.Now, Orders: desired.Overrides{record}}, true))
+	if want := []api.MaintenanceRequest{{On: true, Reason: "disk"}}; !slices.Equal(got, want) {
+		t.Errorf("%+v, want %+v", got, want)
+	}
+}
+
+func TestBackupReportsTheDrainOfTheMaster(t *testing.T) {
+	p, n := fakePair(t)
+	p.last.Store(&outcome{results: []api.Partnership{{Node: "lvs2"}}})
+	theirs := desired.Override{Service: "web", Real: "192.0.2.12", Stamp: 1, Override: api.Override{What: api.OverrideDrain}}
+	ours := theirs
+	ours.Ended = n.view.Now // a backup ends a drain at its deadline, and knows no connections
+	for _, ended := range []time.Time{{}, n.view.Now} {
+		theirs.Ended, theirs.Left = ended, 3
+		testenv.Must(t, orders{p}.Merge(t.Context(), api.Exchange{Node: "lvs2", At: n.view.Now, Orders: desired.Overrides{theirs}}, true))
+		if got, others := p.DrainElsewhere(ours); !got.Ended.Equal(ended) || (got.Left == 3) == ended.IsZero() || len(others) != 1 {
+			t.Errorf("the master has ended it at %v: %+v, %v", ended, got, others)
+		}
+	}
+}
+
+func TestChangeThatAnAbsentNodeWouldMissIsRefused(t *testing.T) {
+	const file = "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\npriority = { a = 150, b = 100 }\naddresses = [\"192.0.2.1/24\"]\n"
+	parse := func(text string) *config.Config {
+		c, err := load.Texts([]config.Text{{Name: "haldir.toml", Text: text}}, load.Options{Node: "a"})
+		testenv.Must(t, err)
+		return c
+	}
+	running, moved := parse(file), strings.Replace(file, "2.1/", "2.2/", 1)
+	for _, test := range []struct{ next, theirs, want string }{
+		{moved, running.Digest(), ""},
+		{moved, "", "not known to run"},
+		{file + "hmac = \"receive\"\n", running.Digest(), "second master"},
+		{strings.Replace(file, "eth0", "eth1", 1), running.Digest(), "second master"},
+		{strings.Replace(file, "51", "52", 1), running.Digest(), "second master"},
+		{file + "[api]\nlisten = \"127.0.0.1:9512\"\n", running.Digest(), "would not notice"},
+	} {
+		got := whyNotFollowed(running, parse(test.next), test.theirs, []string{running.Digest()})
+		if !strings.Contains(got, test.want) || (got == "") != (test.want == "") {
+			t.Errorf("%s: %q, want %q", test.next, got, test.want)
+		}
+	}
+}
+
+func TestConnectionEndsWithItsKey(t *testing.T) {
+	var current atomic.Pointer[tls.Config]
+	current.Store(&tls.Config{})
+	near, far := net.Pipe()
+	defer near.Close()
+	go func() { _, _ = far.Write([]byte("ab")) }()
+	conn, data := keyedConn{near, &current, current.Load()}, make([]byte, 1)
+	_, err := conn.Read(data)
+	testenv.Must(t, err)
+	current.Store(&tls.Config{})
+	if n, err := conn.Read(data); n != 0 || !errors.Is(err, net.ErrClosed) {
+		t.Errorf("read %d octets with a replaced key, %v", n, err)
+	}
+}
+
+func TestDirectorThatNoPriorityNamesGetsNoOrders(t *testing.T) {
+	p, n := fakePair(t)
+	from := netip.MustParseAddr("192.0.2.9")
+	n.view.Masters, n.view.Heard = []netip.Addr{from}, []peer.Peer{{Message: peer.Message{Node: "lvs9"}, From: from, Last: n.view.Now}}
+	p.node = n
+	if results, _ := p.exchangeWithAll(t.Context()); !slices.Equal(results, []api.Partnership{{Node: "lvs2", Problem: silent}}) {
+		t.Errorf("%+v, want only lvs2", results)
+	}
+}

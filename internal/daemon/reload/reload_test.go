@@ -1,0 +1,112 @@
+package reload
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
+	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/problems"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
+)
+
+// willing is a node that accepts every configuration.
+type willing struct{}
+
+func (willing) Preview(_ context.Context, running, _ *config.Config) (Preview, error) {
+	return Preview{Pair: status.Pair{Config: running}}, nil
+}
+func (willing) Activate(context.Context, Candidate) ([]string, error) { return nil, nil }
+func (willing) AwaitHost(context.Context) (apply.Outcome, error)      { return apply.Outcome{}, nil }
+
+func fileOf(host int) []config.Text {
+	const text = "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\npriority = { a = 150, b = 100 }\naddresses = [\"192.0.2.%d/24\"]\n"
+	return []config.Text{{Name: "haldir.toml", Text: fmt.Sprintf(text, host)}}
+}
+
+// started returns the reloader of node b, which runs fileOf(1).
+func started(t *testing.T) *Reloader {
+	log, path, as := slog.New(slog.DiscardHandler), filepath.Join(t.TempDir(), "haldir.toml"), load.Options{Node: "b"}
+	env := node.Env{Background: t.Context(), Go: func(f func()) { f() }, Record: func(journal.Event) {}, Problems: problems.NewSet(log), Log: log}
+	r := New(willing{}, Options{
+		Path: path, Reloading: func() {}, Ready: func() {}, RunFolder: statefile.RunFolder(t.TempDir(), env.Problems),
+		LoadTexts: func(texts []config.Text, _ config.HostValues) (*config.Config, error) { return load.Texts(texts, as) },
+		Load: func(_ *config.Config, files []config.Text) (*config.Config, error) {
+			if files == nil {
+				return load.Files(path, as)
+			}
+			return load.Texts([]config.Text{{Name: path, Text: files[0].Text}}, as)
+		},
+	}, env)
+	testenv.Must(t, os.WriteFile(path, []byte(fileOf(1)[0].Text), 0o600))
+	_, err := r.First(false)
+	testenv.Must(t, err)
+	return r
+}
+
+func reconfigure(t *testing.T, r *Reloader, request api.ReconfigureRequest) api.ReloadResult {
+	t.Helper()
+	result, err := r.Reconfigure(t.Context(), request, AllNodes)
+	testenv.Must(t, err)
+	return result
+}
+
+func sent(files []config.Text) api.ReconfigureRequest {
+	return api.ReconfigureRequest{Confirm: api.Of(time.Minute), Change: &api.Change{From: "a", Files: files, Before: fileOf(250)}}
+}
+
+func TestNodeDoesNotReturnToTheFilesOfAnotherOne(t *testing.T) {
+	r := started(t)
+	if result := reconfigure(t, r, sent(fileOf(1))); !result.Applied || result.Until != nil || r.State().previous != nil {
+		t.Errorf("%+v, and it would return to %v", result, r.State().previous)
+	}
+}
+
+func TestCorrectedFilesAreInstalledAfterARollback(t *testing.T) {
+	r, local := started(t), 0
+	r.OnLocalChange(func() { local++ })
+	for _, host := range []int{2, 3} {
+		result := reconfigure(t, r, sent(fileOf(host)))
+		_, err := r.Confirm(t.Context(), AllNodes, func(Installed) {})
+		if text, _ := os.ReadFile(r.Path); err != nil || string(text) != fileOf(host)[0].Text {
+			t.Fatalf("%+v, %v, and the file is %s", result, err, text)
+		}
+		reconfigure(t, r, api.ReconfigureRequest{Previous: true})
+	}
+	reconfigure(t, r, sent(fileOf(4)))
+	if reconfigure(t, r, api.ReconfigureRequest{Previous: true}); local != 2 {
+		t.Errorf("%d changes of only this node, want the two rollbacks of confirmed changes", local)
+	}
+}
+
+func TestRefusedFilesOfAnotherNodeAreNoProblemOfTheOwnOnes(t *testing.T) {
+	r := started(t)
+	if result := reconfigure(t, r, sent(fileOf(256))); result.Applied || r.State().Last != nil {
+		t.Errorf("%+v, and the last reload is %+v", result, r.State().Last)
+	}
+}
+
+func TestTokenIsNotInstalledForAllUsers(t *testing.T) {
+	r, files := started(t), fileOf(1)
+	testenv.Must(t, os.Chmod(r.Path, 0o644))
+	files[0].Text += "[vrrp.notify]\nfault = { url = \"http://127.0.0.1:9/hook/TOKEN\" }\n"
+	reconfigure(t, r, sent(files))
+	_, err := r.Confirm(t.Context(), AllNodes, func(Installed) {})
+	testenv.Must(t, err)
+	text, _ := os.ReadFile(r.Path)
+	if info, err := os.Stat(r.Path); err != nil || info.Mode().Perm() != 0o640 || !strings.Contains(string(text), "TOKEN") {
+		t.Errorf("%v, %v: %s", info, err, text)
+	}
+}
