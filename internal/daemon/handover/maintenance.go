@@ -180,7 +180,18 @@ func (s *Snapshot) electing() bool {
 		if role.State == vrrp.Init {
 			return s.Barred(r.Name) == "" && s.Now.Sub(role.Since) < shortFailure
 		}
-		return role.State == vrrp.Backup && !role.Master.IsValid() && s.Now.Before(role.ElectionEnd(s.InForce(r.Name)))
+		if role.State != vrrp.Backup || role.Master.IsValid() {
+			return false
+		}
+		end := role.ElectionEnd(s.InForce(r.Name))
+		started := role.Reason == vrrp.ReasonStart || role.Reason == vrrp.ReasonEligible
+		if started && s.elsewhere(r.Name, func(on verdict.On) bool { return on.Master }) {
+			return false // this node would only preempt that master
+		}
+		if len(s.Peers) > 0 && !s.servedElsewhere(r.Name) {
+			end = end.Add(shortFailure) // on a busy host, the result of the election arrives late
+		}
+		return s.Now.Before(end)
 	})
 }
 
@@ -202,10 +213,14 @@ func (s *Snapshot) servedElsewhere(router string) bool {
 	if len(s.Peers) == 0 {
 		return len(s.Masters) > 0
 	}
-	facts := s.Pair.Facts()
-	r, _ := slicesx.Find(facts.Routers, func(r verdict.Router) bool { return r.Name == router || r.Name == config.Block(router) })
+	return s.elsewhere(router, func(on verdict.On) bool { return on.Master || on.Can })
+}
+
+// elsewhere reports whether a condition holds for a virtual router on another director that is not silent.
+func (s *Snapshot) elsewhere(router string, holds func(verdict.On) bool) bool {
+	r, _ := slicesx.Find(s.Pair.Facts().Routers, func(r verdict.Router) bool { return r.Name == router || r.Name == config.Block(router) })
 	return slices.ContainsFunc(r.On, func(on verdict.On) bool {
-		return (on.Master || on.Can) && slices.ContainsFunc(s.Alive(), func(p peer.Peer) bool { return p.Node == on.Node && p.Node != s.Config.Node })
+		return holds(on) && slices.ContainsFunc(s.Alive(), func(p peer.Peer) bool { return p.Node == on.Node && p.Node != s.Config.Node })
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
@@ -49,6 +50,10 @@ type configs struct {
 	env      node.Env
 	wake     func() // starts an exchange
 	known    *acquaintances
+
+	// confirming counts the confirmations that are on their way to the partners. The change counts as waiting until they have arrived,
+	// so that the operator gets the answers.
+	confirming atomic.Int32
 
 	mu          sync.Mutex
 	file        *statefile.File[api.Confirmed]
@@ -109,7 +114,7 @@ func (c *configs) Export(_ context.Context, to *api.Exchange, theirs api.Exchang
 	to.Digest, to.Waits = s.Config.Digest(), s.WaitsOnPair()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	to.Confirmed = c.confirmed
+	to.Confirmed, to.Waits = c.confirmed, to.Waits || c.confirming.Load() > 0
 	if theirs.Digest == "" {
 		to.Known = c.different[theirs.Node].digest
 	} else if theirs.Digest != to.Digest && theirs.Known != to.Digest {

@@ -234,6 +234,9 @@ func (p *Pair) Keep(ctx context.Context) (api.ConfirmResult, error) {
 
 // Confirm makes the last change permanent, also on the partners.
 func (p *Pair) Confirm(ctx context.Context) (api.ConfirmResult, error) {
+	p.configs.confirming.Add(1)
+	defer p.Wake()
+	defer p.configs.confirming.Add(-1)
 	result, err := p.Reloader.Confirm(ctx, reload.ThisNode, p.configs.installed)
 	if err != nil && !errors.Is(err, api.ErrInvalid) {
 		return result, err
