@@ -86,8 +86,9 @@ func TestNodeRunsWithDamagedFiles(t *testing.T) {
 					if slices.Contains(but, name) {
 						continue
 					}
-					if err := errors.Join(os.RemoveAll(path), os.RemoveAll(path+".damaged"), damage.make(path)); err != nil {
-						t.Fatal(err)
+					replace := func() error { return errors.Join(os.RemoveAll(path), os.RemoveAll(path+".damaged"), damage.make(path)) }
+					if replace() != nil { // a running director restores a missing file once a second
+						testenv.Must(t, replace())
 					}
 				}
 			}

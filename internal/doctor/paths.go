@@ -189,7 +189,7 @@ func (p *examination) natRemedy(d duty, vips []netip.Addr) string {
 		return "give the directors a virtual address in the network of " + d.real.Address.String() + ", and make it the default gateway of this host, or use forward = \"snat\""
 	}
 	gateway, _ := slicesx.Find(near, func(vip netip.Addr) bool { return !slices.Contains(d.service.Addresses(), vip) })
-	return fmt.Sprintf("ip%s route replace default via %s # and the same in the system's network configuration; or use forward = \"snat\"", familyFlag(d.real.Address.Is4()), cmp.Or(gateway, near[0]))
+	return fmt.Sprintf("ip%s route replace default via %s # and the same in the system's network configuration; or use forward = \"snat\", which clients in this network need", familyFlag(d.real.Address.Is4()), cmp.Or(gateway, near[0]))
 }
 
 func hop(r netif.Route) string { return cmp.Or(r.String(), "none") }

@@ -186,7 +186,7 @@ func (b *serviceBlock) inKernel(r config.Real, listen netip.AddrPort) netip.Addr
 // portLegal returns what to write instead of a port that is not allowed.
 func (b *serviceBlock) portLegal() string {
 	if b.Service.Forward == "dr" {
-		return `the address without a port, receive = "redirect", or forward = "nat"`
+		return `the address without a port, receive = "redirect", or forward = "nat" or "snat"`
 	}
-	return `the address without a port, or forward = "nat"`
+	return `the address without a port, or forward = "nat" or "snat"`
 }

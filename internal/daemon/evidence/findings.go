@@ -176,9 +176,9 @@ func (in Inputs) doubt(s config.Service) string {
 	case s.Protocol != "tcp":
 		return "haldir does not follow " + strings.ToUpper(s.Protocol)
 	case direct:
-		return "none has connected lately, and no test at the virtual address has had a result"
+		return "none was seen to complete a connection lately, and no test at the virtual address has had a result"
 	}
-	return "none has connected lately, and only a client tests the way back"
+	return "none was seen to complete a connection lately, and only a client tests the way back"
 }
 
 // Remedy returns the likely cause of failed attempts at some servers, and the next step.

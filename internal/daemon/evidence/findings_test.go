@@ -46,7 +46,7 @@ func TestServesNeedsEvidence(t *testing.T) {
 		"UDP by DR":             {changes{udp, passes}, `via = "vip"`, false},
 		"NAT without clients":   {changes{nat, passes}, "only a client tests the way back", false},
 		"NAT with a client":     {changes{nat, traffic(Outcome{Completed: epoch})}, "a client of web at 192.0.2.100:80 got an answer", true},
-		"NAT an hour ago":       {changes{nat, traffic(Outcome{Completed: epoch.Add(-time.Hour)})}, "none has connected lately", false},
+		"NAT an hour ago":       {changes{nat, traffic(Outcome{Completed: epoch.Add(-time.Hour)})}, "none was seen to complete a connection lately", false},
 		"NAT without a route":   {changes{nat, traffic(Outcome{Failed: 5})}, "run haldir doctor on 192.0.2.11; probably the route back", false},
 		"NAT with answers":      {changes{nat, traffic(Outcome{Failed: 5, Answers: true})}, "answers return to this director", false},
 		"clients refute a test": {changes{passes, traffic(Outcome{Failed: 5})}, "connections to web at 192.0.2.100:80 do not complete", false},

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
@@ -99,7 +100,7 @@ func (r *route) director() bool {
 // arrives adds the hop to the director, from the client or from its router.
 func (r *route) arrives() {
 	hop := Hop{
-		From: "client " + r.Client.Addr().String(), To: "director " + r.journey.Director, Source: r.Client, Destination: r.Target,
+		From: "client " + r.Client.Addr().String(), To: "director " + strings.TrimPrefix(r.journey.Director, "director "), Source: r.Client, Destination: r.Target,
 		DestinationMAC: r.mac.String(),
 	}
 	switch way := r.Host.Ways[r.Client.Addr()]; {
@@ -181,7 +182,7 @@ func (r *route) forwarded(d ipvsctl.Dest) {
 	}
 	out, _ := r.Host.Link(way.Interface)
 	hop := Hop{
-		From: "director " + r.journey.Director, To: server, SourceMAC: out.MAC.String(), DestinationMAC: r.Host.Neighbours[real.Addr()].String(),
+		From: "director " + strings.TrimPrefix(r.journey.Director, "director "), To: server, SourceMAC: out.MAC.String(), DestinationMAC: r.Host.Neighbours[real.Addr()].String(),
 		Source: r.Client, Destination: r.Target, Note: r.example,
 	}
 	if way.Gateway.IsValid() {
