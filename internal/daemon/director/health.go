@@ -104,7 +104,7 @@ func (h *health) record(v healthcheck.Verdict, env node.Env) bool {
 	return true
 }
 
-// checkerLink holds what the checker has been told.
+// checkerLink holds the targets that were sent to the checker, and the requests to it.
 type checkerLink struct {
 	requests requests[checker.History]
 	told     *desired.Probes // nil while the checker lacks its targets

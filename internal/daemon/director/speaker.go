@@ -21,7 +21,7 @@ import (
 // speakerTimeout is how long a request waits for the speaker.
 const speakerTimeout = time.Second
 
-// speakerLink holds what the speaker has been told, and what it has said of itself.
+// speakerLink holds the settings that were sent to the speaker, and its reports about itself.
 type speakerLink struct {
 	requests requests[speaker.State]
 	numbers  advertNumbers
@@ -41,7 +41,7 @@ type speakerSettings struct {
 	config      *config.Config
 	keys        []vrrp.HMACKey
 	maintenance bool     // all routers leave the election at once
-	patient     []string // the routers that do not preempt for now; see resource.Others.Awaited
+	patient     []string // the routers that wait for a handover instead of preempting; see resource.Others.Awaited
 }
 
 // speakerSettings returns the present settings, and whether the speaker needs them.
