@@ -70,6 +70,9 @@ type Partnership struct {
 	Problem string `json:"problem,omitempty"`
 }
 
+// PartnerSilent is the Partnership.Problem of a director that sends no messages, and so is probably off.
+const PartnerSilent = "it is silent"
+
 const (
 	// callerHeader names the operator on the other node.
 	callerHeader = "Haldir-Caller"

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -118,9 +119,10 @@ func newConfirm(out output) *cobra.Command {
 		Short: "Keep the change that haldir reload --confirm applied",
 		Long: `Keep the configuration that haldir reload --confirm applied.
 
-Exit status 0: confirmed. 1: confirmed, but a node that has the change was not reached,
-or cannot store it. It tries again, but a restart in the meantime returns to the
-previous configuration. 2: no change is waiting to be confirmed.`,
+Exit status 0: confirmed; a node that is silent follows when it returns. 1: confirmed,
+but a running node that has the change was not reached, or cannot store it. It tries
+again, but a restart in the meantime returns to the previous configuration. 2: no change
+is waiting to be confirmed.`,
 		Example: "  haldir reload --confirm 2m\n  haldir confirm",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			result, err := c.client().Confirm(cmd.Context())
@@ -134,7 +136,9 @@ previous configuration. 2: no change is waiting to be confirmed.`,
 			if result.Follows != "" {
 				text = "confirmed: this node now changes to the configuration of " + result.Follows
 			}
-			return c.print(result, text+"\n", len(result.Unstored) == 0 && render.Missed(result.Others) == "")
+			// A node that is off follows when it returns. One that runs might undo the change first.
+			missed := slices.ContainsFunc(result.Others, func(o api.Partnership) bool { return o.Problem != "" && o.Problem != api.PartnerSilent })
+			return c.print(result, text+"\n", len(result.Unstored) == 0 && !missed)
 		},
 	}, c.addSocket, c.addJSON)
 }

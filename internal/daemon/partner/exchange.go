@@ -26,7 +26,7 @@ const (
 )
 
 // The problems of a director that is away, and of one whose exchange has not ended in time.
-const silent, notAsked = "it is silent", "it has not been asked yet"
+const silent, notAsked = api.PartnerSilent, "it has not been asked yet"
 
 // Run exchanges records with the other directors after each call of Wake and from time to time, until ctx ends.
 func (p *Pair) Run(ctx context.Context) {

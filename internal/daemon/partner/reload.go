@@ -249,6 +249,7 @@ func (p *Pair) Confirm(ctx context.Context) (api.ConfirmResult, error) {
 		result.Until, result.Unstored = cmp.Or(result.Until, kept.Until), append(result.Unstored, kept.Unstored...)
 		return err
 	})
+	p.markSilent(result.Others)
 	if err == nil || len(result.Others) == 0 {
 		return result, err
 	}
@@ -261,4 +262,16 @@ func (p *Pair) Confirm(ctx context.Context) (api.ConfirmResult, error) {
 		result.Follows = kept.Node
 	}
 	return result, nil
+}
+
+// markSilent gives the partners that were not reached the problem silent, if they send no messages either.
+func (p *Pair) markSilent(others []api.Partnership) {
+	_ = p.node.Visit(p.env.Background, func(v node.View, _ *override.Book) error {
+		for i, o := range others {
+			if o.Problem != "" && !slices.ContainsFunc(v.Alive(), func(other peer.Peer) bool { return other.Node == o.Node }) {
+				others[i].Problem = silent
+			}
+		}
+		return nil
+	})
 }
