@@ -23,12 +23,15 @@ import (
 
 var sequences = flag.Int("sequences", 0, "how many sequences TestSimulatedPairs draws")
 
+// manySequences is how many are drawn without that flag and without -short.
+var manySequences = 300
+
 // TestSimulatedPairs draws sequences of commands and faults, and compares the pair with what its operator may expect. The name of a
 // subtest is its seed, so -run repeats it if -sequences is high enough.
 func TestSimulatedPairs(t *testing.T) {
 	count := *sequences
 	if count == 0 {
-		if count = 300; testing.Short() {
+		if count = manySequences; testing.Short() {
 			count = 40
 		}
 	}
