@@ -97,7 +97,7 @@ func TestGuestRunsPrograms(t *testing.T) {
 		program(t, "variables", func(s *guest.Step) { s.Env = append(s.Env, "NO_COLOR=1") }),
 		program(t, "terminal", func(s *guest.Step) { s.Terminal = &guest.Terminal{Columns: 101, Rows: 33} }),
 		program(t, "modules", nil), program(t, "links", nil), program(t, "modprobe", nil), program(t, "cpuinfo", nil),
-		program(t, "forever", func(s *guest.Step) { s.Timeout = 300 * time.Millisecond }),
+		program(t, "forever", func(s *guest.Step) { s.Timeout = 5 * time.Second }), // until its runtime is up, SIGQUIT would end it silently
 		{Name: "absent", Args: []string{"no-such-program"}},
 	}
 	if bash {
