@@ -67,15 +67,21 @@ var mistakes = []mistake{
 }
 
 // TestVerdictAgreesWithClients makes each mistake, and compares the verdict with what a real client gets: before the
-// client comes, while it tries, and after the repair. The sites run side by side, because they mostly wait.
+// client comes, while it tries, and after the repair. Three sites run side by side, because they mostly wait.
+// More would overload an emulated guest.
 func TestVerdictAgreesWithClients(t *testing.T) {
 	testenv.Long(t)
 	testenv.IPVS(t)
 	haldirBinary(t)
 	var sites sync.WaitGroup
 	defer sites.Wait()
+	slots := make(chan struct{}, 3)
 	run := func(name, forward string, family networks, service Service, play func(*site)) {
-		sites.Go(func() { t.Run(name, func(t *testing.T) { play(newSite(t, forward, family, service)) }) })
+		slots <- struct{}{}
+		sites.Go(func() {
+			defer func() { <-slots }()
+			t.Run(name, func(t *testing.T) { play(newSite(t, forward, family, service)) })
+		})
 	}
 	for _, forward := range forwards {
 		for name, family := range map[string]networks{"IPv4": ipv4, "IPv6": ipv6} {
