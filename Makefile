@@ -14,7 +14,7 @@ export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
 # Programs that Debian keeps out of an ordinary user's path.
 export PATH := $(PATH):/usr/sbin:/sbin
 
-.PHONY: build demo test test-all tools tools-all lint lint-all fuzz bench-checks bench-vrrp bench-ipvs install clean
+.PHONY: build demo test test-all test-packages tools tools-all lint lint-all fuzz bench-checks bench-vrrp bench-ipvs install clean
 
 build:
 	$(GO) build -ldflags '-s -w$(if $(VERSION), -X main.versionName=$(VERSION))' -o $(BIN) ./cmd/haldir
@@ -32,7 +32,9 @@ test:
 
 test-all:
 	@$(GO) run ./lab/testrun -all $(PACKAGES)
-	$(if $(PACKAGES),,GO=$(GO) scripts/test-packages)
+
+test-packages:
+	GO=$(GO) scripts/test-packages
 
 lint:
 	@echo gofmt -l . && files="$$("$$($(GO) env GOROOT)/bin/gofmt" -l .)" && \

@@ -1,6 +1,6 @@
 // Command testrun implements make test and, with -all, make test-all. It installs the tools and tests
-// every package on this kernel; make test-all also lints. Tests that skip because this kernel lacks
-// something run again in a guest. See CONTRIBUTING.md.
+// every package on this kernel. Tests that skip because this kernel lacks something run again in a guest.
+// make test-all also lints, and tests the .deb and the .rpm. See CONTRIBUTING.md.
 package main
 
 import (
@@ -61,16 +61,18 @@ func (r *runner) run(ctx context.Context, kernels []string) error {
 		heading = "Lint, and the tests on this machine's kernel with the race detector"
 	}
 	r.heading(heading)
-	linted := make(chan outcomes, 1)
-	go func() { linted <- r.lint(ctx) }()
+	r.begin(ctx, lint)
 	var fetching sync.WaitGroup
 	fetching.Go(func() { r.fetch(ctx, kernels) })
 	lacking, err := r.tested(ctx, here{short: !r.all}, nil)
+	if err == nil {
+		r.begin(ctx, testPackages) // now, because a guest keeps only one processor busy
+	}
 	if err == nil && len(lacking) > 0 {
 		fetching.Wait()
 		err = r.guests(ctx, kernels, lacking)
 	}
-	r.found.merge(<-linted) // late, because a guest uses only one processor
+	r.finishChores(ctx)
 	if err == nil {
 		r.found.summary(r.out)
 	}
@@ -131,6 +133,7 @@ func (r *runner) tested(ctx context.Context, at place, tests []name) (lacking []
 		if found[n] != failed { // its package was repeated
 			continue
 		}
+		r.chores.running.Wait()
 		r.heading("Once more, alone: " + n.String())
 		again, err := at.run(ctx, r, n.among(tests))
 		if err != nil {

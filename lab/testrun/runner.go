@@ -26,6 +26,7 @@ type runner struct {
 	out      io.Writer
 	mu       sync.Mutex // guards out
 	found    outcomes
+	chores   chores
 }
 
 func (r *runner) printf(format string, args ...any) { fmt.Fprintf(r, format, args...) }
@@ -67,19 +68,6 @@ func (r *runner) fetch(ctx context.Context, kernels []string) {
 
 // progress prints the steps of preparing the guest.
 func (r *runner) progress(step string) { r.printf("      guest: %s\n", step) }
-
-// lint lints everything, but only when make test-all tests all packages. With empty caches, building and running the
-// linters takes as long as testing.
-func (r *runner) lint(ctx context.Context) outcomes {
-	const target = "lint-all"
-	if !r.all || len(r.packages) > 0 {
-		return nil
-	}
-	if r.tool(ctx, "make", target) != nil {
-		return outcomes{{pkg: target}: failed}
-	}
-	return outcomes{{pkg: target}: passed}
-}
 
 // tool runs a program without cgo. It prints the program's stderr immediately, and its stdout only if
 // the program fails.
