@@ -49,7 +49,7 @@ func TestStatusForMonitoring(t *testing.T) {
 		stdout string
 	}{
 		{pair("ok", true), 0, "the verdict\n"},
-		{troubled, 1, "the verdict\nproblem something\n"},
+		{troubled, 1, "the verdict\nProblem: something\n"},
 		{pair("unknown", true), 1, "the verdict\n"},
 		{pair("two masters", true), 1, "the verdict\n"},
 		{pair("not served", false), 2, "the verdict\n"},

@@ -61,6 +61,28 @@ type PairStatus struct {
 // Well reports whether a node serves and another one can take over.
 func (p PairStatus) Well() bool { return p.State == "ok" }
 
+// NodeRole is the role of one node for a virtual router. That of another node is known from its messages or adverts.
+type NodeRole struct {
+	Node  string `json:"node"`  // the name of the node, or its address if the name is unknown
+	State string `json:"state"` // init, backup, master, leaving or unknown
+	// Priority is the effective priority. It is absent if unknown.
+	Priority uint8 `json:"priority,omitempty"`
+	// Configured is the priority in the configuration of the node. It is absent if unknown.
+	Configured uint8 `json:"configured_priority,omitempty"`
+	// For is how long the node has been in this state. It is absent if unknown.
+	For Milliseconds `json:"for_ms,omitempty"`
+	// Hindrance is the reason why the node cannot serve, or why its state is unknown.
+	Hindrance string `json:"hindrance,omitempty"`
+	// Maintenance is set while an operator keeps the node from becoming master.
+	Maintenance bool `json:"maintenance,omitempty"`
+	// AwaitsFailback is set if this is the preferred node, but it does not preempt because it handed over on request.
+	AwaitsFailback bool `json:"awaits_failback,omitempty"`
+	// Silent is how long the node has been silent, if its state is unknown for that reason.
+	Silent Milliseconds `json:"silent_ms,omitempty"`
+	// Advert is the sender of the adverts, if only they show that the node is master.
+	Advert string `json:"advert_from,omitempty"`
+}
+
 // PeerRouter is the state of a virtual router on another director, at the time of its last message.
 type PeerRouter struct {
 	Name     string `json:"name"`     // the name of the virtual router

@@ -157,6 +157,8 @@ type RouterStatus struct {
 	Reason    string    `json:"reason"`    // the reason for the last transition
 	// Ineligible is the reason why this node must not be master, if any.
 	Ineligible string `json:"ineligible,omitempty"`
+	// Nodes are the roles of all nodes that take part in the election, and of any other master.
+	Nodes []NodeRole `json:"nodes,omitempty"`
 	// Ceded is set after a requested handover, until this node is master again. While it is set, this node does not
 	// preempt.
 	Ceded bool `json:"ceded,omitempty"`

@@ -19,6 +19,7 @@ func Run(ctx context.Context, release string, args []string, stdout, stderr io.W
 	root := New(release, stdout, stderr)
 	root.SetArgs(args)
 	cmd, err := root.ExecuteContextC(ctx)
+	stderr = fitted(stderr)
 	var status *statusError
 	switch {
 	case err == nil:
@@ -33,9 +34,13 @@ func Run(ctx context.Context, release string, args []string, stdout, stderr io.W
 	return exitUsage
 }
 
+// The help lists the commands in the order in which they are added.
+func init() { cobra.EnableCommandSorting = false }
+
 // New returns the command haldir with all its subcommands.
 func New(release string, stdout, stderr io.Writer) *cobra.Command {
-	out := output{stdout: stdout, stderr: stderr}
+	// Logs, files and long lists are printed as they are. All other text fits the terminal.
+	out, raw := output{stdout: fitted(stdout), stderr: fitted(stderr)}, output{stdout: stdout, stderr: stderr}
 	root := &cobra.Command{
 		Use:           "haldir",
 		Short:         "Highly available load balancing with VRRP, IPVS and health checks",
@@ -46,13 +51,14 @@ func New(release string, stdout, stderr io.Writer) *cobra.Command {
 	root.SetVersionTemplate("haldir {{.Version}}\n")
 	root.SetOut(stdout)
 	root.SetErr(stderr)
-	root.AddCommand(
-		newRun(out), newCheck(out), newReload(out), newRollback(out), newConfirm(out), newUpgrade(out), newStatus(out, release),
-		newFailover(out), newFailback(out), newMaintenance(out), newPairing(out), newEvents(out), newDrill(out, release),
-		newRealserver(out), newDoctor(out), newARP(out), newTrace(out), newCleanup(out), newImport(out), newLab(out), newVersion(out, release),
-		newConnections(out), newZero(out), newSpeaker(out), newDirector(out, release), newChecker(out), newSuccessor(out),
-	)
-	root.AddCommand(newOrders(out)...)
+	root.SetHelpFunc(printHelp)
+	addGroup(root, "Daily work", newStatus(out, release), newEvents(out), newFailover(out), newFailback(out), newMaintenance(out))
+	addGroup(root, "Real servers", append(newOrders(out), newRealserver(out))...)
+	addGroup(root, "Configuration", newCheck(out), newReload(out), newConfirm(out), newRollback(out), newImport(output{stdout: raw.stdout, stderr: out.stderr}), newPairing(raw))
+	addGroup(root, "Finding faults", newDoctor(out), newTrace(out), newARP(out), newConnections(raw), newZero(out))
+	addGroup(root, "Rehearsals", newDrill(out, release), newLab(raw))
+	addGroup(root, "The daemon", newRun(raw), newUpgrade(out), newCleanup(raw), newVersion(out, release))
+	root.AddCommand(newSpeaker(raw), newDirector(raw, release), newChecker(raw), newSuccessor(raw))
 	explain(root)
 	root.SetFlagErrorFunc(explainFlag)
 	return root

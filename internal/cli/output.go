@@ -50,7 +50,7 @@ func (o *output) say(format string, args ...any) { fmt.Fprintf(o.stderr, format+
 // printItem prints one value of a stream, as one line of JSON or as text.
 func (o *output) printItem(v any, text string) error {
 	if o.json {
-		return json.NewEncoder(o.stdout).Encode(v)
+		return json.NewEncoder(render.Raw(o.stdout)).Encode(v)
 	}
 	_, err := io.WriteString(o.stdout, text)
 	return err
@@ -61,7 +61,7 @@ func (o *output) paint() render.Paint { return render.Paint(colourful(o.stdout))
 
 // terminal reports whether w is a terminal that can be redrawn.
 func terminal(w io.Writer) bool {
-	file, ok := w.(*os.File)
+	file, ok := render.Raw(w).(*os.File)
 	return ok && term.IsTerminal(int(file.Fd())) && os.Getenv("TERM") != "dumb"
 }
 
@@ -70,11 +70,32 @@ func lines(w io.Writer) int {
 	if !terminal(w) {
 		return 0
 	}
-	_, height, err := term.GetSize(int(w.(*os.File).Fd()))
+	_, height, err := term.GetSize(int(render.Raw(w).(*os.File).Fd()))
 	if err != nil || height < 4 {
 		return 24
 	}
 	return height
+}
+
+// columns returns the width of a terminal, or 0 if w is not a terminal.
+func columns(w io.Writer) int {
+	file, ok := render.Raw(w).(*os.File)
+	if !ok || !term.IsTerminal(int(file.Fd())) {
+		return 0
+	}
+	width, _, err := term.GetSize(int(file.Fd()))
+	if err != nil || width < 20 {
+		return 80
+	}
+	return width
+}
+
+// fitted returns a writer that wraps text if w is a terminal. A pipe gets one line for each message.
+func fitted(w io.Writer) io.Writer {
+	if columns(w) == 0 {
+		return w
+	}
+	return render.Screen{Raw: w, Width: func() int { return columns(w) }}
 }
 
 // colourful reports whether w is a terminal and the user wants colours.
@@ -83,6 +104,6 @@ func colourful(w io.Writer) bool { return terminal(w) && os.Getenv("NO_COLOR") =
 // showProgress replaces the current line of a terminal; an empty text clears it. It prints nothing if w is not a terminal.
 func showProgress(w io.Writer, text string) {
 	if terminal(w) {
-		fmt.Fprintf(w, "\r\x1b[K%s", text)
+		fmt.Fprintf(render.Raw(w), "\r\x1b[K%.*s", columns(w)-1, text)
 	}
 }

@@ -42,10 +42,11 @@ func newStatus(out output, release string) *cobra.Command {
 	c := &statusCommand{output: out, release: release}
 	cmd := &cobra.Command{
 		Use:   "status [NAME]...",
-		Short: "Show whether the pair is healthy, and the state of this node",
+		Short: "Show whether the pair is healthy, its nodes and real servers",
 		Long: `Show whether clients are served, by which node, and whether another node could take
-over now. Then list the problems, and each virtual router, service and other
-director. The state is read from the kernel and the running processes each time.
+over now. That first line is the verdict. Then list the problems, the role of each node,
+and the real servers of each service. Of a large pool, only the servers that need
+attention are listed. The state is read from the kernel and the running processes each time.
 
 With names or --all, show every detail: trackers, addresses, announcements, and
 real servers with their health and connections.
@@ -92,14 +93,21 @@ type view struct {
 	names []string
 }
 
+// problemsShown is how many problems the overview lists on a terminal, where more would push the verdict off the screen.
+const problemsShown = 8
+
 // format returns a status as text. It fails if the status lacks one of the names.
-func (v view) format(s api.Status, p render.Paint) (string, error) {
+func (c *statusCommand) format(s api.Status) (string, error) {
+	v, p := c.view, c.paint()
 	if len(v.names) > 0 {
 		var unknown []string
 		if s, unknown = only(s, v.names); len(unknown) > 0 {
-			return "", usagef("no virtual router, service, sync group or director is called %q", unknown[0])
+			return "", usagef("no virtual router, service, sync group or node is called %q", unknown[0])
 		}
 	} else if !v.all {
+		if more := len(s.Problems) - problemsShown; more > 1 && terminal(c.stdout) {
+			s.Problems = append(s.Problems[:problemsShown:problemsShown], fmt.Sprintf("%d more; haldir status --all lists them", more))
+		}
 		return render.Overview(s, p), nil
 	}
 	return render.Status(s, p), nil
@@ -155,7 +163,7 @@ func (c *statusCommand) status(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	text, err := c.view.format(status, c.paint())
+	text, err := c.format(status)
 	if err != nil && !c.json {
 		return err
 	}
@@ -203,12 +211,15 @@ func (c *statusCommand) watch(ctx context.Context) error {
 		status, err := c.fetchStatus(ctx)
 		text := ""
 		if err == nil {
-			text, err = c.view.format(status, c.paint())
+			text, err = c.format(status)
 		}
 		if err != nil {
 			text = render.Error(err, c.paint())
 		}
-		if _, err := io.WriteString(c.stdout, render.Redraw(text, lines(c.stdout))); err != nil {
+		if width := columns(c.stdout); width > 0 {
+			text = render.Fit(text, width)
+		}
+		if _, err := io.WriteString(render.Raw(c.stdout), render.Redraw(text, lines(c.stdout))); err != nil {
 			return err
 		}
 		_ = syncx.Sleep(ctx, time.Until(next))

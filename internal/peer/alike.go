@@ -15,6 +15,7 @@ type Alike struct {
 	Lacks    string `json:"lacks,omitempty"`
 	Serves   bool   `json:"serves,omitempty"`
 	Outage   string `json:"outage,omitempty"`
+	Ceded    bool   `json:"ceded,omitempty"`
 	Of       []byte `json:"of"` // a bit for each virtual router, in the order of their names
 }
 
@@ -30,11 +31,11 @@ func groupAlike(routers []Router) []Alike {
 	var all []Alike
 	for i, r := range sorted {
 		at := slices.IndexFunc(all, func(a Alike) bool {
-			return a.State == r.State && a.Priority == r.Priority && a.Why == r.Why && a.Lacks == r.Lacks && a.Serves == r.Serves && a.Outage == r.Outage
+			return a.State == r.State && a.Priority == r.Priority && a.Why == r.Why && a.Lacks == r.Lacks && a.Serves == r.Serves && a.Outage == r.Outage && a.Ceded == r.Ceded
 		})
 		if at < 0 {
 			at = len(all)
-			all = append(all, Alike{State: r.State, Priority: r.Priority, Why: r.Why, Lacks: r.Lacks, Serves: r.Serves, Outage: r.Outage, Of: make([]byte, (len(sorted)+7)/8)})
+			all = append(all, Alike{State: r.State, Priority: r.Priority, Why: r.Why, Lacks: r.Lacks, Serves: r.Serves, Outage: r.Outage, Ceded: r.Ceded, Of: make([]byte, (len(sorted)+7)/8)})
 		}
 		all[at].Of[i/8] |= 1 << (i % 8)
 	}
@@ -56,7 +57,7 @@ func (m *Message) States(names []string) map[string]Router {
 	for _, a := range m.Alike {
 		for i, name := range names {
 			if i/8 < len(a.Of) && a.Of[i/8]>>(i%8)&1 == 1 {
-				states[name] = Router{Name: name, State: a.State, Priority: a.Priority, Why: a.Why, Lacks: a.Lacks, Serves: a.Serves, Outage: a.Outage}
+				states[name] = Router{Name: name, State: a.State, Priority: a.Priority, Why: a.Why, Lacks: a.Lacks, Serves: a.Serves, Outage: a.Outage, Ceded: a.Ceded}
 			}
 		}
 	}

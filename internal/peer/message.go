@@ -117,6 +117,9 @@ type Router struct {
 	// are not, if it knows one. Versions without these fields report neither.
 	Serves bool   `json:"serves,omitempty"`
 	Outage string `json:"outage,omitempty"`
+	// Ceded is true if the sender is a backup that does not preempt, because it handed over on request. Versions without
+	// this field do not report that.
+	Ceded bool `json:"ceded,omitempty"`
 	// For is how long the router has been in State.
 	For int64 `json:"for_ms,omitempty"`
 	// Led is how long the router was master immediately before it entered State. It is 0 if the router was not master

@@ -22,6 +22,6 @@ func TestStatusKeepsTheReasonForTwoMasters(t *testing.T) {
 	ours.Start(t, "haldir", "haldir run")
 	ours.await("haldir status | head -n 1", "Two masters")
 	// A dropped advert alone is a problem for only four seconds.
-	ours.await(`haldir status | grep -qE 'MASTER +([89]|[1-5][0-9])s '`, "")
+	ours.await(`haldir status | grep -qE 'here. +master +100 +([89]|[1-9][0-9]+)s'`, "")
 	ours.run("haldir status | grep 'the adverts of 192.0.2.2 are dropped: authentication'")
 }

@@ -16,7 +16,7 @@ import (
 // Status shows every detail of a status.
 func Status(s api.Status, p Paint) string {
 	var b strings.Builder
-	renderVerdict(&b, s, p)
+	b.WriteString(phrase.IfSet("%s\n", verdictText(s, p)))
 	fmt.Fprintf(&b, "%s  %s\n", p.head(s.Node), p.faint(fmt.Sprintf("haldir %s, %s, configuration %.8s of %s",
 		s.Release, s.At.Format(time.RFC3339), s.Config.Digest, s.Config.Loaded.Format(time.RFC3339))))
 	if m := s.Maintenance; m != nil {
@@ -58,30 +58,29 @@ func Status(s api.Status, p Paint) string {
 }
 
 // Verdict shows only the verdict on the pair and the problems, without colours.
-func Verdict(s api.Status) string {
-	var b strings.Builder
-	renderVerdict(&b, s, false)
-	return b.String()
-}
+func Verdict(s api.Status) string { return verdictText(s, false) }
 
-// renderVerdict shows the verdict on the pair, then the problems.
-func renderVerdict(b *strings.Builder, s api.Status, p Paint) {
+// verdictText shows the verdict on the pair, then the problems.
+func verdictText(s api.Status, p Paint) string {
+	b := new(strings.Builder)
 	for i, line := range s.Pair.Lines {
 		rest, ok := strings.CutPrefix(line, "OK")
 		warns := ok && s.Pair.Well() && len(s.Problems)+len(s.Unknown) > 0
 		if warns { // as the exit status
 			line = "Warning" + rest
 		}
-		if i == 0 {
-			line += phrase.IfSet(" Remedy: %s", s.Pair.Remedy)
-		}
 		switch {
 		case warns, s.Pair.State == string(verdict.Unknown):
 			line = p.middle(line)
 		case s.Pair.Well():
 			line = p.good(line)
+		case i == 0 && s.Pair.Served: // as the exit status of --check
+			line = p.middle(line)
 		case i == 0:
 			line = p.bad(line)
+		}
+		if i == 0 {
+			line += phrase.IfSet(" Remedy: %s", s.Pair.Remedy)
 		}
 		fmt.Fprintln(b, line)
 	}
@@ -90,13 +89,11 @@ func renderVerdict(b *strings.Builder, s api.Status, p Paint) {
 	}
 	for _, line := range s.Problems {
 		if !slices.Contains(s.Pair.Lines, line) {
-			fmt.Fprintf(b, "%s %s\n", p.bad("problem"), line)
+			fmt.Fprintf(b, "%s %s\n", p.bad("Problem:"), line)
 		}
 	}
-	PrintLines(b, p.middle("unknown")+" ", s.Unknown...)
-	if b.Len() > 0 {
-		b.WriteByte('\n')
-	}
+	PrintLines(b, p.middle("Unknown:")+" ", s.Unknown...)
+	return b.String()
 }
 
 func renderRouter(b *strings.Builder, r api.RouterStatus, now time.Time, p Paint) {
@@ -112,11 +109,11 @@ func renderRouter(b *strings.Builder, r api.RouterStatus, now time.Time, p Paint
 	fmt.Fprintf(b, "\n%s %s for %s%s  %s\n", p.head(r.Name), state, Age(r.Since, now), phrase.InParentheses(r.Reason),
 		p.faint(fmt.Sprintf("%s vrid %d, %s, advert every %s", r.Interface, r.VRID, priorityOf(r), r.Interval.Duration())))
 	if r.Ceded {
-		fmt.Fprintf(b, "  %s\n", p.middle("handed over on request: takes over again only if the master fails or hands back"))
+		fmt.Fprintf(b, "  %s\n", p.middle("handed over on request: waits for haldir failback, or for the master to fail"))
 	}
 	if peer := r.Peer; peer != nil {
 		fmt.Fprintf(b, "  peer %s, priority %d, last advert %s ago%s\n", peer.Address, peer.Priority, Short(peer.Age.Duration()), phrase.IfSet(", checksum %s", peer.Checksum))
-	} else {
+	} else if r.State != "master" { // a backup sends none
 		fmt.Fprintf(b, "  %s\n", p.faint("no advert from a peer yet"))
 	}
 	if m := r.VirtualMAC; m != nil {

@@ -22,7 +22,7 @@ func renderDirector(b *strings.Builder, d api.DirectorStatus, p Paint) {
 	if !d.SameConfig {
 		config = p.bad(fmt.Sprintf("different configuration, %.8s", d.Digest))
 	}
-	fmt.Fprintf(b, "\ndirector %s at %s %s, %s  %s\n", p.head(d.Node), d.Address, heard, config, p.faint("haldir "+d.Release))
+	fmt.Fprintf(b, "\nnode %s at %s %s, %s  %s\n", p.head(d.Node), d.Address, heard, config, p.faint("haldir "+d.Release))
 	routers := slicesx.Map(d.Routers, func(r api.PeerRouter) string {
 		return fmt.Sprintf("%s %s (priority %d)", r.Name, r.State, r.Priority)
 	})
@@ -92,7 +92,7 @@ func renderSync(b *strings.Builder, s *api.SyncStatus, p Paint) {
 		fmt.Fprintf(b, "  %s has learned %d%s and has %d of its own, as of %s ago\n", o.Node, o.Learned, more, o.Own, Short(o.Age.Duration()))
 	}
 	if len(s.Others) == 0 {
-		fmt.Fprintf(b, "  %s\n", p.middle("unknown how many the other director has: it does not report that"))
+		fmt.Fprintf(b, "  %s\n", p.middle("unknown how many the other node has: it does not report that"))
 	}
 }
 
@@ -101,10 +101,24 @@ func renderTracker(b *strings.Builder, t api.TrackerStatus, now time.Time, p Pai
 	if t.Stale {
 		notes = phrase.Join(notes, "stale")
 	}
+	if t.Follows {
+		t.Effect = ""
+	}
 	if t.Effect != "" {
 		notes = phrase.IfSet(", %s", notes)
 	}
-	fmt.Fprintf(b, "  %-22s %s%s\n", t.Name, paintTracker(t, fmt.Sprintf("%-7s", t.State), p), phrase.IfSet(" %s", p.middle(t.Effect)+p.faint(notes)))
+	fmt.Fprintf(b, "  %-22s %s%s\n", t.Name, paintTracker(t, fmt.Sprintf("%-7s", trackerState(t)), p), phrase.IfSet(" %s", p.middle(t.Effect)+p.faint(notes)))
+}
+
+// trackerState returns the state of a tracker. One with leader = true reports the role of the node.
+func trackerState(t api.TrackerStatus) string {
+	switch {
+	case t.Follows:
+		return "replica"
+	case t.Leader && t.State == "up":
+		return "leader"
+	}
+	return t.State
 }
 
 // paintTracker colours a text by the state of a tracker. On a healthy replica it has no colour.
@@ -117,7 +131,7 @@ func paintTracker(t api.TrackerStatus, text string, p Paint) string {
 
 // trackerProblem returns the result of the last check if that explains a problem.
 func trackerProblem(t api.TrackerStatus) string {
-	if t.State == "up" && !t.Warning {
+	if (t.State == "up" || t.Follows) && !t.Warning {
 		return ""
 	}
 	return phrase.Join(t.Reason, t.Detail)

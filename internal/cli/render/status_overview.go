@@ -6,166 +6,200 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
-	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// cell is one field of a table.
-type cell struct {
-	text  string
-	paint func(string) string // may be nil
-}
+// unfolded is how many virtual routers, services, or real servers of a service are shown one by one. More are folded.
+const unfolded = 8
 
-// columns writes rows with aligned columns. The last column is not padded.
-func columns(b *strings.Builder, rows [][]cell) {
-	widths := make(map[int]int)
-	for _, row := range rows {
-		for i, c := range row {
-			widths[i] = max(widths[i], utf8.RuneCountInString(c.text))
-		}
-	}
-	for _, row := range rows {
-		for i, c := range row {
-			text := c.text
-			if c.paint != nil {
-				text = c.paint(text)
-			}
-			b.WriteString(text)
-			if i < len(row)-1 {
-				b.WriteString(strings.Repeat(" ", widths[i]-utf8.RuneCountInString(c.text)+2))
-			}
-		}
-		b.WriteByte('\n')
-	}
-}
-
-// Overview shows one line for each virtual router, tracker, service and other director.
+// Overview shows the verdict, the role of each node for each address, and the real servers of each service.
 func Overview(s api.Status, p Paint) string {
-	var b strings.Builder
-	renderVerdict(&b, s, p)
-	if m := s.Maintenance; m != nil {
-		fmt.Fprintf(&b, "%s of %s %s\n\n", p.middle("MAINTENANCE"), s.Node, describeMaintenance(*m, s.At))
+	named := slices.ContainsFunc(s.Routers, func(r api.RouterStatus) bool { return config.Block(r.Name) != config.Block(s.Routers[0].Name) })
+	return sections(verdictText(s, p), nodeTable(s, named, p), conditionTables(s, named, p), serviceTables(s, p), footer(s, p))
+}
+
+// nodeTable shows each node of each virtual router. If named is false, the names of the routers are left out.
+func nodeTable(s api.Status, named bool, p Paint) string {
+	type entry struct {
+		api.RouterStatus
+		rows  [][]string
+		alike int // further routers that look the same
 	}
-	heading := func(names ...string) []cell {
-		return slicesx.Map(names, func(name string) cell { return cell{name, p.faint} })
-	}
-	routers := [][]cell{heading("ROUTER", "STATE", "FOR", "PRIORITY", "ADDRESSES")}
-	units := [][]cell{heading("UNIT", "ROUTER", "STATE")}
-	trackers := [][]cell{heading("TRACKER", "ROUTER", "STATE", "FOR", "RESULT")}
+	const age = 3 // the column in which routers that look the same may differ
+	var entries []*entry
+	byLook := make(map[string]*entry)
 	for _, r := range s.Routers {
-		routers = append(routers, routerRow(r, s.At, p))
-		if four, _, six := strings.Cut(r.Name, "/"); six && slices.ContainsFunc(s.Routers, func(o api.RouterStatus) bool { return o.Name == four }) {
+		e, look := &entry{RouterStatus: r}, ""
+		for _, n := range nodesOf(r, s) {
+			row := nodeRow(n, s, p)
+			e.rows, look = append(e.rows, row), fmt.Sprint(look, row[:age], row[age+1:])
+		}
+		if first := byLook[look]; first != nil && len(s.Routers) > unfolded {
+			first.alike++
+			for i, row := range first.rows {
+				if row[age] != e.rows[i][age] {
+					row[age] = "-"
+				}
+			}
+			continue
+		}
+		entries, byLook[look] = append(entries, e), e
+	}
+	t := newTable("", "ROUTER", "ADDRESS", "NODE", "ROLE", "PRIORITY", "FOR", "NOTE")
+	for _, e := range entries {
+		names, addresses := []string{}, addressesOf(e.RouterStatus)
+		if named {
+			names = []string{p.head(e.Name), phrase.IfSet("and %d more", e.alike)}
+		}
+		if room := max(2, len(e.rows)); len(addresses) > room {
+			addresses = append(addresses[:room-1], fmt.Sprintf("and %d more", len(addresses)-room+1))
+		}
+		for i := range max(len(e.rows), len(addresses), min(2, 1+e.alike)) {
+			t.add(append([]string{at(names, i), at(addresses, i)}, at(e.rows, i)...)...)
+		}
+	}
+	return t.text(p)
+}
+
+// at returns an element of a list, or the zero value if the list is shorter.
+func at[T any](all []T, i int) (element T) {
+	if i < len(all) {
+		element = all[i]
+	}
+	return element
+}
+
+func addressesOf(r api.RouterStatus) []string {
+	all := slicesx.Map(r.Addresses, func(a api.AddressStatus) string {
+		address, _, _ := strings.Cut(a.Address, "/")
+		return address
+	})
+	if r.Moved != nil {
+		all = slices.Concat(r.Moved.Addresses, slicesx.Filter(all, func(a string) bool { return !slices.Contains(r.Moved.Addresses, a) }))
+	}
+	return all
+}
+
+// nodesOf returns the nodes of a virtual router. A daemon before version 0.4.0 reports only its own role.
+func nodesOf(r api.RouterStatus, s api.Status) []api.NodeRole {
+	if len(r.Nodes) > 0 {
+		return r.Nodes
+	}
+	here := api.NodeRole{Node: s.Node, State: r.State, Priority: r.Priority, Configured: r.BasePriority, Hindrance: r.Ineligible}
+	if !r.Since.IsZero() {
+		here.For = api.Since(r.Since, s.At)
+	}
+	return []api.NodeRole{here}
+}
+
+// nodeRow returns the name, role, priority, age and note of a node.
+func nodeRow(n api.NodeRole, s api.Status, p Paint) []string {
+	name, role, note, priority, age := n.Node, n.State, n.Hindrance, "-", "-"
+	if name == s.Node {
+		name += " (here)"
+	}
+	if n.Priority != 0 {
+		priority = fmt.Sprint(n.Priority)
+		if n.Configured != n.Priority {
+			priority += phrase.IfSet(" of %d", n.Configured)
+		}
+	}
+	if n.For > 0 {
+		age = brief(n.For.Duration())
+	}
+	switch {
+	case n.Advert != "":
+		role, note = p.good(role), "by adverts of "+n.Advert
+	case n.State == "master":
+		role = p.good(role)
+	case n.Hindrance == desired.Stopped && !n.Maintenance:
+		role, note = p.bad("stopped"), ""
+	case n.State == "unknown" && n.Silent > 0:
+		role, note = p.bad(role), "silent for "+brief(n.Silent.Duration())
+	case n.State == "unknown":
+		role = p.middle(role)
+	case n.Maintenance:
+		role, note = p.middle("maintenance"), ""
+	case n.Hindrance == track.NotLeader:
+		role, note = "replica", ""
+	case n.State == "init" && note == "":
+		role = p.middle("starting")
+	case n.State == "init":
+		role = p.bad("ineligible")
+	case n.AwaitsFailback && note == "":
+		note = p.middle("waits for haldir failback")
+	}
+	return []string{name, role, priority, age, note}
+}
+
+// conditionTables shows the units and trackers of this node. Of many, it shows those that need attention.
+func conditionTables(s api.Status, named bool, p Paint) string {
+	units, trackers := newTable("", "UNIT", "ROUTER", "NODE", "STATE"), newTable("", "TRACKER", "ROUTER", "NODE", "STATE", "FOR", "NOTE")
+	seen, up := make(map[string]bool), 0
+	for _, r := range s.Routers {
+		block, router := config.Block(r.Name), ""
+		if seen[block] {
 			continue // both families have the same trackers and units
 		}
+		if seen[block] = true; named {
+			router = block
+		}
 		for _, u := range r.Units {
-			units = append(units, []cell{{u.Name, p.head}, {r.Name, nil}, {cmp.Or(u.State, "unknown"), paintUnit(u, r, p)}})
+			units.add(u.Name, router, s.Node, paintUnit(u, r, p)(cmp.Or(u.State, "unknown")))
 		}
 		for _, t := range r.Trackers {
-			colour := func(text string) string { return paintTracker(t, text, p) }
-			trackers = append(trackers, []cell{{t.Name, p.head}, {r.Name, nil}, {t.State, colour}, {elapsed(t.Since, s.At), nil}, {trackerProblem(t), nil}})
+			if len(s.Routers) > unfolded && t.State == "up" && !t.Warning {
+				up++
+				continue
+			}
+			trackers.add(t.Name, router, s.Node, paintTracker(t, trackerState(t), p), briefAge(t.Since, s.At), trackerProblem(t))
 		}
 	}
-	services := [][]cell{heading("SERVICE", "LISTENS AT", "REAL SERVERS", "CONNECTIONS")}
-	for _, service := range s.Services {
-		services = append(services, serviceRow(service, p))
+	if up > 0 {
+		trackers.add(phrase.Count(up, "tracker"), "", s.Node, p.good("up"))
 	}
-	directors := [][]cell{heading("DIRECTOR", "HEARD", "HALDIR", "CONFIGURATION")}
-	if slices.ContainsFunc(s.Directors, func(d api.DirectorStatus) bool { return d.Sharing != nil }) {
-		directors[0] = append(directors[0], cell{"PAIR KEY", p.faint})
-	}
-	for _, d := range s.Directors {
-		directors = append(directors, directorRow(d, p))
-	}
-	between := ""
-	for _, table := range [][][]cell{routers, units, trackers, services, directors} {
-		if len(table) > 1 {
-			b.WriteString(between)
-			columns(&b, table)
-			between = "\n"
-		}
+	return sections(units.text(p), trackers.text(p))
+}
+
+// footer shows the maintenance of this node, the drills, and how recent the reports of the other nodes are.
+func footer(s api.Status, p Paint) string {
+	var b strings.Builder
+	if m := s.Maintenance; m != nil {
+		fmt.Fprintf(&b, "%s is in %s %s.\n", s.Node, p.middle("maintenance"), describeMaintenance(*m, s.At))
 	}
 	if d := s.Drill; d != nil {
-		fmt.Fprintf(&b, "%s%s\n", between, describeDrills(*d, s.At))
+		fmt.Fprintln(&b, describeDrills(*d, s.At))
 	}
-	fmt.Fprintf(&b, "%s%s\n", between, p.faint(s.Node+" runs haldir "+s.Release+"; for details: haldir status NAME, or --all"))
+	for _, d := range s.Directors {
+		fmt.Fprintln(&b, p.faint(describeNode(d, s.Release)))
+	}
+	fmt.Fprintln(&b, p.faint(s.Node+" runs haldir "+s.Release+". Details: haldir status --all"))
 	return b.String()
 }
 
-func routerRow(r api.RouterStatus, now time.Time, p Paint) []cell {
-	colour := p.bad
-	switch {
-	case r.State == "master":
-		colour = p.good
-	case r.State == "backup", r.Reason == string(vrrp.ReasonNotLeader):
-		colour = nil
-	}
-	priority := fmt.Sprint(r.Priority)
-	if r.BasePriority != r.Priority {
-		priority += phrase.IfSet(" of %d", r.BasePriority)
-	}
-	addresses := ""
-	if len(r.Addresses) > 0 {
-		first, _, _ := strings.Cut(r.Addresses[0].Address, "/")
-		addresses = first + phrase.IfSet(" and %d more", len(r.Addresses)-1)
-	}
-	return []cell{{r.Name, p.head}, {strings.ToUpper(r.State), colour}, {Age(r.Since, now), nil}, {priority, nil}, {addresses, nil}}
-}
-
-func serviceRow(s api.ServiceStatus, p Paint) []cell {
-	up, active, unused := 0, uint32(0), make(map[string]int)
-	for _, r := range s.Real {
-		switch order := r.TakenOut(); {
-		case order != "":
-			unused[order]++
-		case r.Health != "up" && r.Health != "unchecked":
-		case r.Traffic.Fails() || s.Traffic.Fails() || s.Pool.State == "unreached":
-			unused["failing"]++
-		default:
-			up++
-		}
-		active += r.Active
-	}
-	colour := p.good
-	switch {
-	case up == 0:
-		colour = p.bad
-	case up < len(s.Real):
-		colour = p.middle
-	}
-	servers := fmt.Sprintf("%d of %d up", up, len(s.Real))
-	if len(unused)+len(s.Leaving) > 0 {
-		servers = phrase.Join(fmt.Sprintf("%d of %d in use", up, len(s.Real)), phrase.IfSet("%d failing", unused["failing"]),
-			phrase.IfSet("%d drained", unused[api.OverrideDrain]), phrase.IfSet("%d disabled", unused[api.OverrideDisable]), phrase.IfSet("%d leaving", len(s.Leaving)))
-	}
-	connections := fmt.Sprintf("%d active", active)
-	if s.Loaded != nil && !*s.Loaded {
-		connections = "not loaded here"
-	}
-	return []cell{{s.Name, p.head}, {s.Listen + " " + s.Protocol, nil}, {servers, colour}, {connections, nil}}
-}
-
-func directorRow(d api.DirectorStatus, p Paint) []cell {
-	heard, colour := Short(d.Age.Duration())+" ago", p.good
-	if d.Silent {
-		colour = p.bad
-	}
-	config := cell{"same", nil}
+// describeNode returns when another node was heard, and how it compares with this one.
+func describeNode(d api.DirectorStatus, release string) string {
+	config, version, key := "same configuration", "", ""
 	if !d.SameConfig {
-		config = cell{"different", p.bad}
+		config = "different configuration"
 	}
-	row := []cell{{d.Node, p.head}, {heard, colour}, {d.Release, nil}, config}
+	if d.Release != release {
+		version = "haldir " + d.Release
+	}
 	switch {
 	case d.Sharing == nil:
 	case d.Sharing.Problem == "":
-		row = append(row, cell{"in use", nil})
+		key = "pair key in use"
 	default:
-		row = append(row, cell{"not in use", p.middle})
+		key = "pair key not in use"
 	}
-	return row
+	return fmt.Sprintf("%s was heard %s ago: %s.", d.Node, brief(d.Age.Duration()), phrase.Join(config, version, key))
 }
 
 // describeMaintenance returns the age, the author and the reason of a maintenance, and when it ends by itself.

@@ -44,7 +44,7 @@ func TestOverviewShowsThePairKey(t *testing.T) {
 		{Node: "lvs2", Sharing: &api.Partnership{Node: "lvs2"}}, {Node: "lvs3", Sharing: &api.Partnership{Node: "lvs3", Problem: "it is silent"}},
 	}}
 	got := Overview(s, false)
-	for _, want := range []string{"CONFIGURATION  PAIR KEY\n", "  in use\n", "  not in use\n"} {
+	for _, want := range []string{"lvs2 was heard 0s ago: different configuration, pair key in use.\n", ", pair key not in use.\n"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%s\nwant %q in it", got, want)
 		}
@@ -100,7 +100,7 @@ func TestRenderSync(t *testing.T) {
 	}
 	const head = "\nconnection sync on eth1, id 51: sends, does not listen\n  14 connections of this node, 2 learned from others\n" +
 		"  0 bytes wait to be sent, 120 to be read; 7 messages lost because the buffer was full\n"
-	if got, want := render(), head+"  unknown how many the other director has: it does not report that\n"; got != want {
+	if got, want := render(), head+"  unknown how many the other node has: it does not report that\n"; got != want {
 		t.Errorf("without word from the other: %q, want %q", got, want)
 	}
 	s.Others = []api.SyncOther{{Node: "lvs2", Age: api.Of(3 * time.Second), SyncConnections: api.SyncConnections{Own: 2, Learned: 13}}}
@@ -124,11 +124,12 @@ func TestStatusReportsNewlyInstalledVersion(t *testing.T) {
 
 func TestOverviewDoesNotContradictItself(t *testing.T) {
 	s := api.Status{Pair: api.PairStatus{State: "ok", Lines: []string{"OK: lvs1 serves, lvs2 can take over."}}}
-	s.Services = []api.ServiceStatus{{Name: "web", Leaving: make([]api.LeavingStatus, 1), Real: []api.RealStatus{
+	s.Routers = []api.RouterStatus{{Name: "edge", State: "master"}}
+	s.Services = []api.ServiceStatus{{Name: "web", Router: "edge", Leaving: make([]api.LeavingStatus, 1), Real: []api.RealStatus{
 		{Health: "up"}, {Health: "down"}, {Health: "up", Traffic: &api.TrafficStatus{Failed: 3}},
 		{Health: "up", Overrides: []api.Override{{What: api.OverrideDrain}}}, {Health: "up", Overrides: []api.Override{{What: api.OverrideDisable}}},
 	}}}
-	if got := Overview(s, false); !strings.HasPrefix(got, "OK: ") || !strings.Contains(got, "1 of 5 in use, 1 failing, 1 drained, 1 disabled, 1 leaving") {
+	if got := Overview(s, false); !strings.HasPrefix(got, "OK: ") || !strings.Contains(got, "1 of 5 real servers in use") {
 		t.Errorf("without problems:\n%s", got)
 	}
 	s.Problems = []string{"a server is down"}

@@ -90,9 +90,30 @@ func Short(d time.Duration) string {
 	return fmt.Sprintf("%dd%dh", d/day, d%day/time.Hour)
 }
 
+// brief formats a duration for a table, rounded down to one unit.
+func brief(d time.Duration) string {
+	switch {
+	case d < 2*time.Minute:
+		return fmt.Sprintf("%ds", max(0, d)/time.Second)
+	case d < 2*time.Hour:
+		return fmt.Sprintf("%dm", d/time.Minute)
+	case d < 48*time.Hour:
+		return fmt.Sprintf("%dh", d/time.Hour)
+	}
+	return fmt.Sprintf("%dd", d/(24*time.Hour))
+}
+
+// briefAge returns for a table how long ago a time was.
+func briefAge(then, now time.Time) string {
+	if then.IsZero() {
+		return "-"
+	}
+	return brief(now.Sub(then))
+}
+
 // PrintJSON prints v as indented JSON.
 func PrintJSON(w io.Writer, v any) error {
-	encoder := json.NewEncoder(w)
+	encoder := json.NewEncoder(Raw(w))
 	encoder.SetIndent("", "  ")
 	return encoder.Encode(v)
 }

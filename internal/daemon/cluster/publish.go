@@ -191,6 +191,7 @@ func routerOf(v node.View, own *Own, router *config.VRRP, at time.Time) peer.Rou
 		Name: router.Name, State: role.State.String(), Priority: cmp.Or(effective.Priority, router.Priority), For: at.Sub(role.Since).Milliseconds(),
 		Why:   safetext.Line(desired.Hindrance(v.Config, router.Name, v.Roles, effective), peer.MaxReason),
 		Lacks: cmp.Or(lack.What, safetext.Line(effective.Unserved, peer.MaxReason)), Without: lack.Address, Units: own.Units[block],
+		Ceded: role.Ceded && role.State == vrrp.Backup,
 	}
 	if at.Sub(role.Since) < ledTime {
 		r.Led = role.Led.Milliseconds()

@@ -485,8 +485,8 @@ func (v *Pair) peerRouters(p *peer.Peer) map[string]peer.Router {
 	return v.reported[p.Node]
 }
 
-// pairStatus computes the verdict from what the kernel and the speaker report now.
-func (v *View) pairStatus() api.PairStatus {
+// pairStatus computes the verdict from what the kernel and the speaker report now, and adds the nodes to the routers.
+func (v *View) pairStatus(routers ...api.RouterStatus) api.PairStatus {
 	v.heard, v.advertised = make(map[string]netip.Addr), make(map[string][]netip.Addr)
 	for _, r := range v.Speaker.Value.Routers {
 		if h := r.Heard; h != nil && h.Priority > 0 && h.Age+v.Now.Sub(v.Speaker.Value.At) < 3*h.Interval {
@@ -511,6 +511,7 @@ func (v *View) pairStatus() api.PairStatus {
 	facts := v.Facts()
 	facts.Keyed, facts.Unconfirmed = len(v.Partners) > 0, v.OtherWaits || !v.UndoneAt.IsZero()
 	facts.CopyKey = v.CopyKey
+	v.addNodes(routers, facts)
 	judged := verdict.Judge(facts)
 	return api.PairStatus{
 		State: string(judged.State), Text: judged.Text, Lines: judged.Lines, Remedy: cmp.Or(v.openFirewall(judged.State), judged.Remedy),

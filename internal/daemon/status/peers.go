@@ -1,7 +1,6 @@
 package status
 
 import (
-	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
@@ -45,12 +44,9 @@ func (v *View) director(p peer.Peer) api.DirectorStatus {
 		out.Differences = v.Different[p.Node]
 	}
 	for _, r := range p.Routers {
-		router := api.PeerRouter{Name: r.Name, State: r.State, Priority: r.Priority, Hindrance: r.Why}
+		router := api.PeerRouter{Name: r.Name, State: r.State, Priority: r.Priority, Hindrance: hindranceOf(r)}
 		if r.For > 0 {
 			router.For = api.Of(time.Duration(r.For)*time.Millisecond + p.Last.Sub(p.At))
-		}
-		if r.Lacks != peer.Nothing {
-			router.Hindrance = cmp.Or(r.Lacks, r.Why)
 		}
 		out.Routers = append(out.Routers, router)
 	}

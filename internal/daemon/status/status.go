@@ -138,7 +138,7 @@ func (v *View) Status() api.Status {
 		s.ConnectionTable = &api.ConnectionTableStatus{Entries: v.Table.Value.Entries(), Buckets: v.Buckets.Value}
 	}
 	s.Drift = driftStatus(v.Applied.Drift, v.Now)
-	s.Pair = v.pairStatus()
+	s.Pair = v.pairStatus(s.Routers...)
 	if !s.Pair.Well() && s.Pair.State != string(verdict.Unknown) { // an unknown state is no problem
 		s.Problems = append(s.Problems, s.Pair.Lines...)
 	}

@@ -80,7 +80,7 @@ func FullStatus() api.Status {
 		},
 		Services: []api.ServiceStatus{
 			{
-				Name: "web", Protocol: "tcp", Listen: "192.0.2.100:80", Forward: "dr", Scheduler: "wlc", Loaded: &yes,
+				Name: "web", Router: "edge", Protocol: "tcp", Listen: "192.0.2.100:80", Forward: "dr", Scheduler: "wlc", Loaded: &yes,
 				Stats: &api.Stats{Connections: 123456},
 				Pool:  api.PoolStatus{State: "sorry", Quorum: 3, Up: 2.5, All: 7},
 				Sorry: &api.RealStatus{Address: netip.MustParseAddrPort("192.0.2.9:80"), Health: "unchecked", Weight: &two, Active: 3},

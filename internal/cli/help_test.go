@@ -1,0 +1,47 @@
+package cli
+
+import (
+	"flag"
+	"io"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+)
+
+var update = flag.Bool("update", false, "rewrite the files in testdata")
+
+func help(t *testing.T, command ...string) string {
+	var b strings.Builder
+	Run(t.Context(), "1.2.3", append(command, "--help"), &b, &b)
+	return b.String()
+}
+
+func TestHelpGroupsTheCommands(t *testing.T) {
+	const file = "testdata/help.txt"
+	got := help(t)
+	if *update {
+		if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if want, err := os.ReadFile(file); err != nil || got != string(want) {
+		t.Errorf("the help differs from %s (%v); -update rewrites it:\n%s", file, err, got)
+	}
+}
+
+func TestHelpFitsEightyColumns(t *testing.T) {
+	var visit func(*cobra.Command)
+	visit = func(cmd *cobra.Command) {
+		for line := range strings.SplitSeq(help(t, strings.Fields(cmd.CommandPath())[1:]...), "\n") {
+			if len([]rune(line)) > helpWidth && !strings.Contains(cmd.Example, line) {
+				t.Errorf("%s: %q is too long", cmd.CommandPath(), line)
+			}
+		}
+		for _, below := range cmd.Commands() {
+			visit(below)
+		}
+	}
+	visit(New("1.2.3", io.Discard, io.Discard))
+}

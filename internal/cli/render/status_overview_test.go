@@ -1,0 +1,112 @@
+package render
+
+import (
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+)
+
+// layout compares a text with its file in testdata.
+func layout(t *testing.T, name, got string) {
+	t.Helper()
+	file := filepath.Join("testdata", name+".txt")
+	if *update {
+		if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if want, err := os.ReadFile(file); err != nil || got != string(want) {
+		t.Errorf("%s (%v): got:\n%s\nwant:\n%s", file, err, got, want)
+	}
+}
+
+// wellPair returns the status of the master of a healthy pair.
+func wellPair(servers int) api.Status {
+	hours := api.Of(3 * time.Hour)
+	s := api.Status{
+		Node: "lvs1", Release: "1.2.3", At: time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC),
+		Pair: api.PairStatus{State: "ok", Served: true, Lines: []string{"OK: lvs1 serves, lvs2 can take over."}},
+		Routers: []api.RouterStatus{{Name: "edge", State: "master", Addresses: []api.AddressStatus{{Address: "192.0.2.100/24"}}, Nodes: []api.NodeRole{
+			{Node: "lvs1", State: "master", Priority: 150, For: hours}, {Node: "lvs2", State: "backup", Priority: 100, For: hours},
+		}}},
+		Directors: []api.DirectorStatus{{Node: "lvs2", Release: "1.2.3", SameConfig: true, Age: 1200}},
+		Services:  []api.ServiceStatus{{Name: "web", Router: "edge", Listen: "192.0.2.100:80", Protocol: "tcp", Forward: "dr", Scheduler: "wlc", Loaded: new(true)}},
+	}
+	for i := range servers {
+		address := netip.MustParseAddrPort(fmt.Sprintf("192.0.2.%d:80", 11+i))
+		s.Services[0].Real = append(s.Services[0].Real, api.RealStatus{Address: address, Health: "up", Weight: new(uint32(1)), Active: 37})
+	}
+	return s
+}
+
+func TestOverviewLayouts(t *testing.T) {
+	down := func(s *api.Status, i int) {
+		r := &s.Services[0].Real[i]
+		r.Health, r.Reason, r.HealthSince, r.Weight, r.Active = "down", "connection refused", s.At.Add(-5*time.Minute), nil, 0
+	}
+	for name, change := range map[string]func(*api.Status){
+		"well": func(*api.Status) {},
+		"drained": func(s *api.Status) {
+			r := &s.Services[0].Real[0]
+			r.Weight, r.Active = nil, 0
+			r.Overrides = []api.Override{{What: api.OverrideDrain, By: "root", At: s.At.Add(-2 * time.Hour), Ended: s.At, Reason: "new kernel"}}
+		},
+		"down": func(s *api.Status) {
+			down(s, 1)
+			s.Problems = []string{`service "web" at 192.0.2.100:80: real server 192.0.2.12:80 is down: connection refused`}
+		},
+		"failover": func(s *api.Status) {
+			s.Pair.Lines = []string{"OK: lvs2 serves, lvs1 can take over."}
+			r := &s.Routers[0]
+			r.State, r.Nodes[0].State, r.Nodes[0].AwaitsFailback, r.Nodes[1].State = "backup", "backup", true, "master"
+			s.Services[0].Loaded, s.Services[0].Real[0].Weight, s.Services[0].Real[1].Weight = new(false), nil, nil
+		},
+		"takeover": func(s *api.Status) {
+			s.Pair = api.PairStatus{State: "not redundant", Served: true, Lines: []string{"Not redundant: lvs1 serves, but lvs2 has been silent for 40 s."},
+				Remedy: "start lvs2, or haldir there; if it runs, check the network, and the firewalls by haldir check --director"}
+			s.Routers[0].Nodes[1], s.Directors[0].Age = api.NodeRole{Node: "lvs2", State: "unknown", Silent: 40000}, 40000
+			s.Sync = &api.SyncStatus{Connections: &api.SyncConnections{Learned: 12}}
+		},
+		"large-pool": func(s *api.Status) {
+			*s = wellPair(200)
+			for i := range 100 {
+				down(s, 2*i)
+			}
+		},
+		"many-routers": func(s *api.Status) {
+			s.Services = nil
+			for i := range 20 {
+				r := wellPair(0).Routers[0]
+				r.Name, r.Addresses[0].Address = fmt.Sprint("r", i), fmt.Sprintf("192.0.2.%d/24", 101+i)
+				r.Trackers = []api.TrackerStatus{{Name: "interface eth1", State: "up"}}
+				s.Routers = append(s.Routers, r)
+			}
+			s.Routers[7].Nodes[1] = api.NodeRole{Node: "lvs2", State: "init", Priority: 100, Hindrance: "link down"}
+		},
+		"database": func(s *api.Status) {
+			s.Services, s.Pair.Lines = nil, []string{"OK: lvs2 is the leader and serves; lvs1 follows if it becomes the leader."}
+			r := &s.Routers[0]
+			r.State, r.Nodes[0].State, r.Nodes[0].Hindrance, r.Nodes[1].State = "init", "init", "not the leader", "master"
+			r.Trackers = []api.TrackerStatus{{Name: "http 127.0.0.1:8008/primary", State: "down", Reason: "wrong status", Leader: true, Follows: true, Since: s.At.Add(-time.Hour)}}
+		},
+	} {
+		s := wellPair(2)
+		change(&s)
+		got := Fit(Overview(s, false), 80)
+		layout(t, "overview-"+name, got)
+		if coloured := uncoloured(Fit(Overview(s, true), 80)); coloured != got {
+			t.Errorf("%s: colours change the layout:\n%s", name, coloured)
+		}
+		for line := range strings.SplitSeq(got, "\n") {
+			if len(line) > 80 {
+				t.Errorf("%s: %q is wider than the terminal", name, line)
+			}
+		}
+	}
+}

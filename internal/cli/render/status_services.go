@@ -1,0 +1,174 @@
+package render
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// serviceTables shows each service with its real servers. Of many services, those that are well get one line each.
+func serviceTables(s api.Status, p Paint) string {
+	var tables []string
+	var folded strings.Builder
+	for _, service := range s.Services {
+		rows := serverRows(service, s.At, p)
+		if len(s.Services) > unfolded && !slices.ContainsFunc(rows, func(r serverRow) bool { return !r.well }) {
+			folded.WriteString(serviceHeading(service, rows, isMaster(s, service), p))
+		} else {
+			tables = append(tables, serviceHeading(service, rows, isMaster(s, service), p)+serverTable(rows, service.Loaded == nil || *service.Loaded, p))
+		}
+	}
+	return sections(append(tables, folded.String(), serviceHints(s))...)
+}
+
+// isMaster reports whether this node is the master for the address of a service.
+func isMaster(s api.Status, service api.ServiceStatus) bool {
+	return slices.ContainsFunc(s.Routers, func(r api.RouterStatus) bool { return r.Name == service.Router && r.State == "master" })
+}
+
+// serverRow is a real server in the overview, or several that were folded.
+type serverRow struct {
+	name, state, note string
+	paint             func(string) string
+	weight            *uint32 // nil if the kernel does not have the server
+	active            uint32
+	used              bool // gets new connections, and answers them
+	well              bool // needs no attention
+}
+
+func serverRows(s api.ServiceStatus, now time.Time, p Paint) []serverRow {
+	rows := slicesx.Map(s.Real, func(r api.RealStatus) serverRow { return rowOf(r, s, now, p) })
+	if r := s.Sorry; r != nil && r.Weight != nil {
+		rows = append(rows, serverRow{name: r.Address.String(), state: "in use", note: "the sorry server", paint: p.middle, weight: r.Weight, active: r.Active})
+	}
+	for _, l := range s.Leaving {
+		rows = append(rows, serverRow{name: l.Address.String(), state: "leaving", paint: p.middle, weight: new(uint32), active: l.Active, note: "cut in " + brief(l.Until.Sub(now))})
+	}
+	return rows
+}
+
+func rowOf(r api.RealStatus, s api.ServiceStatus, now time.Time, p Paint) serverRow {
+	row := serverRow{name: r.Address.String(), state: r.Health, paint: p.good, weight: r.Weight, active: r.Active}
+	var notes []string
+	for _, o := range r.Overrides {
+		note := fmt.Sprintf("%s, %s ago%s", o.By, briefAge(o.At, now), phrase.IfSet(": %s", o.Reason))
+		if o.What == api.OverrideWeight {
+			note = o.String() + " by " + note
+		} else {
+			row.state, row.paint = o.String(), p.middle
+		}
+		notes = append(notes, note)
+	}
+	switch out := r.TakenOut() != ""; {
+	case r.Health == "down":
+		if notes = append(notes, "down for "+briefAge(r.HealthSince, now)+phrase.IfSet(": %s", r.Reason)); !out {
+			row.paint, notes[len(notes)-1] = p.bad, strings.TrimPrefix(notes[len(notes)-1], "down ")
+		}
+	case out:
+	case r.Health != "up" && r.Health != "unchecked":
+		row.paint, notes = p.middle, append(notes, cmp.Or(r.Reason, "not checked yet"))
+	case s.Pool.State == "unreached":
+		row.state, row.paint, notes = "failing", p.bad, append(notes, "no answer at the address")
+	case r.Traffic.Fails() || s.Traffic.Fails():
+		row.state, row.paint, notes = "failing", p.bad, append(notes, "clients get no answers")
+	default:
+		row.used = true
+		if r.Warning {
+			notes = append(notes, r.Reason)
+		}
+		if r.Rising != 0 {
+			notes = append(notes, fmt.Sprintf("rising to weight %d", r.Rising))
+		}
+	}
+	if r.Stale {
+		notes = append(notes, "not checked lately")
+	}
+	row.note, row.well = strings.Join(notes, "; "), row.used && len(notes) == 0
+	return row
+}
+
+func serviceHeading(s api.ServiceStatus, rows []serverRow, master bool, p Paint) string {
+	used, paint := len(slicesx.Filter(rows, func(r serverRow) bool { return r.used })), p.good
+	switch {
+	case used == 0:
+		paint = p.bad
+	case used < len(s.Real):
+		paint = p.middle
+	}
+	how := "in use"
+	if !master {
+		how = "ready"
+	}
+	count := fmt.Sprintf("%d of %s %s", used, phrase.Count(len(s.Real), "real server"), how)
+	return fmt.Sprintf("%s  %s %s, %s, %s: %s\n", p.head(s.Name), s.Listen, s.Protocol, s.Forward, s.Scheduler, paint(count))
+}
+
+// serverTable shows the real servers of a service. Weights and connections are the kernel's, if it has the service.
+func serverTable(rows []serverRow, loaded bool, p Paint) string {
+	t := newTable("  ", "REAL SERVER", "STATE", "WEIGHT", "ACTIVE", "NOTE")
+	for _, r := range fold(rows) {
+		weight, active := "", ""
+		if loaded {
+			weight, active = "-", fmt.Sprint(r.active)
+		}
+		if r.weight != nil {
+			weight = fmt.Sprint(*r.weight)
+		}
+		t.add(r.name, r.paint(r.state), weight, active, r.note)
+	}
+	return t.text(p)
+}
+
+// fold shortens a large pool. It keeps the first servers of each state that need attention, and sums up the others.
+func fold(rows []serverRow) []serverRow {
+	if len(rows) <= unfolded {
+		return rows
+	}
+	var kept, sums []serverRow
+	shown, summed := make(map[string]int), make(map[string]int)
+	for _, r := range rows {
+		if !r.well && shown[r.state] < unfolded {
+			kept = append(kept, r)
+			shown[r.state]++
+			continue
+		}
+		if summed[r.state]++; summed[r.state] == 1 {
+			sums = append(sums, r)
+			continue
+		}
+		sum := &sums[slices.IndexFunc(sums, func(sum serverRow) bool { return sum.state == r.state })]
+		sum.name, sum.note, sum.active = fmt.Sprintf("%d more", summed[r.state]), "", sum.active+r.active
+		if r.weight != nil {
+			sum.weight = new(*r.weight + *cmp.Or(sum.weight, new(uint32)))
+		}
+	}
+	if len(kept) == 0 && len(sums) == 1 {
+		sums[0].name = fmt.Sprint("all ", len(rows))
+	}
+	return append(kept, sums...)
+}
+
+// serviceHints explains what the tables of the services cannot show.
+func serviceHints(s api.Status) string {
+	var b strings.Builder
+	switch {
+	case len(s.Services) == 0:
+	case !slices.ContainsFunc(s.Services, func(service api.ServiceStatus) bool { return isMaster(s, service) }):
+		b.WriteString("These are the checks of this node. The master shows the connections of clients.\n")
+	case s.Sync != nil && s.Sync.Connections != nil && s.Sync.Connections.Learned > 0:
+		fmt.Fprintf(&b, "ACTIVE may not count %s: see haldir connections\n", phrase.Count(s.Sync.Connections.Learned, "synchronised connection"))
+	}
+	for _, service := range s.Services {
+		if r, found := slicesx.Find(service.Real, func(r api.RealStatus) bool { return r.Health == "down" && r.TakenOut() == "" }); found {
+			fmt.Fprintf(&b, "Next: haldir status --real %s here, or haldir doctor on that server\n", r.Address.Addr())
+			break
+		}
+	}
+	return b.String()
+}

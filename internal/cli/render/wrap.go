@@ -1,0 +1,178 @@
+package render
+
+import (
+	"io"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
+)
+
+// Screen is a terminal. It fits the text of each write to its width.
+type Screen struct {
+	Raw   io.Writer
+	Width func() int
+}
+
+func (s Screen) Write(text []byte) (int, error) {
+	if _, err := io.WriteString(s.Raw, Fit(string(text), s.Width())); err != nil {
+		return 0, err
+	}
+	return len(text), nil
+}
+
+// Raw returns a writer that changes nothing, for text that programs read or that moves the cursor.
+func Raw(w io.Writer) io.Writer {
+	if s, ok := w.(Screen); ok {
+		return s.Raw
+	}
+	return w
+}
+
+// Fit wraps each line between words, and gives a remedy a line of its own. The last column of a table wraps within that
+// column. A command is never broken, so that it can be pasted: if it is too long, its line is wider than the terminal.
+func Fit(text string, width int) string {
+	lines := strings.Split(text, "\n")
+	for i, line := range lines {
+		line, remedy := cutRemedy(line)
+		lines[i] = wrap(line, width, hangingIndent(line, width))
+		if remedy != "" {
+			label := strings.Repeat(" ", indentOf(line)+2) + "Remedy: "
+			lines[i] += "\n" + wrap(label+remedy, width, len(label))
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
+// Paragraphs fills the paragraphs of a text anew. Indented lines stay as they are.
+func Paragraphs(text string, width int) string {
+	var lines []string
+	flows := func(line string) bool { return line != "" && indentOf(line) == 0 }
+	for line := range strings.SplitSeq(text, "\n") {
+		if last := len(lines) - 1; last >= 0 && flows(lines[last]) && flows(line) {
+			lines[last] += " " + line
+		} else {
+			lines = append(lines, line)
+		}
+	}
+	for i, line := range lines {
+		if flows(line) {
+			lines[i] = wrap(line, width, 0)
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
+// cutRemedy removes the remedy from a line. A verdict ends with "Remedy: …", and other messages contain "(remedy: …)".
+func cutRemedy(line string) (rest, remedy string) {
+	if before, after, found := strings.Cut(line, " Remedy: "); found {
+		return before, after
+	}
+	before, after, _ := strings.Cut(line, " (remedy: ")
+	depth := 0
+	for i, r := range after {
+		switch {
+		case r == '(':
+			depth++
+		case r == ')' && depth == 0:
+			return before + after[i+1:], after[:i]
+		case r == ')':
+			depth--
+		}
+	}
+	return line, ""
+}
+
+// narrowestColumn is the least room in which the last column of a table is wrapped.
+const narrowestColumn = 24
+
+// hangingIndent returns where the continuation of a line begins: below its last column, or a little to the right.
+func hangingIndent(line string, width int) int {
+	plain, indent := uncoloured(line), indentOf(line)
+	for end := len(plain); ; {
+		gap := strings.LastIndex(plain[:end], "  ")
+		if gap < indent {
+			return indent + 2
+		}
+		if column := widthOf(plain[:gap+2]); width-column >= narrowestColumn {
+			return column
+		}
+		end = len(strings.TrimRight(plain[:gap], " "))
+	}
+}
+
+// wrap breaks one line at spaces, and indents the continuations.
+func wrap(line string, width, indent int) string {
+	if widthOf(line) <= width {
+		return line
+	}
+	var b strings.Builder
+	column := 0
+	for _, piece := range pieces(line) {
+		word := strings.TrimLeft(piece, " ")
+		if column > indent && column+widthOf(piece) > width && word != "" {
+			column = indent
+			if indent+widthOf(word) > width {
+				column = min(indent, 2)
+			}
+			b.WriteString("\n" + strings.Repeat(" ", column))
+			piece = word
+		}
+		b.WriteString(piece)
+		column += widthOf(piece)
+	}
+	return b.String()
+}
+
+var (
+	wordPattern = lazyregexp.New(` *[^ ]+| +`)
+	colours     = lazyregexp.New("\x1b\\[[0-9;]*m")
+	// program matches the first word of the commands that haldir prints.
+	program = lazyregexp.New("^[(`]?(haldir|chmod|chown|echo|ethtool|firewall-cmd|ip|ip6?tables[a-z-]*|ipvsadm|journalctl|modprobe|networkctl|nft|nmcli|ss|sysctl|systemctl|timedatectl|ufw)$")
+	// prose lists the words with which a sentence continues after a command, or after the name of a program.
+	prose = strings.Fields("a again an and applies as at can cannot does finds for has here if in is lists may must now of on or runs says shows so stops tests that the then there to unless was when which will with would")
+)
+
+// pieces splits a line into the parts that stay together: words and commands, each with the spaces before it.
+func pieces(line string) (all []string) {
+	words := wordPattern().FindAllString(line, -1)
+	for len(words) > 0 {
+		n := max(1, commandLength(words))
+		all, words = append(all, strings.Join(words[:n], "")), words[n:]
+	}
+	return all
+}
+
+// commandLength returns how many of the first words are a command. It ends at punctuation, a column or prose.
+func commandLength(words []string) int {
+	word := func(i int) string { return strings.TrimSpace(uncoloured(words[i])) }
+	if !program().MatchString(word(0)) {
+		return 0
+	}
+	rule, quoted := word(0) == "ufw", false // the rules of ufw read like prose
+	for i := 1; i < len(words); i++ {
+		w := word(i)
+		argument := rule || w == "on" && word(i-1) == "maintenance"
+		if !quoted && (w == "" || strings.HasPrefix(words[i], "  ") || w[0] == '(' || !argument && slices.Contains(prose, w)) {
+			return i
+		}
+		quoted = quoted != (strings.Count(w, "'")%2 == 1 && (quoted || w[0] == '\''))
+		if !quoted && strings.ContainsAny(w[len(w)-1:], ",;.:)`") && (i+1 == len(words) || w[len(w)-1] != ';' || !program().MatchString(word(i+1))) {
+			return i + 1
+		}
+	}
+	return len(words)
+}
+
+func uncoloured(text string) string {
+	if !strings.Contains(text, "\x1b") {
+		return text
+	}
+	return colours().ReplaceAllString(text, "")
+}
+
+// widthOf returns how many columns of a terminal a text fills.
+func widthOf(text string) int { return utf8.RuneCountInString(uncoloured(text)) }
+
+func indentOf(line string) int { return len(line) - len(strings.TrimLeft(line, " ")) }

@@ -1,0 +1,52 @@
+package render
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestFitLayout(t *testing.T) {
+	layout(t, "wrapped", Fit(`Not served: lvs1 has 192.0.2.100, but connections to web at 192.0.2.100:80 do not complete there. Remedy: run haldir doctor on 10.1.0.11, 10.1.0.12; probably the route back to clients bypasses this director
+haldir: cannot save the state (remedy: free some space (see df), or use another directory): no space left on device
+  192.0.2.11:80  drained  0  root for alice, 2h ago: the disk makes noises, and a new one comes on Monday
+      --real string   show the checks of one real server (address with or without port) and their recent results
+an unfinished (remedy: stays where it is
+`, 80))
+}
+
+func TestFitBreaksNoCommandAndLosesNoWord(t *testing.T) {
+	for _, command := range []string{
+		"haldir check --director",
+		"haldir maintenance on --reason 'a new disk, and more' lvs2",
+		"sysctl -w net.ipv4.conf.all.arp_ignore=1 net.ipv4.conf.eth0.arp_ignore=1",
+		"firewall-cmd --permanent --zone=public --add-protocol=vrrp && firewall-cmd --reload",
+		"ufw allow in on eth0 to 224.0.0.18 from 192.0.2.0/24 && ufw allow in on eth0 to any port 9513 proto udp",
+		"nft insert rule inet filter input meta l4proto 112 accept; nft insert rule inet filter input udp dport 9513 accept",
+		"echo 'options ip_vs conn_tab_bits=20' > /etc/modprobe.d/ip_vs.conf",
+		"ip address del 192.0.2.100/24 dev eth0",
+	} {
+		line := "haldir is running, but something is wrong. Remedy: if that is the cause, run " + command + ", and look at the status again"
+		for width := 20; width < 140; width++ {
+			got := Fit(line, width)
+			if !strings.Contains(got, command) || !slices.Equal(strings.Fields(got), strings.Fields(line)) {
+				t.Fatalf("at %d columns:\n%s", width, got)
+			}
+			for part := range strings.SplitSeq(got, "\n") {
+				if len(part) > width && strings.TrimSpace(part) != command+"," {
+					t.Fatalf("%q is wider than %d columns", part, width)
+				}
+			}
+		}
+	}
+}
+
+func TestScreenLeavesJSONAlone(t *testing.T) {
+	var b bytes.Buffer
+	want, got := strings.Repeat("word ", 30)+"(remedy: none)", ""
+	if err := PrintJSON(Screen{Raw: &b, Width: func() int { return 40 }}, want); err != nil || json.Unmarshal(b.Bytes(), &got) != nil || got != want {
+		t.Errorf("%v: %s", err, &b)
+	}
+}

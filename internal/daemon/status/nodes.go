@@ -1,0 +1,96 @@
+package status
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// addNodes adds the role of each node to the virtual routers. It uses the facts of the verdict, so that both agree.
+func (v *View) addNodes(routers []api.RouterStatus, facts verdict.Facts) {
+	believed := v.Believing()
+	blocks := make(map[string]int)
+	for i, block := range v.Config.VRRP {
+		blocks[block.Name] = i
+	}
+	for i := range routers {
+		r := &routers[i]
+		block := blocks[config.Block(r.Name)]
+		priorities := v.Config.VRRP[block].Priorities
+		for _, on := range facts.Routers[block].On {
+			var n api.NodeRole
+			if on.Node == v.Config.Node {
+				n = v.ownRole(r)
+			} else {
+				n = believed.otherRole(on, r)
+			}
+			n.Node = on.Node
+			if p := believed.peer(on.Node); on.Node == v.Config.Node || p != nil && p.Config == v.Config.Digest() {
+				n.Configured = priorities.For(on.Node)
+			}
+			n.AwaitsFailback = n.AwaitsFailback && n.State == vrrp.Backup.String() && desired.Favourite(priorities) == on.Node
+			r.Nodes = append(r.Nodes, n)
+		}
+	}
+}
+
+// ownRole returns the role of this node, as its speaker reports it.
+func (v *View) ownRole(r *api.RouterStatus) api.NodeRole {
+	n := api.NodeRole{
+		State: r.State, Priority: r.Priority, Maintenance: v.Maintenance != nil, AwaitsFailback: r.Ceded,
+		Hindrance: cmp.Or(v.Lacking[config.Block(r.Name)].What, v.Priorities[r.Name].Unserved, desired.Hindrance(v.Config, r.Name, v.Roles, v.Priorities[r.Name])),
+	}
+	if !r.Since.IsZero() {
+		n.For = api.Since(r.Since, v.Now)
+	}
+	return n
+}
+
+// otherRole returns the role of another node according to its messages, or else its adverts. An outdated report counts
+// as unknown.
+func (v *Pair) otherRole(on verdict.On, r *api.RouterStatus) api.NodeRole {
+	n := api.NodeRole{State: "unknown"}
+	p := v.peer(on.Node)
+	var reported peer.Router
+	if p != nil {
+		reported, n.Maintenance = v.peerRouters(p)[r.Name], p.Maintenance
+	}
+	claims := reported.State == vrrp.Master.String() || reported.State == vrrp.Leaving.String()
+	current := reported.State != "" && !p.Silent(v.Now) && on.Silent.IsZero()
+	switch {
+	case on.Master && !(current && claims) && v.heard[r.Name].IsValid() && r.Peer != nil:
+		n.State, n.Priority, n.Advert = vrrp.Master.String(), r.Peer.Priority, r.Peer.Address
+	case current && (on.Master || !claims):
+		n.State, n.Priority, n.Hindrance, n.AwaitsFailback = reported.State, reported.Priority, hindranceOf(reported), reported.Ceded
+		if reported.For > 0 {
+			n.For = api.Of(time.Duration(reported.For)*time.Millisecond + v.Now.Sub(p.At))
+		}
+	case p == nil:
+		n.Hindrance = "no message from it"
+	case current:
+		n.Hindrance = "last reported " + reported.State
+	case !on.Silent.IsZero():
+		n.Silent = api.Since(on.Silent, v.Now)
+	case p.Silent(v.Now):
+		if n.Silent = api.Since(p.Last, v.Now); reported.Why == desired.Stopped {
+			n.Hindrance = reported.Why
+		}
+	default:
+		n.Hindrance = "not in its messages"
+	}
+	return n
+}
+
+// hindranceOf returns why another node cannot serve a virtual router, or an empty string.
+func hindranceOf(r peer.Router) string {
+	if r.Lacks == peer.Nothing {
+		return r.Why
+	}
+	return cmp.Or(r.Lacks, r.Why)
+}

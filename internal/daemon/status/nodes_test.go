@@ -1,0 +1,50 @@
+package status
+
+import (
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+func TestRoleOfAnotherNodeIsKnownFromTheWire(t *testing.T) {
+	now, from := time.Now(), netip.MustParseAddr("192.0.2.1")
+	c := configtest.Pair("lvs2")
+	message := func(age time.Duration, r peer.Router) []peer.Peer {
+		r.Name = "edge"
+		return []peer.Peer{{From: from, Last: now.Add(-age), At: now.Add(-age), Message: peer.Message{Node: "lvs1", Config: c.Digest(), Routers: []peer.Router{r}}}}
+	}
+	master := desired.Role{State: vrrp.Master, Since: now.Add(-time.Hour)}
+	backup := desired.Role{State: vrrp.Backup, Since: now.Add(-time.Hour)}
+	tookOver := desired.Role{State: vrrp.Master, Since: now, MasterSince: now, Reason: vrrp.ReasonMasterDown, Interval: time.Second}
+	for name, test := range map[string]struct {
+		role    desired.Role
+		peers   []peer.Peer
+		adverts bool
+		want    api.NodeRole
+	}{
+		"never heard":  {master, nil, false, api.NodeRole{State: "unknown", Hindrance: "no message from it"}},
+		"only adverts": {backup, nil, true, api.NodeRole{State: "master", Priority: 140, Advert: "192.0.2.1"}},
+		"after a failover": {master, message(time.Second, peer.Router{State: "backup", Priority: 150, For: 5000, Ceded: true}), false,
+			api.NodeRole{State: "backup", Priority: 150, Configured: 150, For: 6000, AwaitsFailback: true}},
+		"silent": {master, message(time.Minute, peer.Router{State: "backup", Priority: 150}), false,
+			api.NodeRole{State: "unknown", Configured: 150, Silent: 60000}},
+		"has just died as master": {tookOver, message(time.Second, peer.Router{State: "master", Priority: 150}), false,
+			api.NodeRole{State: "unknown", Configured: 150, Silent: 1000}},
+	} {
+		v := View{Pair: Pair{Now: now, Since: now.Add(-time.Hour), Config: c, Peers: test.peers, Roles: map[string]desired.Role{"edge": test.role}}}
+		routers := []api.RouterStatus{{Name: "edge", State: test.role.State.String()}}
+		if test.adverts {
+			v.heard, routers[0].Peer = map[string]netip.Addr{"edge": from}, &api.PeerStatus{Address: from.String(), Priority: 140}
+		}
+		v.addNodes(routers, v.Facts())
+		if test.want.Node = "lvs1"; len(routers[0].Nodes) != 2 || routers[0].Nodes[0] != test.want {
+			t.Errorf("%s: %+v, want first %+v", name, routers[0].Nodes, test.want)
+		}
+	}
+}
