@@ -3,6 +3,7 @@
 package main
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -44,7 +45,7 @@ func writeManual(folder, reference, readme string) error {
 	return errors.Join(
 		doc.GenManTree(root, header, folder),
 		os.WriteFile(filepath.Join(folder, "haldir.8"), firstPage(root, string(intro), date), 0o644), // replaces the page of GenManTree
-		os.WriteFile(filepath.Join(folder, "haldir.toml.5"), []byte(referencePage(string(text), date)), 0o644),
+		os.WriteFile(filepath.Join(folder, "haldir.toml.5"), referencePage(string(text), date), 0o644),
 		root.GenBashCompletionFileV2(filepath.Join(folder, "haldir.bash"), true),
 		root.GenZshCompletionFile(filepath.Join(folder, "_haldir")),
 		root.GenFishCompletionFile(filepath.Join(folder, "haldir.fish"), true),
@@ -53,16 +54,22 @@ func writeManual(folder, reference, readme string) error {
 
 // Links to other pages of the documentation. pathLink matches links whose text is the path itself.
 var (
-	pathLink = regexp.MustCompile(`\[(docs/[a-z-]*\.md)\]\([^)]*\)`)
-	link     = regexp.MustCompile(`\[([^]]*)\]\((docs/[a-z-]*\.md)[^)]*\)`)
+	pathLink = regexp.MustCompile(`\[(docs/[a-z/-]*\.md)\]\([^)]*\)`)
+	link     = regexp.MustCompile(`\[([^]]*)\]\((docs/[a-z/-]*\.md)[^)]*\)`)
+)
+
+// Parts of the reference.
+var (
+	contents = regexp.MustCompile(`(?m)^## Tables\n\n(- .*\n)+`)
+	section  = regexp.MustCompile(`(?m)^## .*$`)
+	item     = regexp.MustCompile(`(?m)^- (.*)$`)
 )
 
 // firstPage returns haldir(8): how to set up a pair, from the README, and a list of the commands.
 func firstPage(root *cobra.Command, readme string, date time.Time) []byte {
 	_, guide, _ := strings.Cut(readme, "\n## Two machines")
 	guide, _, _ = strings.Cut(guide, "\n## What it is")
-	guide = pathLink.ReplaceAllString(strings.ReplaceAll("# Two machines"+guide, "\n## ", "\n# "), "$1")
-	guide = link.ReplaceAllString(guide, "$1 ($2)")
+	guide = strings.ReplaceAll("# Two machines"+guide, "\n## ", "\n# ")
 	var b strings.Builder
 	fmt.Fprintf(&b, "haldir 8 %q haldir Haldir\n==\n# NAME\nhaldir - %s\n# SYNOPSIS\n**haldir** *COMMAND*\n\n%s\n# COMMANDS\n", date.Format("Jan 2006"), root.Short, guide)
 	for _, cmd := range root.Commands() {
@@ -80,23 +87,22 @@ func firstPage(root *cobra.Command, readme string, date time.Time) []byte {
 /var/lib/haldir/, /run/haldir/
 : Events and requests of operators, and the state of the running daemon.
 `)
-	return md2man.Render([]byte(b.String()))
+	return render(b.String())
 }
 
-// referencePage converts the commented configuration to a manual page. The headings become
-// sections, and the rest is copied.
-func referencePage(text string, date time.Time) string {
-	escape := strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`)
-	var b strings.Builder
-	fmt.Fprintf(&b, ".TH HALDIR.TOML 5 %q haldir Haldir\n.SH NAME\nhaldir.toml \\- the configuration of haldir\n.SH DESCRIPTION\n.EX\n", date.Format("Jan 2006"))
-	for line := range strings.Lines(text) {
-		line = strings.TrimRight(line, "\n")
-		if title, ok := strings.CutPrefix(line, "# ── "); ok {
-			fmt.Fprintf(&b, ".EE\n.SH %s\n.EX\n", escape.Replace(strings.ToUpper(strings.Trim(title, " ─"))))
-			continue
-		}
-		b.WriteString(`\&` + escape.Replace(line) + "\n")
-	}
-	b.WriteString(".EE\n.SH SEE ALSO\n.BR haldir (8)\n")
-	return b.String()
+// referencePage converts the reference of the keys to haldir.toml(5).
+func referencePage(text string, date time.Time) []byte {
+	_, text, _ = strings.Cut(text, "\n## ")
+	text = contents.ReplaceAllString("## "+text, "")
+	text = section.ReplaceAllStringFunc(text, strings.ToUpper)
+	text = item.ReplaceAllString(text, "$1  ") // a line break, without a bullet and an empty line
+	return render(fmt.Sprintf("haldir.toml 5 %q haldir Haldir\n==\n# NAME\nhaldir.toml - the configuration of haldir\n\n%s\n"+
+		"# SEE ALSO\n**haldir**(8), and complete files in /usr/share/doc/haldir/examples/\n", date.Format("Jan 2006"), text))
+}
+
+// render converts Markdown to a manual page. Links to pages become paths, and words are neither hyphenated nor
+// justified, because many are keys and paths.
+func render(text string) []byte {
+	text = link.ReplaceAllString(pathLink.ReplaceAllString(text, "$1"), "$1 ($2)")
+	return bytes.Replace(md2man.Render([]byte(text)), []byte("\n.SH "), []byte("\n.nr HY 0\n.nh\n.ad l\n.SH "), 1)
 }

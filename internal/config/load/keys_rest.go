@@ -12,14 +12,14 @@ import (
 var nodeKeys = newSection("[node]",
 	key{
 		name: "name", kind: name(), sample: `"lvs1"`, in: in(func(c *config.Config) *string { return &c.Node }),
-		help: "The name of this node in priorities. Default: the host name up to its first dot. `haldir run --node NAME` overrides both. Do not set it in a file that both directors share.",
+		help: "The name of this node in priorities. `haldir run --node NAME` overrides it. Do not set it in a file that both nodes share. Default: the host name up to its first dot.",
 	},
 )
 
 var marksKeys = newSection("[checks]",
 	key{
-		name: "mark_base", kind: integer{1, 1<<32 - config.MarkCount}, preset: "0x48410000", in: in(func(c *config.Config) *uint32 { return &c.MarkBase }),
-		help: `The first of 65536 firewall marks for checks with via = "vip". IPVS has a service for each mark in use. Nothing else on this host may use them. The directors may have different ones.`,
+		name: "mark_base", kind: integer{1, 1<<32 - config.MarkCount}, preset: "0x48410000", sample: "0x20000000", in: in(func(c *config.Config) *uint32 { return &c.MarkBase }),
+		help: `The first of 65536 firewall marks for checks with via = "vip". IPVS has a service for each mark in use. Nothing else on this host may use them. The nodes may have different ones.`,
 	},
 )
 
@@ -32,6 +32,19 @@ var (
 )
 
 func notifyKeys(states []string) []key {
+	events := map[string]string{
+		"master":          "this node has become master, and has the addresses",
+		"backup":          "this node has become backup, also after a start",
+		"fault":           "this node cannot take part in the election, because a link, an address or a tracker has failed",
+		"stop":            "this node leaves the election because of a stop, maintenance or a reload that removes the router",
+		"any":             "master, backup, fault or stop happens, after the hook for that state. A program gets four more arguments, as in keepalived: the type, the name, the state and the priority",
+		"peer_lost":       "no other node can take over any more",
+		"peer_back":       "another node can take over again",
+		"quorum_lost":     "too few real servers answer clients, even if a sorry server replaces them",
+		"quorum_regained": "enough real servers answer again",
+		"real_down":       "a real server goes down",
+		"real_up":         "a real server comes up",
+	}
 	samples := map[string]string{
 		"backup": `{ url = "https://hooks.example.org/haldir?token=x" }`,
 		"fault":  `{ command = ["/usr/local/bin/page", "fault"], url = "https://hooks.example.org/haldir" }`,
@@ -39,11 +52,14 @@ func notifyKeys(states []string) []key {
 	var keys []key
 	for _, state := range states {
 		sample := cmp.Or(samples[state], `["/usr/local/bin/page", "`+state+`"]`)
-		keys = append(keys, key{name: state, kind: special(notifyLegal), traits: secretive, sample: sample})
+		keys = append(keys, key{
+			name: state, kind: special(notifyLegal), traits: secretive, sample: sample,
+			form: "a program as a list, or a table with command, url or both", help: "Runs when " + events[state] + ".",
+		})
 	}
 	return append(keys,
-		key{name: "user", kind: name(), preset: `"nobody"`, in: in(func(n *config.Notify) *string { return &n.User }), help: "The user that runs the programs. Only root may be able to change them."},
-		key{name: "timeout", kind: span{low: time.Second, high: 5 * time.Minute, zero: "no limit"}, preset: `"10s"`, in: in(func(n *config.Notify) *time.Duration { return &n.Timeout }), help: "After this time a program is killed with its children."},
+		key{name: "user", kind: name(), preset: `"nobody"`, sample: `"root"`, in: in(func(n *config.Notify) *string { return &n.User }), help: "The user that runs the programs. Only root may be able to change them."},
+		key{name: "timeout", kind: span{low: time.Second, high: 5 * time.Minute, zero: "no limit"}, preset: `"10s"`, sample: `"30s"`, in: in(func(n *config.Notify) *time.Duration { return &n.Timeout }), help: "After this time a program is killed with its children."},
 	)
 }
 

@@ -436,7 +436,7 @@ func TestKnownHostValuesReplaceThePresentOnes(t *testing.T) {
 	}
 }
 
-// addCorpus seeds a fuzz target with the files of testdata and the reference.
+// addCorpus seeds a fuzz target with the files of testdata and etc.
 func addCorpus(f *testing.F) {
 	for _, pattern := range []string{"testdata/*/*.toml", "../../../etc/*.toml", "../../../etc/examples/*.toml"} {
 		files, err := filepath.Glob(pattern)

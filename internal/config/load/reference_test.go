@@ -2,6 +2,7 @@ package load
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -12,130 +13,181 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/haldir-lb/haldir/healthcheck"
-	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-const reference = "../../../etc/haldir.toml"
-
-// TestReference loads the reference file, and checks that the defaults in it are the real ones.
-func TestReference(t *testing.T) {
-	c := load(t, reference, testHost())
-	if len(c.Warnings) > 0 {
-		t.Errorf("warnings: %v", c.Warnings)
-	}
-	text, err := os.ReadFile(reference)
+// TestReferenceIsCurrent compares the reference with the descriptions of the keys. With -update it writes the reference.
+func TestReferenceIsCurrent(t *testing.T) {
+	intro, err := os.ReadFile("testdata/reference-intro.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defaults := regexp.MustCompile(`(?m)^#([a-z_]+ = )`)
-	if n := len(defaults.FindAll(text, -1)); n < 15 {
-		t.Errorf("the reference shows %d defaults", n)
+	golden(t, "../../../docs/reference/keys.md", referencePage(string(intro)))
+}
+
+func TestReferenceDescribesEachKeyOfTheSchema(t *testing.T) {
+	for _, s := range sections() {
+		if !slices.ContainsFunc(chapters(), func(c chapter) bool { return c.header == s.header }) {
+			t.Errorf("chapters lacks %s", s.header)
+		}
 	}
-	stated := load(t, write(t, "stated.toml", defaults.ReplaceAllString(string(text), "$1")), testHost())
-	if diff := cmp.Diff(canonicalText(c), canonicalText(stated)); diff != "" {
-		t.Errorf("a default in the reference is another (-default +reference):\n%s", diff)
+	for _, e := range allEntries() {
+		if e.help == "" || e.example() == "" {
+			t.Errorf("%s needs help and a sample", e.heading())
+		}
 	}
 }
 
-// TestReferenceComplete checks that the reference file documents each key of the schema, and that the decoder knows
-// exactly the same keys.
-func TestReferenceComplete(t *testing.T) {
-	text, err := os.ReadFile(reference)
-	if err != nil {
-		t.Fatal(err)
-	}
-	documented := map[string][]string{}
-	header := ""
-	headers, keys := regexp.MustCompile(`^(?:# )?(\[.*\])$`), regexp.MustCompile(`^#? ?([a-z_]+) = `)
-	for line := range strings.Lines(string(text)) {
-		line = strings.TrimSpace(line)
-		if m := headers.FindStringSubmatch(line); m != nil {
-			header = m[1]
-		} else if m := keys.FindStringSubmatch(line); m != nil {
-			documented[header] = append(documented[header], m[1])
+func TestExamplesOfReferenceLoad(t *testing.T) {
+	for _, e := range allEntries() {
+		if _, err := Files(write(t, "a.toml", e.document(e.lines(e.example()))), testHost()); err != nil {
+			t.Errorf("%s: %v", e.heading(), err)
 		}
 	}
-	for _, s := range sections() {
-		for _, k := range s.keys {
-			if k.preset == "" && k.sample == "" {
-				continue // a table, or see TestReferenceChecks
-			}
-			if !slices.Contains(documented[s.header], k.name) {
-				t.Errorf("the reference does not document %s of %s", k.name, s.header)
-			}
-		}
-	}
+}
 
-	// The decoder lists the valid keys in the error for an unknown one.
+// A file that states a default has the same meaning as one without the key.
+func TestDefaultsOfReferenceAreTheRealOnes(t *testing.T) {
+	for _, e := range allEntries() {
+		if e.preset == "" {
+			continue
+		}
+		if e.name == "by" {
+			e.with, _, _ = strings.Cut(e.with, "\n") // only the example needs an interface
+		}
+		without := load(t, write(t, "a.toml", e.document(e.lines(""))), testHost())
+		stated := load(t, write(t, "a.toml", e.document(e.lines(e.preset))), testHost())
+		if diff := cmp.Diff(canonicalText(without), canonicalText(stated)); diff != "" {
+			t.Errorf("%s has a different default (-real +reference):\n%s", e.heading(), diff)
+		}
+	}
+}
+
+const unknownKey = "zzzzzzzzzzzz = 1\n"
+
+// legalKeys returns the keys that the decoder lists in its error for unknownKey.
+func legalKeys(t *testing.T, document string) []string {
+	t.Helper()
+	_, err := Files(write(t, "a.toml", document), testHost())
+	_, legal, found := strings.Cut(fmt.Sprint(err), "zzzzzzzzzzzz: unknown key (legal: ")
+	if !found {
+		t.Fatalf("error %v for\n%s", err, document)
+	}
+	legal, _, _ = strings.Cut(legal, ")")
+	return strings.Split(legal, ", ")
+}
+
+func sameKeys(t *testing.T, of string, described, decoded []string) {
+	t.Helper()
+	if diff := cmp.Diff(slices.Sorted(slices.Values(described)), slices.Compact(slices.Sorted(slices.Values(decoded)))); diff != "" {
+		t.Errorf("%s: the decoder knows other keys (-described +decoder):\n%s", of, diff)
+	}
+}
+
+func TestDecoderKnowsTheKeysOfTheSchema(t *testing.T) {
 	for _, s := range sections() {
-		table := strings.Trim(s.header, "[]")
-		unknown := "zzzzzzzzzzzz = 1\n"
-		doc := s.header + "\n" + unknown
-		if parent, _, ok := strings.Cut(table, "."); ok && parent != "ipvs" {
+		doc := s.header + "\n" + unknownKey
+		if parent, _, ok := strings.Cut(strings.Trim(s.header, "[]"), "."); ok && parent != "ipvs" {
 			doc = "[[" + parent + "]]\n" + doc
 		}
-		_, err := Files(write(t, "a.toml", doc), testHost())
-		if err == nil {
-			t.Fatalf("an unknown key in %s is accepted", s.header)
-		}
-		_, legal, _ := strings.Cut(err.Error(), "zzzzzzzzzzzz: unknown key (legal: ")
-		legal, _, _ = strings.Cut(legal, ")")
-		got, want := strings.Split(legal, ", "), slices.Clone(s.names)
-		slices.Sort(got)
-		slices.Sort(want)
-		if diff := cmp.Diff(want, got); diff != "" {
-			t.Errorf("%s: the decoder knows other keys (-listed +decoder):\n%s", s.header, diff)
-		}
+		sameKeys(t, s.header, s.names, legalKeys(t, doc))
 	}
 }
 
-// TestReferenceChecks loads the reference file's example of each type of check. It must have all keys that the decoder
-// accepts for the type.
-func TestReferenceChecks(t *testing.T) {
-	text, err := os.ReadFile(reference)
-	if err != nil {
-		t.Fatal(err)
-	}
-	shown := regexp.MustCompile(`(?m)^# ([a-z_]+ = )`)
-	for _, k := range checkKinds() {
-		t.Run(k.name, func(t *testing.T) {
-			_, block, found := strings.Cut(string(text), "\n# type = \""+k.name+"\"\n")
-			if !found {
-				t.Fatal("the reference does not show this type")
-			}
-			block, _, _ = strings.Cut(block, "\n\n")
-			for _, key := range k.keys {
-				if !regexp.MustCompile(`\b` + key + `\b`).MatchString(block) {
-					t.Errorf("the reference does not document %s", key)
-				}
-			}
-			load(t, write(t, "check.toml", withCheck(k.name, shown.ReplaceAllString(block, "$1"))), testHost())
-
-			_, err := Files(write(t, "unknown.toml", withCheck(k.name, "zzzzzzzzzzzz = 1")), testHost())
-			_, legal, _ := strings.Cut(fmt.Sprint(err), "zzzzzzzzzzzz: unknown key (legal: ")
-			legal, _, _ = strings.Cut(legal, ")")
-			got, want := strings.Split(legal, ", "), append(commonCheckKeys(), k.keys...)
-			if !k.portless {
-				want = append(want, "port")
-			}
-			if k.passable() {
-				want = append(want, "via")
-			}
-			if slices.Contains(healthcheck.SourcedTypes(), k.name) {
-				want = append(want, "source")
-			}
-			if slices.Contains(healthcheck.ResettingTypes(), k.name) {
-				want = append(want, "reset_connections")
-			}
-			slices.Sort(got)
-			slices.Sort(want)
-			if diff := cmp.Diff(want, got); diff != "" {
-				t.Errorf("the decoder knows other keys (-listed +decoder):\n%s", diff)
-			}
-		})
+func TestReferenceHasTheKeysOfEachCheck(t *testing.T) {
+	for _, kind := range checkTypes() {
+		its := slicesx.Filter(allEntries(), func(e entry) bool { return slices.Contains(e.checkTypes(), kind) })
+		sameKeys(t, kind, slicesx.Map(its, func(e entry) string { return e.name }), legalKeys(t, withCheck(kind, unknownKey)))
 	}
 	if diff := cmp.Diff(healthcheck.Types(), slices.Sorted(slices.Values(checkTypes()))); diff != "" {
 		t.Errorf("other types can be checked (-healthcheck +config):\n%s", diff)
+	}
+}
+
+func TestReferenceHasTheKeysOfEachTracker(t *testing.T) {
+	var described, decoded []string
+	for _, e := range allEntries() {
+		if e.header != trackHeader {
+			continue
+		}
+		described = append(described, e.name)
+		if slices.Contains(trackSubjects(), e.name) {
+			decoded = append(decoded, legalKeys(t, e.document(append(e.lines(e.example()), unknownKey)))...)
+		}
+	}
+	sameKeys(t, trackHeader, described, append(decoded, trackSubjects()...))
+}
+
+// document returns a valid configuration that has these lines in the table of the entry.
+func (e entry) document(lines []string) string {
+	needs := map[string][]string{
+		vrrpKeys.header:       {`addresses = ["192.0.2.100/24"]`},
+		serviceKeys.header:    {`listen = ["192.0.2.100:80"]`, `real = [{ address = "192.0.2.21", weight = 9 }]`},
+		vrrpNotifyKeys.header: {`stop = ["/bin/true"]`}, groupNotifyKeys.header: {`stop = ["/bin/true"]`}, serviceNotifyKeys.header: {`real_up = ["/bin/true"]`},
+	}
+	switch {
+	case e.header == realKeys.header:
+		needs[serviceKeys.header] = needs[serviceKeys.header][:1]
+	case e.header == tunnelKeys.header:
+		needs[serviceKeys.header] = append(needs[serviceKeys.header], `forward = "tun"`)
+	case e.name == "listen" && e.header == serviceKeys.header:
+		needs[vrrpKeys.header] = nil // both families
+		needs[serviceKeys.header] = []string{`real = [{ address = "192.0.2.21" }, { address = "2001:db8::21" }]`}
+	case e.name == "persistence_prefix":
+		needs[vrrpKeys.header] = nil
+		needs[serviceKeys.header] = []string{`listen = ["[2001:db8::100]:80"]`, `real = [{ address = "2001:db8::21" }]`}
+	}
+	headers := []string{vrrpKeys.header, serviceKeys.header}
+	if parent, _, _ := strings.Cut(strings.Trim(e.header, "[]"), "."); slices.ContainsFunc(sections(), func(s *section) bool { return s.header == "[["+parent+"]]" }) {
+		headers = append(headers, "[["+parent+"]]")
+	}
+	text, seen := other, map[string]bool{}
+	for _, header := range append(headers, e.header) {
+		if seen[header] {
+			continue
+		}
+		seen[header] = true
+		var required []string
+		for _, r := range allEntries() {
+			if r.header == header && r.traits&must != 0 && (header != e.header || r.chapter.title == e.chapter.title) {
+				required = append(required, r.name+" = "+r.sample)
+			}
+		}
+		all := append(required, needs[header]...)
+		if header == vrrpKeys.header {
+			all = append(all, "priority = { lvs1 = 150, lvs2 = 100 }")
+		}
+		if header == e.header {
+			all = append(all, lines...)
+		}
+		last := map[string]string{}
+		for _, line := range all {
+			name, _, _ := strings.Cut(line, " ")
+			last[name] = line
+		}
+		text += header + "\n" + strings.Join(slices.Sorted(maps.Values(last)), "\n") + "\n"
+	}
+	return strings.ReplaceAll(text, `interface = "eth1"`, `interface = "eth10"`) // the second interface of testHost
+}
+
+// The installed file is valid, but makes no machine a node until it is edited.
+func TestInstalledFile(t *testing.T) {
+	const installed = "../../../etc/haldir.toml"
+	if c := load(t, installed, testHost()); len(c.Warnings) > 0 || len(c.VRRP) != 1 {
+		t.Errorf("%d virtual routers, warnings %v", len(c.VRRP), c.Warnings)
+	}
+	on := testHost()
+	on.Node = "debian"
+	if _, err := Files(installed, on); err == nil || !strings.Contains(err.Error(), "debian") {
+		t.Errorf("a machine with another name gets the error %v", err)
+	}
+	text, err := os.ReadFile(installed)
+	if err != nil {
+		t.Fatal(err)
+	}
+	enabled := regexp.MustCompile(`(?m)^#(\S)`).ReplaceAllString(string(text), "$1")
+	if c := load(t, write(t, "a.toml", enabled), testHost()); len(c.Warnings) > 0 || len(c.Services) != 1 || len(c.VRRP[0].Track) != 1 {
+		t.Errorf("with its disabled lines: %d services, trackers %v, warnings %v", len(c.Services), c.VRRP[0].Track, c.Warnings)
 	}
 }
 
@@ -177,111 +229,4 @@ func TestExamples(t *testing.T) {
 			}
 		}
 	}
-}
-
-// TestReferenceTrack loads the trackers of the reference file, which must have every kind and every key.
-func TestReferenceTrack(t *testing.T) {
-	text, err := os.ReadFile(reference)
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, block, _ := strings.Cut(string(text), "\n# track = [\n")
-	block, _, found := strings.Cut(block, "\n# ]\n")
-	if !found {
-		t.Fatal("the reference shows no trackers")
-	}
-	list := "track = [\n" + regexp.MustCompile("(?m)^# ").ReplaceAllString(block, "") + "\n]\n"
-	c := load(t, write(t, "track.toml", strings.Replace(withCheck("tcp", ""), "[[service]]", list+"[[service]]", 1)), testHost())
-	kinds := map[string]bool{}
-	for _, tracker := range c.VRRP[0].Track {
-		kinds[tracker.Kind] = true
-	}
-	for _, kind := range []string{config.TrackInterface, config.TrackScript, config.TrackFile, config.TrackNumber, config.TrackProcess, config.TrackARP, config.TrackService} {
-		if !kinds[kind] {
-			t.Errorf("the reference shows no tracker of kind %s", kind)
-		}
-	}
-	for _, key := range []string{"weight", "down_delay", "up_delay", "script", "every", "timeout", "fall", "rise", "user",
-		"up_when", "number", "process", "arguments", "at_least", "gateway", "by", "service", "below", "leader"} {
-		if !regexp.MustCompile(`\b` + key + `\b`).MatchString(block) {
-			t.Errorf("the reference does not show %s", key)
-		}
-	}
-}
-
-// TestReferenceText checks that the reference file describes each key in the words of the schema. With -update it writes
-// these descriptions.
-func TestReferenceText(t *testing.T) {
-	text, err := os.ReadFile(reference)
-	if err != nil {
-		t.Fatal(err)
-	}
-	golden(t, reference, describeKeys(string(text)))
-}
-
-// describeKeys rewrites the comment above each key of a file.
-func describeKeys(text string) string {
-	headers, keys := regexp.MustCompile(`^(?:# )?(\[.*\])$`), regexp.MustCompile(`^#? ?([a-z_0-9]+) = `)
-	var out []string
-	var at *section
-	comment := 0 // first line of the comment above this line
-	described := map[*key]bool{}
-	for line := range strings.SplitSeq(text, "\n") {
-		if m := headers.FindStringSubmatch(line); m != nil {
-			at = nil
-			for _, s := range sections() {
-				if s.header == m[1] {
-					at = s
-				}
-			}
-		} else if m := keys.FindStringSubmatch(line); m == nil {
-			if line == "" || !strings.HasPrefix(line, "# ") {
-				comment = len(out) + 1
-			}
-			out = append(out, line)
-			continue
-		} else if at != nil {
-			if k := at.find(m[1]); k != nil && k.help != "" {
-				if out = out[:comment]; !described[k] {
-					out = append(out, wrapped(k.describe())...)
-				}
-				described[k] = true
-			}
-		}
-		out = append(out, line)
-		comment = len(out)
-	}
-	return strings.Join(out, "\n")
-}
-
-// describe returns the comment of a key in the reference.
-func (k *key) describe() string {
-	text := k.help
-	switch k.kind.(type) {
-	case special, boolean, group:
-	case oneOf, either:
-		text += " One of " + k.kind.legal() + "."
-	default:
-		legal := k.kind.legal()
-		text += " " + strings.ToUpper(legal[:1]) + legal[1:] + "."
-	}
-	switch {
-	case k.traits&must != 0:
-		text += " Required."
-	case k.preset == "" && !strings.Contains(strings.ToLower(text), "default"):
-		text += " Default: none."
-	}
-	return text
-}
-
-func wrapped(text string) []string {
-	lines := []string{"#"}
-	for _, word := range strings.Fields(text) {
-		if last := len(lines) - 1; len(lines[last])+len(word) < 88 {
-			lines[last] += " " + word
-		} else {
-			lines = append(lines, "# "+word)
-		}
-	}
-	return lines
 }

@@ -15,7 +15,8 @@ var schedulerFlags = oneOf{"sh-fallback", "sh-port", "mh-fallback", "mh-port"}
 var schedulerFlagsKey = key{
 	name: "scheduler_flags", kind: special(schedulerFlags.legal()), traits: brief, sample: `["mh-fallback", "mh-port"]`, digest: "Flags",
 	value: valueOf(func(s *config.Service) any { return s.Attributes.SchedulerFlags }),
-	help:  "Flags of the schedulers sh and mh. sh-fallback and mh-fallback skip real servers that accept no connections. sh-port and mh-port include the client's port in the hash.",
+	with:  `scheduler = "mh"`, form: "a list of " + schedulerFlags.legal(),
+	help: "Flags of the schedulers sh and mh. sh-fallback and mh-fallback skip real servers that accept no connections. sh-port and mh-port include the client's port in the hash.",
 }
 
 // schedulerFlags reads the flags and checks that the scheduler has them.

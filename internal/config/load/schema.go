@@ -27,8 +27,12 @@ type key struct {
 	// differs from the form in the file.
 	parts func(block any) any
 	traits
+	// help, sample, with and form make up the entry in the reference. If there is no preset, help may end with
+	// "Default: …".
 	help   string
-	sample string // the value in the reference if there is no preset
+	sample string // an example of the value in TOML; a boolean needs none
+	with   string // other keys of the table that the example needs, one on each line
+	form   string // the type in words, if the kind does not describe the whole value
 	digest string // the name in the digest, if it is not derived from the field name
 }
 

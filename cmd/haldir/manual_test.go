@@ -1,0 +1,46 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"unicode/utf8"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// TestManualPageOfKeysFitsATerminal formats haldir.toml(5) with man. It must have each entry of the reference.
+func TestManualPageOfKeysFitsATerminal(t *testing.T) {
+	testenv.Long(t)
+	program, folder := testenv.Program(t, "man", "man"), t.TempDir()
+	const reference = "docs/reference/keys.md"
+	write := exec.Command("go", "run", "-tags", "manual", ".", folder, testenv.Path(t, reference), testenv.Path(t, "README.md"))
+	if out, err := write.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	var warnings strings.Builder
+	man := exec.Command(program, "--warnings", "--local-file", filepath.Join(folder, "haldir.toml.5"))
+	man.Env, man.Stderr = append(os.Environ(), "MANWIDTH=80", "LC_ALL=C.UTF-8"), &warnings
+	out, err := man.Output()
+	if err != nil || warnings.Len() > 0 {
+		t.Fatalf("man: %v\n%s", err, &warnings)
+	}
+	for line := range strings.SplitSeq(string(out), "\n") {
+		if utf8.RuneCountInString(line) > 80 {
+			t.Errorf("wider than 80 columns: %s", line)
+		}
+	}
+	shown := strings.Join(strings.Fields(string(out)), " ")
+	parts := regexp.MustCompile("(?m)^(?:### |- Example: )(.*)$").FindAllStringSubmatch(testenv.Page(t, reference), -1)
+	if len(parts) < 200 {
+		t.Errorf("the reference has %d headings and examples", len(parts))
+	}
+	for _, part := range parts {
+		if want := strings.ReplaceAll(part[1], "`", ""); !strings.Contains(shown, want) {
+			t.Errorf("the manual page lacks %s", want)
+		}
+	}
+}

@@ -1,0 +1,162 @@
+package load
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// entry is one key in the reference.
+type entry struct {
+	key
+	chapter
+}
+
+// allEntries returns the keys of all chapters, except for those that only stand for a table with a chapter of its own.
+var allEntries = sync.OnceValue(func() (all []entry) {
+	for _, c := range chapters() {
+		for _, k := range c.keys {
+			if k.sample != "" || !strings.HasPrefix(k.kind.legal(), "[") {
+				all = append(all, entry{k, c})
+			}
+		}
+	}
+	return all
+})
+
+// referencePage returns the reference in Markdown.
+func referencePage(intro string) string {
+	var b strings.Builder
+	b.WriteString(intro + "\n## Tables\n\n")
+	for i, c := range chapters() {
+		if i == 0 || chapters()[i-1].header != c.header {
+			fmt.Fprintf(&b, "- [%s](#%s): `%s`\n", c.title, strings.ReplaceAll(strings.ToLower(c.title), " ", "-"), strings.Replace(c.header, trackHeader, "track", 1))
+		}
+	}
+	title := ""
+	for _, e := range allEntries() {
+		if e.title != title {
+			title = e.title
+			fmt.Fprintf(&b, "\n## %s\n\n%s\n", title, markdown(e.intro))
+		}
+		meaning, fallback, _ := strings.Cut(e.help, " Default: ")
+		fmt.Fprintf(&b, "\n### %s\n\n%s\n\n- Type: %s\n", e.heading(), markdown(meaning), markdown(e.typeInWords()))
+		if types := e.checkTypes(); len(types) > 0 && len(types) < len(checkTypes()) {
+			fmt.Fprintf(&b, "- For the checks: %s\n", list(types))
+		}
+		switch {
+		case e.traits&must != 0:
+			b.WriteString("- Required\n")
+		case e.preset != "":
+			fmt.Fprintf(&b, "- Default: `%s`\n", e.preset)
+		default:
+			fmt.Fprintf(&b, "- Default: %s\n", markdown(cmp.Or(strings.TrimSuffix(fallback, "."), "none")))
+		}
+		fmt.Fprintf(&b, "- Example: %s\n", e.shownExample())
+	}
+	return b.String()
+}
+
+// heading returns the full name of the key. If types of check use that name differently, it adds the first type.
+func (e entry) heading() string {
+	heading := strings.Trim(e.header, "[]") + "." + e.name
+	if slices.ContainsFunc(allEntries(), func(o entry) bool { return o.header == e.header && o.name == e.name && o.title != e.title }) {
+		heading += " (" + e.types[0] + ")"
+	}
+	return heading
+}
+
+func (e entry) typeInWords() string {
+	words := func(all []string) string { return "one of " + list(slicesx.Map(all, strconv.Quote)) }
+	text := e.kind.legal()
+	switch k := e.kind.(type) {
+	case boolean:
+		text = "true or false"
+	case integer:
+		text = "a whole number from " + text
+	case oneOf:
+		text = words(k)
+	case either:
+		text = words(k[:])
+	default:
+		if text[0] == '1' {
+			text = "a string of " + text
+		}
+	}
+	return cmp.Or(e.form, text)
+}
+
+// checkTypes returns the types of health check that the entry is for, or nil if it is not about health checks.
+func (e entry) checkTypes() []string {
+	if e.header != checkKeys.header {
+		return nil
+	}
+	return slicesx.Filter(checkTypes(), func(name string) bool {
+		switch k := kindOfCheck(name); {
+		case len(e.types) > 0:
+			return slices.Contains(e.types, name) && slices.Contains(k.keys, e.name)
+		case e.name == "port":
+			return !k.portless
+		case e.name == "via":
+			return k.passable()
+		case e.name == "source":
+			return slices.Contains(healthcheck.SourcedTypes(), name)
+		case e.name == "reset_connections":
+			return slices.Contains(healthcheck.ResettingTypes(), name)
+		}
+		return true
+	})
+}
+
+// example returns the value in the example. That of a boolean is the opposite of its default.
+func (e entry) example() string {
+	return cmp.Or(e.sample, map[string]string{"true": "false", "false": "true"}[e.preset], e.preset)
+}
+
+// lines returns the keys that the example needs, and then the key itself with this value, unless the value is empty.
+func (e entry) lines(value string) []string {
+	var lines []string
+	if len(e.types) > 0 {
+		lines = append(lines, "type = "+strconv.Quote(e.checkTypes()[0]))
+	}
+	if e.with != "" {
+		lines = append(lines, strings.Split(e.with, "\n")...)
+	}
+	if value != "" {
+		lines = append(lines, e.name+" = "+value)
+	}
+	return lines
+}
+
+func (e entry) shownExample() string {
+	lines := e.lines(e.example())
+	if e.header == trackHeader {
+		return "`track = [{ " + list(lines) + " }]`"
+	}
+	text := "`" + lines[len(lines)-1] + "`"
+	if len(lines) > 1 {
+		text += " with `" + strings.Join(lines[:len(lines)-1], "` and `") + "`"
+	}
+	return text
+}
+
+// markup matches what markdown changes or must leave alone: code, a page, a string with or without its key, a table,
+// and a name with an underscore.
+var markup = regexp.MustCompile("`[^`]*`" + `|docs/[a-z/-]+\.md|(\b[a-z_]+ = )?"[^"]*"|\b[a-z_]+ = \w+|\[\[?[a-z_.]+\]\]?|\b[A-Za-z]+_\w+`)
+
+// markdown turns the names of pages into links, and marks code.
+func markdown(text string) string {
+	return markup.ReplaceAllStringFunc(text, func(found string) string {
+		if page, ok := strings.CutPrefix(found, "docs/"); ok {
+			return "[" + found + "](../" + page + ")"
+		}
+		return "`" + strings.Trim(found, "`") + "`"
+	})
+}

@@ -1,0 +1,143 @@
+package repotest
+
+import (
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+const repository = "../../.."
+
+var (
+	fenced     = regexp.MustCompile("(?ms)^ *```.*?^ *```")
+	inlineCode = regexp.MustCompile("`[^`\n]*`")
+	linkOrPic  = regexp.MustCompile(`\]\(([^)\s]+)[^)]*\)|\b(?:src|href)="([^"]+)"`)
+)
+
+// linksOf returns the targets of the links and pictures of a page, from the root of the repository and with their
+// anchors. It omits URLs.
+func linksOf(page, text string) (targets []string) {
+	for _, m := range linkOrPic.FindAllStringSubmatch(inlineCode.ReplaceAllString(fenced.ReplaceAllString(text, ""), ""), -1) {
+		switch target := m[1] + m[2]; {
+		case strings.Contains(target, "://"):
+		case target[0] == '#':
+			targets = append(targets, page+target)
+		default:
+			targets = append(targets, path.Join(path.Dir(page), target))
+		}
+	}
+	return targets
+}
+
+// anchors returns the names by which links refer to the headings of a page, as GitHub and GitLab derive them.
+func anchors(text string) (names []string) {
+	punctuation, seen := regexp.MustCompile(`[^\pL\pN_ -]`), map[string]int{}
+	for _, heading := range regexp.MustCompile(`(?m)^#+ (.*)$`).FindAllStringSubmatch(fenced.ReplaceAllString(text, ""), -1) {
+		name := strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(heading[1]), ""), " ", "-")
+		if seen[name]++; seen[name] > 1 {
+			name += "-" + strconv.Itoa(seen[name]-1)
+		}
+		names = append(names, name)
+	}
+	return names
+}
+
+func TestLinksAndAnchorsAreFoundOutsideCode(t *testing.T) {
+	const text = "# A `b.c`, d\n[x](../y.md#z) ![p](images/p.svg) `[no](a.md)` [u](https://example.org) [h](#e)\n```sh\n# no\n[no](b.md)\n```\n## E\n## E\n"
+	if diff := cmp.Diff([]string{"y.md#z", "docs/images/p.svg", "docs/a.md#e"}, linksOf("docs/a.md", text)); diff != "" {
+		t.Errorf("links (-want +got):\n%s", diff)
+	}
+	if diff := cmp.Diff([]string{"a-bc-d", "e", "e-1"}, anchors(text)); diff != "" {
+		t.Errorf("anchors (-want +got):\n%s", diff)
+	}
+}
+
+// manual has the text of each page, by its path from the root of the repository.
+type manual map[string]string
+
+func readManual(t *testing.T) manual {
+	t.Helper()
+	pages := manual{}
+	for page, text := range allPages(t) {
+		pages[strings.TrimPrefix(filepath.ToSlash(page), repository+"/")] = text
+	}
+	return pages
+}
+
+// check reports an error unless the target exists and has its anchor.
+func (m manual) check(t *testing.T, from, target string) {
+	t.Helper()
+	name, anchor, _ := strings.Cut(target, "#")
+	if _, err := os.Stat(filepath.Join(repository, name)); err != nil {
+		t.Errorf("%s refers to %s, which does not exist", from, name)
+	} else if anchor != "" && !slices.Contains(anchors(m[name]), anchor) {
+		t.Errorf("%s refers to %s, but there is no such heading", from, target)
+	}
+}
+
+func TestLinksOfPagesHaveTargets(t *testing.T) {
+	pages := readManual(t)
+	for page, text := range pages {
+		for _, target := range linksOf(page, text) {
+			pages.check(t, page, target)
+		}
+	}
+}
+
+// Messages, help, comments, scripts, units and examples name pages by their path, also where they are installed.
+func TestPagesThatOtherFilesNameExist(t *testing.T) {
+	pages, found := readManual(t), 0
+	named := regexp.MustCompile(`(?:^|[^\w/.-]|\.\./|/doc/haldir/)(docs/[\w/-]+\.md(?:#[\w-]+)?)`)
+	err := fs.WalkDir(os.DirFS(repository), ".", func(name string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case entry.IsDir() && (entry.Name() == "testdata" || slices.Contains([]string{".git", "bin", "dist"}, name)):
+			return fs.SkipDir
+		case !entry.Type().IsRegular() || name == "internal/testutil/repotest/links_test.go":
+			return nil
+		}
+		text, err := os.ReadFile(filepath.Join(repository, name))
+		for line := range strings.Lines(string(text)) {
+			if !strings.Contains(line, "docs/") {
+				continue
+			}
+			for _, m := range named.FindAllStringSubmatch(line, -1) {
+				found++
+				pages.check(t, name, m[1])
+			}
+		}
+		return err
+	})
+	if err != nil || found < 50 {
+		t.Fatalf("found %d names of pages, error %v", found, err)
+	}
+}
+
+// The .deb and .rpm packages contain docs and the pages in the root, but no source code. So the pages for users link to
+// no other files, and name no commands that need the source code.
+func TestInstalledPagesNeedNoOtherFiles(t *testing.T) {
+	source := regexp.MustCompile("`(go (run|test)|make (test|bench)|scripts/)[^`]*`")
+	for page, text := range readManual(t) {
+		if under(page, "docs/development", "docs/decisions", "docs/benchmarks.md", "CONTRIBUTING.md") {
+			continue
+		}
+		for _, target := range linksOf(page, text) {
+			name, _, _ := strings.Cut(target, "#")
+			if top, _ := path.Match("*.md", name); !top && !under(name, "docs", "etc/haldir.toml") {
+				t.Errorf("%s links to %s, which is not installed", page, name)
+			}
+		}
+		if command := source.FindString(text); command != "" && page != "README.md" {
+			t.Errorf("%s has the command %s, which needs the source code", page, command)
+		}
+	}
+}
