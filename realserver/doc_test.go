@@ -17,7 +17,7 @@ func TestDocumentedCommandsMatchDesired(t *testing.T) {
 	if _, err := os.Stat("../go.mod"); errors.Is(err, fs.ErrNotExist) {
 		t.Skip("this test binary runs outside the source tree")
 	}
-	page, err := os.ReadFile("../docs/realserver.md")
+	page, err := os.ReadFile("../docs/reference/realserver.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-const conformance = "../docs/vrrp-conformance.md"
+const conformance = "../docs/development/vrrp-conformance.md"
 
 // rules returns the rows of the conformance tables by their number.
 func rules(t *testing.T) map[int]string {
@@ -45,10 +45,10 @@ func sections(text string) (all []string) {
 	return all
 }
 
-// deviations returns the sections of RFCs that docs/deviations.md mentions.
+// deviations returns the sections of RFCs that docs/development/deviations.md mentions.
 func deviations(t *testing.T) map[string]bool {
 	t.Helper()
-	text, err := os.ReadFile("../docs/deviations.md")
+	text, err := os.ReadFile("../docs/development/deviations.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +61,7 @@ func deviations(t *testing.T) map[string]bool {
 	return known
 }
 
-// Every rule has a test, or is an intentional deviation that docs/deviations.md explains.
+// Every rule has a test, or is an intentional deviation that docs/development/deviations.md explains.
 func TestEveryRuleIsProvedOrADeviation(t *testing.T) {
 	rows, told := rules(t), deviations(t)
 	for number := 1; number <= len(rows); number++ {
@@ -73,7 +73,7 @@ func TestEveryRuleIsProvedOrADeviation(t *testing.T) {
 		}
 		cells := strings.Split(row, "|")
 		if strings.Contains(row, "deviation") && !slices.ContainsFunc(sections(cells[3]), func(s string) bool { return told[s] }) {
-			t.Errorf("rule %d is a deviation of which docs/deviations.md has no row: %s", number, row)
+			t.Errorf("rule %d is a deviation of which docs/development/deviations.md has no row: %s", number, row)
 		}
 	}
 	if len(rows) < 70 {
@@ -81,15 +81,15 @@ func TestEveryRuleIsProvedOrADeviation(t *testing.T) {
 	}
 }
 
-// docs/vrrp.md explains every drop reason.
+// docs/reference/vrrp.md explains every drop reason.
 func TestDropReasonsAreDocumented(t *testing.T) {
-	text, err := os.ReadFile("../docs/vrrp.md")
+	text, err := os.ReadFile("../docs/reference/vrrp.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for r := Accepted + 1; r < dropReasons; r++ {
 		if !regexp.MustCompile(`(?m)^\|[^|]*\b` + regexp.QuoteMeta(r.String()) + `\b`).Match(text) {
-			t.Errorf("docs/vrrp.md does not explain %q", r)
+			t.Errorf("docs/reference/vrrp.md does not explain %q", r)
 		}
 	}
 }

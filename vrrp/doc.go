@@ -8,6 +8,6 @@
 // Simulations can use the state machines directly: [Machine] for a single virtual router, and [SyncGroup] for a
 // group. These use no clock and no socket: callers pass the time and carry out the returned actions.
 //
-// Quotations of the RFCs in this package are abridged. docs/deviations.md lists the
+// Quotations of the RFCs in this package are abridged. docs/development/deviations.md lists the
 // intentional deviations.
 package vrrp

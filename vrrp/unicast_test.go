@@ -14,7 +14,7 @@ func unicast(priority uint8, peers ...netip.Addr) RouterConfig {
 	return cfg
 }
 
-// Rule 16 of docs/vrrp-conformance.md: the destination is the peer, the source is the
+// Rule 16 of docs/development/vrrp-conformance.md: the destination is the peer, the source is the
 // address of this node, and the pseudo-header has both.
 func TestUnicastAdvertsGoToEachOtherNode(t *testing.T) {
 	now := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -42,7 +42,7 @@ func TestUnicastAdvertsGoToEachOtherNode(t *testing.T) {
 	}
 }
 
-// Rule 62 of docs/vrrp-conformance.md: adverts from other hosts are dropped, multicast is
+// Rule 62 of docs/development/vrrp-conformance.md: adverts from other hosts are dropped, multicast is
 // ignored, and the TTL may be limited.
 func TestUnicastReceiveChecks(t *testing.T) {
 	to := func(destination netip.Addr) []byte {

@@ -10,12 +10,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// The tables of docs/doctor.md have a row "| `id` | severity | meaning |" for every kind, in the same order.
+// The tables of docs/reference/findings.md have a row "| `id` | severity | meaning |" for every kind, in the same order.
 func TestEveryKindIsDocumented(t *testing.T) {
 	if _, err := os.Stat("../../go.mod"); errors.Is(err, fs.ErrNotExist) {
 		t.Skip("this test binary runs outside the source tree")
 	}
-	page, err := os.ReadFile("../../docs/doctor.md")
+	page, err := os.ReadFile("../../docs/reference/findings.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,6 +27,6 @@ func TestEveryKindIsDocumented(t *testing.T) {
 		got = append(got, m[1]+" ("+m[2]+")")
 	}
 	if d := cmp.Diff(want, got); d != "" {
-		t.Errorf("kinds (-code +docs/doctor.md):\n%s", d)
+		t.Errorf("kinds (-code +docs/reference/findings.md):\n%s", d)
 	}
 }

@@ -30,7 +30,7 @@ type Finding struct {
 	Remedy      string `json:"remedy"`
 }
 
-// Kind is a kind of finding. docs/doctor.md lists them.
+// Kind is a kind of finding. docs/reference/findings.md lists them.
 type Kind struct {
 	ID       string
 	Severity Severity

@@ -27,9 +27,9 @@ func TestCommandsEncryptAndExtendThePairKey(t *testing.T) {
 	disk, err := os.MkdirTemp("/var/tmp", "haldir-test-") // systemd keeps its own key on no temporary file system
 	testenv.Must(t, err)
 	defer func() { _ = os.RemoveAll(disk) }()
-	h.run("mkdir /var/lib/systemd; mount --bind " + disk + " /var/lib/systemd; echo 0123456789abcdef0123456789abcdef >/etc/machine-id\n" + testenv.Commands(t, "docs/vrrp.md", "haldir pair key"))
+	h.run("mkdir /var/lib/systemd; mount --bind " + disk + " /var/lib/systemd; echo 0123456789abcdef0123456789abcdef >/etc/machine-id\n" + testenv.Commands(t, "docs/security.md", "haldir pair key"))
 	want := h.run("haldir pair key >/run/new.key; cat /run/new.key /etc/haldir/pair.key")
-	h.run("cd /run\n" + testenv.Commands(t, "docs/operation.md", "systemd-creds encrypt") + testenv.Commands(t, "docs/operation.md", "systemd-creds decrypt"))
+	h.run("cd /run\n" + testenv.Commands(t, "docs/security.md", "systemd-creds encrypt") + testenv.Commands(t, "docs/security.md", "systemd-creds decrypt"))
 	if got := h.run("test ! -e /etc/haldir/pair.key; systemd-creds decrypt --name=pair.key /etc/haldir/pair.key.cred 2>/dev/null"); got != want {
 		t.Errorf("the credential has\n%s\nwant\n%s", got, want)
 	}
@@ -40,6 +40,9 @@ func TestPagesNameOnlyExistingCommands(t *testing.T) {
 	s := newSite(t)
 	pages, err := filepath.Glob(testenv.Path(t, "docs/*.md"))
 	testenv.Must(t, err)
+	below, err := filepath.Glob(testenv.Path(t, "docs/*/*.md"))
+	testenv.Must(t, err)
+	pages = append(pages, below...)
 	commands := regexp.MustCompile("(?m)(?:`|^ {4,}(?:\\w+# +)?)haldir ([a-z]+(?: [a-z]+)?)([^`#|&;\n]*)")
 	flags := regexp.MustCompile(` (--[a-z-]+)`)
 	helps := make(map[string]string)

@@ -186,9 +186,9 @@ func TestNamesFollowTheConventions(t *testing.T) {
 	}
 }
 
-// TestDocumentationListsEveryMetric compares the metrics with the table in docs/metrics.md.
+// TestDocumentationListsEveryMetric compares the metrics with the table in docs/reference/metrics.md.
 func TestDocumentationListsEveryMetric(t *testing.T) {
-	text, err := os.ReadFile("../../../docs/metrics.md")
+	text, err := os.ReadFile("../../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -206,7 +206,7 @@ func TestDocumentationListsEveryMetric(t *testing.T) {
 		want = append(want, fmt.Sprintf("| `%s` | %s | %s| %s |", d.name, d.kind, labels, d.help))
 	}
 	if !slices.Equal(got, want) {
-		t.Errorf("docs/metrics.md has to have these rows:\n%s", strings.Join(want, "\n"))
+		t.Errorf("docs/reference/metrics.md has to have these rows:\n%s", strings.Join(want, "\n"))
 	}
 }
 

@@ -7,16 +7,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// TestDocumentedChecks loads the examples of docs/healthchecks.md, which must have one for each type.
+// TestDocumentedChecks loads the examples of the guide and the reference, which must have one for each type.
 func TestDocumentedChecks(t *testing.T) {
-	text, err := os.ReadFile("../../../docs/healthchecks.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := testenv.Page(t, "docs/healthchecks.md") + testenv.Page(t, "docs/reference/checks.md")
 	var types []string
-	for _, m := range regexp.MustCompile("(?s)```toml\n\\[service.check\\]\n(.*?)```").FindAllStringSubmatch(string(text), -1) {
+	for _, m := range regexp.MustCompile("(?s)```toml\n\\[service.check\\]\n(.*?)```").FindAllStringSubmatch(text, -1) {
 		c := load(t, write(t, "example.toml", strings.Replace(withCheck("", m[1]), "type = \"\"\n", "", 1)), testHost())
 		types = append(types, c.Services[0].Checks[0].Type)
 	}
@@ -25,12 +24,12 @@ func TestDocumentedChecks(t *testing.T) {
 			t.Errorf("there is no example of type %s", kind)
 		}
 	}
-	for _, m := range regexp.MustCompile("(?s)```toml\n(\\[\\[service\\]\\]\n.*?)```").FindAllStringSubmatch(string(text), -1) {
+	for _, m := range regexp.MustCompile("(?s)```toml\n(\\[\\[service\\]\\]\n.*?)```").FindAllStringSubmatch(text, -1) {
 		before, _, _ := strings.Cut(withCheck("", ""), "[[service]]")
 		c := load(t, write(t, "example.toml", before+m[1]), testHost())
 		types = append(types, c.Services[0].Name)
 	}
-	if n := strings.Count(string(text), "```toml"); n != len(types) {
+	if n := strings.Count(text, "```toml"); n != len(types) {
 		t.Errorf("%d of %d examples were tested", len(types), n)
 	}
 }
@@ -99,7 +98,7 @@ func TestREADME(t *testing.T) {
 	}
 }
 
-// TestComingFromKeepalived loads the example of docs/keepalived.md, and checks that the keys in its text exist.
+// TestComingFromKeepalived loads the example of docs/keepalived.md, and checks that the keys in the table of keywords exist.
 func TestComingFromKeepalived(t *testing.T) {
 	text, err := os.ReadFile("../../../docs/keepalived.md")
 	if err != nil {
@@ -112,7 +111,8 @@ func TestComingFromKeepalived(t *testing.T) {
 	if c := load(t, write(t, "example.toml", example[1]), testHost()); len(c.VRRP) != 1 || len(c.Warnings) != 1 {
 		t.Errorf("%d virtual routers, warnings %q, want one of each: the password's", len(c.VRRP), c.Warnings)
 	}
-	_, table, _ := strings.Cut(string(text), "| keepalived | haldir |")
+	_, table, _ := strings.Cut(testenv.Page(t, "docs/reference/keepalived.md"), "| keepalived | haldir |")
+	table, _, _ = strings.Cut(table, "\n\n")
 	keys := 0
 	for _, row := range regexp.MustCompile(`(?m)^\| .* \| (.*) \|$`).FindAllStringSubmatch(table, -1) {
 		for _, key := range regexp.MustCompile("`([a-z_]+)`").FindAllStringSubmatch(row[1], -1) {
