@@ -22,6 +22,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/director"
 	"github.com/haldir-lb/haldir/internal/daemon/evidence"
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
+	"github.com/haldir-lb/haldir/internal/daemon/partner"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
 	"github.com/haldir-lb/haldir/internal/linux/nft"
@@ -96,7 +97,7 @@ func (d Daemon) RunDirector(ctx context.Context, in *supervisor.Inherited, next 
 		HowToOpen:       firewall.HowToOpen,
 		Examine:         func(ctx context.Context) error { return d.examineNext(ctx, next) },
 		Peers:           peer.NewUDP(log),
-		Streams:         peer.TCP{},
+		Streams:         partner.OverTLS(peer.TCP{}),
 		Keys:            func() ([]secret.Key, error) { return secret.ReadKeys(d.Config.Folder()) },
 		AdvertKeys:      d.readAdvertKeys,
 		KeyIsCredential: secret.KeyIsCredential(),

@@ -68,7 +68,7 @@ type Options struct {
 	Peers peer.Link
 	// Streams connects directors that have the same pair keys; nil if there are no other directors. Keys reads these
 	// keys.
-	Streams peer.Streams
+	Streams partner.Connector
 	Keys    func() ([]secret.Key, error)
 	// AdvertKeys reads the keys that sign VRRP adverts. It is called only if a virtual router needs them, and fails if there
 	// are none.
@@ -224,7 +224,7 @@ func (d *Director) prepare(c *config.Config) {
 		f.overrides.Load("drains, weights and other orders for real servers are forgotten"),
 		f.records.Load("a director that was away may bring back revoked orders"), d.Log)
 	d.pair = partner.New(partnerNode{d}, partner.Options{
-		Streams: d.Streams, Keys: d.Keys, Reloader: d.reloader, Maintenance: d.handover.Maintenance,
+		Connect: d.Streams, Keys: d.Keys, Reloader: d.reloader, Maintenance: d.handover.Maintenance,
 		Shared: []partner.Shared{sharedNumbers{d}}, StateFolder: f.state,
 	}, d.env)
 	d.splitBrain = splitbrain.New(f.directors.Load("directors get no beacons until they were heard"), d.Log)

@@ -23,6 +23,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/daemon/checker"
+	"github.com/haldir-lb/haldir/internal/daemon/partner"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/doctor"
@@ -172,8 +173,8 @@ func (l mortalPeers) SendBeacon(b peer.Beacon, ifname string, to netip.Addr) {
 type testNode struct {
 	t          testing.TB
 	host       *applytest.Host
-	peers      peer.Link    // nil is none
-	streams    peer.Streams // nil is none
+	peers      peer.Link         // nil is none
+	streams    partner.Connector // nil is none
 	keys       func() ([]secret.Key, error)
 	adverts    func() ([]secret.Key, error) // the keys that sign adverts
 	pulse      *supervisor.Pulse            // nil without heartbeats

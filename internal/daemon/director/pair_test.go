@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
+	"github.com/haldir-lb/haldir/internal/daemon/partner"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/util/secret"
@@ -101,19 +102,25 @@ func startPairOn(t *testing.T, segment *applytest.Segment) *pairOfNodes {
 
 // startPairWith starts a pair after it has called prepare for each node, which may be nil.
 func startPairWith(t *testing.T, prepare func(*testNode)) *pairOfNodes {
+	p := bootPair(t, prepare)
+	settle(3 * election)
+	return p
+}
+
+// bootPair is startPairWith, but does not wait for the election.
+func bootPair(t *testing.T, prepare func(*testNode)) *pairOfNodes {
 	p := &pairOfNodes{T: t, lan: vrrptest.NewLAN(), wire: newWire(), lines: newLines(), nodes: map[string]*testNode{}}
-	for name, address := range map[string]string{"lvs1": "192.0.2.1", "lvs2": "192.0.2.2"} {
-		own := netip.MustParseAddr(address)
+	for i, name := range []string{"lvs1", "lvs2"} {
+		own := netip.AddrFrom4([4]byte{192, 0, 2, byte(1 + i)})
 		n := newNode(t, configtest.Pair(name), p.lan.Host(name, "eth0", own), applytest.NewHost())
 		n.peers = end{p.wire, own}
-		n.streams, n.keys = line{p.lines, own}, func() ([]secret.Key, error) { return p.lines.keysOf(own) }
+		n.streams, n.keys = partner.OverTLS(line{p.lines, own}), func() ([]secret.Key, error) { return p.lines.keysOf(own) }
 		if prepare != nil {
 			prepare(n)
 		}
 		p.nodes[name] = n
 		p.start(name)
 	}
-	settle(3 * election)
 	return p
 }
 

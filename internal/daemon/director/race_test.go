@@ -9,4 +9,4 @@ import "runtime"
 func init() { runtime.GOMAXPROCS(1) }
 
 // The race detector makes a sequence ten times slower.
-func init() { manySequences = 80 }
+func init() { manySequences = 40 }

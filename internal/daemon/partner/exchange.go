@@ -49,7 +49,7 @@ func (p *Pair) Run(ctx context.Context) {
 
 // ExchangeAll exchanges records with all other directors, and returns the result for each. Without a key there are no results.
 func (p *Pair) ExchangeAll(ctx context.Context) []api.Partnership {
-	if p.Streams == nil {
+	if p.link == nil {
 		return nil
 	}
 	results, err := p.exchanges.Wait(ctx, operatorTimeout)
@@ -126,7 +126,7 @@ func (p *Pair) exchangeWith(ctx context.Context, other peer.Peer) error {
 	if err != nil {
 		return err
 	}
-	theirs, err := p.client(other, "").Exchange(ctx, ours)
+	theirs, err := p.link.Client(other, "").Exchange(ctx, ours)
 	if err != nil {
 		return err
 	}

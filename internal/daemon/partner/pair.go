@@ -5,7 +5,6 @@ package partner
 
 import (
 	"context"
-	"crypto/tls"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -40,8 +39,8 @@ type Shared interface {
 
 // Options configures a Pair.
 type Options struct {
-	// Streams is nil if there are no other directors. Keys reads the pair keys.
-	Streams peer.Streams
+	// Connect is nil if there are no other directors. Keys reads the pair keys.
+	Connect Connector
 	Keys    func() ([]secret.Key, error)
 
 	Reloader *reload.Reloader
@@ -58,13 +57,10 @@ type Pair struct {
 	node    Node
 	env     node.Env
 	configs *configs
+	link    Link // nil if there are no other directors
 
 	wake      chan struct{} // starts an exchange
 	exchanges syncx.Rounds[[]api.Partnership]
-	keys      []secret.Key // used only by the running exchange, like the field close
-	close     func()       // closes the port for other directors
-	tls       atomic.Pointer[tls.Config]
-	serving   atomic.Bool // other directors can connect
 
 	last   atomic.Pointer[outcome]
 	drains sync.Map // the drains of each partner as desired.Overrides, by node
@@ -79,7 +75,10 @@ type outcome struct {
 
 // New returns a Pair that does nothing until Run. It reads the state directory.
 func New(n Node, o Options, env node.Env) *Pair {
-	p := &Pair{Options: o, node: n, env: env, wake: make(chan struct{}, 1), close: func() {}}
+	p := &Pair{Options: o, node: n, env: env, wake: make(chan struct{}, 1)}
+	if o.Connect != nil {
+		p.link = o.Connect(p, env)
+	}
 	p.configs = newConfigs(o.Reloader, o.StateFolder, env, p.Wake)
 	p.Shared = slices.Concat(o.Shared, []Shared{orders{p}, p.configs})
 	p.exchanges = syncx.Rounds[[]api.Partnership]{Run: p.exchangeOnce, Start: env.Go}
@@ -91,7 +90,7 @@ func New(n Node, o Options, env node.Env) *Pair {
 func (p *Pair) Wake() { syncx.Wake(p.wake) }
 
 // Keyed reports whether this node has a pair key.
-func (p *Pair) Keyed() bool { return p.tls.Load() != nil }
+func (p *Pair) Keyed() bool { return p.link != nil && p.link.Keyed() }
 
 // whyNoKey returns why this node uses no pair key, or the given text if it just has none.
 func (p *Pair) whyNoKey(none string) string {

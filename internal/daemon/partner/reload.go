@@ -57,7 +57,7 @@ func (p *Pair) Reload(ctx context.Context, request api.ReconfigureRequest) (api.
 	}
 	steps := []pairStep{{api.NodeReload{Node: next.Config.Node}, p.Apply}}
 	for _, other := range p.last.Load().reached {
-		steps = append(steps, pairStep{api.NodeReload{Node: other.Node}, p.client(other, by).Apply})
+		steps = append(steps, pairStep{api.NodeReload{Node: other.Node}, p.link.Client(other, by).Apply})
 	}
 	var away []api.NodeReload
 	result := api.ReloadResult{At: time.Now()}
@@ -186,7 +186,7 @@ func (p *Pair) Apply(ctx context.Context, request api.ReconfigureRequest) (api.R
 // RollBack returns to the previous configuration. While a change of the pair waits to be confirmed, all nodes that it has changed roll
 // back, and no others.
 func (p *Pair) RollBack(ctx context.Context, request api.ReconfigureRequest) (api.ReloadResult, error) {
-	undo := func(c *api.Client) error {
+	undo := func(c api.Partner) error {
 		_, err := c.Apply(ctx, api.ReconfigureRequest{Previous: true})
 		return err
 	}
@@ -206,14 +206,14 @@ func (p *Pair) RollBack(ctx context.Context, request api.ReconfigureRequest) (ap
 // endWaits confirms or undoes a change of the pair on the partners on which it is known to wait. If all is set, it also asks those that
 // answered last. It uses the addresses at which they last answered, because the change may keep the nodes from hearing each other. It
 // returns the partners that had such a change, and those that did not answer.
-func (p *Pair) endWaits(ctx context.Context, all bool, end func(*api.Client) error) (asked []api.Partnership) {
+func (p *Pair) endWaits(ctx context.Context, all bool, end func(api.Partner) error) (asked []api.Partnership) {
 	known, reached := p.configs.known.all(), p.last.Load().reached
 	for _, name := range slices.Sorted(maps.Keys(known)) {
 		other := peer.Peer{Message: peer.Message{Node: name}, Interface: known[name].Interface, From: known[name].Address}
 		if !known[name].Waits && (!all || !slices.ContainsFunc(reached, func(r peer.Peer) bool { return r.Node == name })) {
 			continue
 		}
-		switch err := end(p.client(other, p.signature(ctx))); {
+		switch err := end(p.link.Client(other, p.signature(ctx))); {
 		case errors.Is(err, api.ErrInvalid): // it has no such change
 		case err != nil:
 			p.env.Log.Warn("cannot reach the other node, on which a change may wait", "node", name, "error", err)
@@ -244,7 +244,7 @@ func (p *Pair) Confirm(ctx context.Context) (api.ConfirmResult, error) {
 	different := p.configs.others()
 	ctx, cancel := context.WithTimeout(ctx, keepTimeout)
 	defer cancel()
-	result.Others = p.endWaits(ctx, true, func(c *api.Client) error {
+	result.Others = p.endWaits(ctx, true, func(c api.Partner) error {
 		kept, err := c.Keep(ctx)
 		result.Until, result.Unstored = cmp.Or(result.Until, kept.Until), append(result.Unstored, kept.Unstored...)
 		return err

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"net"
@@ -13,64 +12,72 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
-	"github.com/haldir-lb/haldir/internal/daemon/override"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/util/secret"
-	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
+// OverTLS returns the Connector of links that prove the key with TLS, on a connection for each request.
+func OverTLS(streams peer.Streams) Connector {
+	return func(server api.Partner, env node.Env) Link {
+		return &tlsLink{streams: streams, server: server, env: env, close: func() {}}
+	}
+}
+
+// tlsLink implements Link.
+type tlsLink struct {
+	streams peer.Streams
+	server  api.Partner
+	env     node.Env
+
+	keys    []secret.Key
+	close   func() // closes the port for other directors
+	tls     atomic.Pointer[tls.Config]
+	serving atomic.Bool // other directors can connect
+}
+
+func (l *tlsLink) Close() { l.close() }
+
+func (l *tlsLink) Keyed() bool { return l.tls.Load() != nil }
+
 // tlsConfig returns the TLS configuration with the present keys.
-func (p *Pair) tlsConfig() (*tls.Config, error) {
-	if config := p.tls.Load(); config != nil {
+func (l *tlsLink) tlsConfig() (*tls.Config, error) {
+	if config := l.tls.Load(); config != nil {
 		return config, nil
 	}
 	return nil, errors.New("this node has no pair key any more")
 }
 
-// useKeys reads the key file, so that a new file takes effect by itself. Once there is a key, this node accepts
-// connections of other directors, until the file has no key any more. If the file cannot be read, this node keeps
-// listening but refuses each connection, and the other directors report that it has no usable key.
-func (p *Pair) useKeys() error {
-	keys, err := p.Keys()
-	if err == nil {
-		ids := slicesx.Map(keys, func(k secret.Key) string { return hex.EncodeToString(k.Derive("orders")[:8]) })
-		_ = p.node.Visit(p.env.Background, func(v node.View, b *override.Book) error {
-			p.record(b.SetKeys(v, ids))
-			return nil
-		})
-	}
+func (l *tlsLink) UseKeys(keys []secret.Key) error {
 	if len(keys) == 0 {
-		p.keys = nil
-		p.tls.Store(nil)
-		if err == nil {
-			p.close()
-		}
-		return err
+		l.keys = nil
+		l.tls.Store(nil)
+		return nil
 	}
-	if !slices.Equal(keys, p.keys) {
+	if !slices.Equal(keys, l.keys) {
 		next, err := peer.TLS(keys)
 		if err != nil {
 			return err
 		}
-		p.keys = keys
-		p.tls.Store(next)
+		l.keys = keys
+		l.tls.Store(next)
 	}
-	if p.serving.Load() {
+	if l.serving.Load() {
 		return nil
 	}
-	listener, err := p.Streams.Listen()
+	listener, err := l.streams.Listen()
 	if err != nil {
 		return fmt.Errorf("other directors cannot share their orders with this node: %w", err)
 	}
-	serving, stop := context.WithCancel(p.env.Background)
-	p.close = stop
-	p.serving.Store(true)
-	current := func(*tls.ClientHelloInfo) (*tls.Config, error) { return p.tlsConfig() }
-	p.env.Go(func() {
-		defer p.serving.Store(false)
+	serving, stop := context.WithCancel(l.env.Background)
+	l.close = stop
+	l.serving.Store(true)
+	current := func(*tls.ClientHelloInfo) (*tls.Config, error) { return l.tlsConfig() }
+	secured := tls.NewListener(keyedListener{listener, &l.tls}, &tls.Config{GetConfigForClient: current})
+	l.env.Go(func() {
+		defer l.serving.Store(false)
 		defer stop()
-		if err := api.ServePartner(serving, tls.NewListener(keyedListener{listener, &p.tls}, &tls.Config{GetConfigForClient: current}), p, p.env.Log); err != nil {
-			p.env.Log.Error("cannot answer other directors; retrying", "error", err)
+		if err := api.ServePartner(serving, secured, l.server, l.env.Log); err != nil {
+			l.env.Log.Error("cannot answer other directors; retrying", "error", err)
 		}
 	})
 	return nil
@@ -118,16 +125,15 @@ func reason(err error) string {
 	return cmp.Or(errors.Unwrap(err), err).Error()
 }
 
-// client returns a client of another director, for a request of an operator.
-func (p *Pair) client(other peer.Peer, by string) *api.Client {
+func (l *tlsLink) Client(other peer.Peer, by string) api.Partner {
 	return api.NewPartner(other.Node, by, func(ctx context.Context) (net.Conn, error) {
-		config, err := p.tlsConfig()
+		config, err := l.tlsConfig()
 		if err != nil {
 			return nil, err
 		}
 		ctx, cancel := context.WithTimeout(ctx, exchangeTimeout) // the node may have disappeared
 		defer cancel()
-		conn, err := p.Streams.Dial(ctx, other.Interface, other.From)
+		conn, err := l.streams.Dial(ctx, other.Interface, other.From)
 		if err != nil {
 			return nil, fmt.Errorf("it does not accept connections on TCP port %d (remedy: if it runs, copy the pair key there, and open the port in its firewall)", peer.Port)
 		}

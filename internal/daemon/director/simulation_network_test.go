@@ -1,0 +1,169 @@
+package director
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/partner"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/util/secret"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
+)
+
+// trouble is what is wrong with the network of a simulation.
+type trouble string
+
+const (
+	sound       trouble = "sound"
+	lossy       trouble = "losing requests, answers and messages"
+	filtered    trouble = "dropping connections"
+	partitioned trouble = "partitioned"
+)
+
+// simulatedNetwork passes requests from one director to the other by a call, because TLS would double the cost of a simulation.
+type simulatedNetwork struct {
+	seed uint64
+
+	mu      sync.Mutex
+	trouble trouble
+	links   map[string]*simulatedLink // of the directors that live, by node
+}
+
+func (w *simulatedNetwork) locked(f func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	f()
+}
+
+func (w *simulatedNetwork) state() (t trouble) {
+	w.locked(func() { t = w.trouble })
+	return t
+}
+
+// loses reports whether a packet is lost. That depends on the time, but not on the order of the goroutines, so a seed repeats it.
+func (w *simulatedNetwork) loses(from, what string) bool {
+	if w.state() != lossy {
+		return false
+	}
+	h := fnv.New64()
+	fmt.Fprint(h, from, what, time.Now().UnixMilli())
+	return rand.NewPCG(w.seed, h.Sum64()).Uint64()%5 == 0
+}
+
+func (w *simulatedNetwork) connector(name string) partner.Connector {
+	return func(server api.Partner, env node.Env) partner.Link {
+		l := &simulatedLink{simulatedNetwork: w, name: name, server: server, env: env}
+		w.locked(func() { w.links[name] = l })
+		return l
+	}
+}
+
+// lossyPeers loses some of the messages of a director.
+type lossyPeers struct {
+	peer.Link
+	network *simulatedNetwork
+	name    string
+}
+
+func (l lossyPeers) Send(paths []peer.Path, datagrams [][]byte) {
+	if !l.network.loses(l.name, "message") {
+		l.Link.Send(paths, datagrams)
+	}
+}
+
+// simulatedLink implements partner.Link.
+type simulatedLink struct {
+	*simulatedNetwork
+	name   string
+	server api.Partner
+	env    node.Env
+	keys   []secret.Key // guarded by mu
+}
+
+func (l *simulatedLink) UseKeys(keys []secret.Key) error {
+	l.locked(func() { l.keys = keys })
+	return nil
+}
+
+func (l *simulatedLink) Close() {}
+
+func (l *simulatedLink) Keyed() (keyed bool) {
+	l.locked(func() { keyed = len(l.keys) > 0 })
+	return keyed
+}
+
+func (l *simulatedLink) Client(other peer.Peer, by string) api.Partner {
+	return simulatedClient{l, other.Node, by}
+}
+
+type simulatedClient struct {
+	from   *simulatedLink
+	to, by string
+}
+
+func (c simulatedClient) Exchange(ctx context.Context, ours api.Exchange) (api.Exchange, error) {
+	return call(ctx, c, "exchange", ours, api.Partner.Exchange)
+}
+
+func (c simulatedClient) Apply(ctx context.Context, r api.ReconfigureRequest) (api.ReloadResult, error) {
+	return call(ctx, c, fmt.Sprint("apply", r.DryRun, r.Previous), r, api.Partner.Apply)
+}
+
+func (c simulatedClient) Keep(ctx context.Context) (api.ConfirmResult, error) {
+	return call(ctx, c, "keep", 0, func(p api.Partner, ctx context.Context, _ int) (api.ConfirmResult, error) { return p.Keep(ctx) })
+}
+
+// dial returns the link of the other director, if both live and have the same key.
+func (c simulatedClient) dial(ctx context.Context) (to *simulatedLink, err error) {
+	l := c.from
+	if t := l.state(); t == filtered || t == partitioned {
+		return nil, errors.Join(syncx.Sleep(ctx, 3*time.Second), context.DeadlineExceeded)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch to = l.links[c.to]; {
+	case l.links[l.name] != l, to == nil, len(to.keys) == 0, len(l.keys) == 0:
+		return nil, errors.New("connection refused")
+	case !slices.Contains(to.keys, l.keys[0]), !slices.Contains(l.keys, to.keys[0]):
+		return nil, secret.ErrOtherKey
+	}
+	return to, nil
+}
+
+func call[Request, Answer any](ctx context.Context, c simulatedClient, what string, request Request,
+	handle func(api.Partner, context.Context, Request) (Answer, error),
+) (none Answer, err error) {
+	to, err := c.dial(ctx)
+	if err != nil {
+		return none, err
+	}
+	if c.from.loses(c.from.name, what) {
+		return none, errors.New("the request was lost")
+	}
+	ctx, cancel := context.WithCancel(as(ctx, c.by))
+	defer cancel()
+	defer context.AfterFunc(to.env.Background, cancel)()
+	answer, err := handle(to.server, ctx, throughJSON(request))
+	if c.from.loses(c.to, "answer to "+what) {
+		return none, errors.New("the answer was lost")
+	}
+	return throughJSON(answer), err
+}
+
+// throughJSON returns what the receiver of a value gets.
+func throughJSON[T any](sent T) (received T) {
+	data, err := json.Marshal(sent)
+	if err = errors.Join(err, json.Unmarshal(data, &received)); err != nil {
+		panic(err)
+	}
+	return received
+}

@@ -1,0 +1,367 @@
+package director
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// step draws one command or fault.
+func (s *simulation) step() {
+	n := s.both[s.random.IntN(2)]
+	if !n.up && s.chance(40) {
+		s.boot(n)
+		return
+	}
+	if !n.up {
+		if n = n.other; !n.up {
+			s.boot(n)
+			return
+		}
+	}
+	if s.chance(30) {
+		s.finishChecks(n)
+	}
+	if n.backup == "" && s.chance(25) {
+		s.tell(n, "copy the state folder")
+		n.backup = s.copyOf(n.state)
+	}
+	if n.key.Load() != n.other.key.Load() && s.chance(30) {
+		s.changeKey(n)
+	}
+	steps := []func(*simulatedNode){
+		s.reloadHere, s.reloadHere, s.reloadPair, s.reloadPair, s.reloadPair, s.stepHMAC, s.editOften, s.confirm, s.rollBack, s.rollBack,
+		s.order, s.order, s.order, s.maintenance, s.maintenance, s.removeOnTrial, s.removeAndAdd, s.changeKey,
+		s.powerOff, s.powerOff, s.stop, s.crash, s.reinstall, s.disturb, s.disturb, s.wait,
+	}
+	steps[s.random.IntN(len(steps))](n)
+}
+
+func (s *simulation) wait(n *simulatedNode) {
+	s.tell(n, "wait")
+	s.pass(simulatedConfirm + time.Second)
+}
+
+func (s *simulation) operator() context.Context { return as(s.Context(), "alice") }
+
+// forgetPromises records that the operator can no longer expect a node to follow.
+func (s *simulation) forgetPromises() { s.both[0].promised, s.both[1].promised = version{}, version{} }
+
+func (s *simulation) edit(n *simulatedNode, v version) {
+	s.tell(n, "write %v", v)
+	n.file, s.versions[v.text()] = v, v
+	s.forgetPromises()
+	n.write(v.text())
+}
+
+// fresh returns a version that is new, and otherwise like the file of a node.
+func (s *simulation) fresh(n *simulatedNode) version {
+	return version{number: len(s.versions) + 1, hmac: n.file.hmac}
+}
+
+func (s *simulation) editOften(n *simulatedNode) {
+	if s.chance(65) {
+		s.edit(n, s.fresh(n))
+	}
+}
+
+func (s *simulation) reconfigure(n *simulatedNode, command string, request api.ReconfigureRequest) api.ReloadResult {
+	result, err := n.director.backend.Reconfigure(s.operator(), request)
+	s.tell(n, "%s (applied: %v, %v, %v, %v)", command, result.Applied, result.Errors, result.Others, err)
+	return result
+}
+
+// changedHere records a change of only one node, which ends what was intended for the pair.
+func (s *simulation) changedHere(n *simulatedNode, result api.ReloadResult) {
+	if result.Applied && len(result.Changes) > 0 {
+		s.intended = version{}
+		s.forgetPromises()
+	}
+}
+
+func (s *simulation) reloadHere(n *simulatedNode) {
+	s.editOften(n)
+	command, request := "reload", api.ReconfigureRequest{}
+	if s.chance(30) {
+		command, request.Confirm = "reload --confirm", api.Of(simulatedConfirm)
+	}
+	result := s.reconfigure(n, command, request)
+	if s.changedHere(n, result); result.Applied {
+		n.runs, n.ran = n.file, append(n.ran, n.file)
+	}
+	s.pass(time.Second)
+}
+
+func (s *simulation) reloadPair(n *simulatedNode) {
+	s.editOften(n)
+	s.send(n, s.chance(70))
+}
+
+// send applies the file of a node on the pair, and reports whether that was done.
+func (s *simulation) send(n *simulatedNode, confirm bool) bool {
+	result := s.reconfigure(n, "reload --pair", api.ReconfigureRequest{Pair: true, Confirm: api.Of(simulatedConfirm)})
+	s.pass(time.Second, n.file)
+	if !result.Applied || !confirm {
+		return result.Applied
+	}
+	s.confirm(n)
+	// Nobody can promise anything for a node whose files were changed unseen.
+	if result.Nodes[len(result.Nodes)-1].Later != "" && n.other.file == n.other.seen && !n.other.up {
+		n.other.promised = n.file
+	}
+	return true
+}
+
+// stepHMAC takes the next step to or from signed adverts, once the last one is complete. The other node may be away.
+func (s *simulation) stepHMAC(n *simulatedNode) {
+	file, next := n.file, s.fresh(n)
+	if slices.ContainsFunc([]version{n.runs, n.other.runs, n.other.file}, func(v version) bool { return v.hmac != file.hmac }) {
+		return
+	}
+	if next.hmac++; next.hmac == len(hmacSteps) || file.hmac > 0 && s.chance(40) {
+		next.hmac -= 2
+	}
+	if s.edit(n, next); !s.send(n, s.chance(80)) {
+		s.edit(n, file)
+	}
+}
+
+func (n *simulatedNode) waitsOnPair() bool { return n.up && n.director.reloader.State().WaitsOnPair() }
+
+func missed(others []api.Partnership) bool {
+	return slices.ContainsFunc(others, func(o api.Partnership) bool { return o.Problem != "" })
+}
+
+// wantReached checks that a command for the pair has ended the wait of the other node, or has named that node.
+func (s *simulation) wantReached(n *simulatedNode, others []api.Partnership) {
+	if n.other.waitsOnPair() && !missed(others) {
+		s.fail("rule 4: %s still waits, and was not named", n.other.name)
+	}
+}
+
+func (s *simulation) confirm(n *simulatedNode) {
+	shared, there := n.waitsOnPair(), n.other.waitsOnPair()
+	result, err := n.director.backend.Confirm(s.operator())
+	s.tell(n, "confirm (%v, %v)", result.Others, err)
+	switch {
+	case shared:
+		s.intended = n.runs
+		s.forgetPromises()
+		s.wantReached(n, result.Others)
+	case there && !n.other.waitsOnPair() && s.running(n.other) == n.other.runs:
+		s.intended = n.other.runs
+		s.forgetPromises()
+	}
+	s.pass(time.Second)
+}
+
+func (s *simulation) rollBack(n *simulatedNode) {
+	shared := n.waitsOnPair()
+	result := s.reconfigure(n, "rollback", api.ReconfigureRequest{Previous: true})
+	if n.waits = true; shared {
+		s.wantReached(n, result.Others)
+	} else {
+		s.changedHere(n, result)
+	}
+	s.pass(time.Second)
+}
+
+// removeOnTrial removes the second server, and does not confirm that.
+func (s *simulation) removeOnTrial(n *simulatedNode) {
+	file, trial := n.file, s.fresh(n)
+	trial.single = true
+	s.edit(n, trial)
+	s.reconfigure(n, "reload --pair", api.ReconfigureRequest{Pair: true, Confirm: api.Of(time.Second)})
+	s.pass(time.Second/2, trial)
+	s.pass(2 * time.Second)
+	s.edit(n, file)
+}
+
+// removeAndAdd removes the second server for good, and adds it again. That ends the orders that the node knew.
+func (s *simulation) removeAndAdd(n *simulatedNode) {
+	if s.network.state() != sound {
+		return
+	}
+	ended, known := maps.Clone(s.orders), s.standing(n)
+	for kind, text := range ended {
+		if ended[kind] = ""; known[kind] != text {
+			delete(ended, kind)
+		}
+	}
+	file, without := n.file, s.fresh(n)
+	without.single = true
+	if s.edit(n, without); !s.send(n, true) {
+		s.edit(n, file)
+		return
+	}
+	if s.edit(n, s.fresh(n)); s.send(n, true) {
+		s.orders = ended
+	}
+}
+
+func (s *simulation) order(n *simulatedNode) {
+	kinds := [][2]string{{api.OverrideDisable, "enable"}, {api.OverrideDisable, "enable"}, {api.OverrideDrain, "undrain"}, {api.OverrideWeight, "configured"}}
+	kind := kinds[s.random.IntN(len(kinds))]
+	order := api.Order{Action: kind[0], Service: "web", Real: "192.0.2.12", Weight: 3, Reason: fmt.Sprint("order ", len(s.story))}
+	if order.Action == api.OverrideDrain {
+		order.Reason = "drain" // a drain that has ended keeps its reason
+	}
+	if s.chance(35) {
+		order.Action, order.Reason = kind[1], ""
+	}
+	single := n.runs.single
+	server, err := n.director.backend.Order(s.operator(), order)
+	s.tell(n, "%s %q (%v, %v)", order.Action, order.Reason, server.Others, err)
+	if err != nil && !single && !s.running(n).single {
+		s.fail("the order has failed")
+	}
+	if err == nil {
+		s.orders[kind[0]] = order.Reason
+		if !missed(server.Others) && (!n.other.up || !n.other.runs.single && s.standing(n.other)[kind[0]] != order.Reason) {
+			s.fail("rule 4: %s does not have the order, and was not named", n.other.name)
+		}
+	}
+	s.pass(time.Second)
+}
+
+func (s *simulation) maintenance(n *simulatedNode) {
+	target, on := s.both[s.random.IntN(2)], s.chance(75)
+	ctx, cancel := context.WithTimeout(s.operator(), 10*time.Second) // it waits for slow trackers
+	defer cancel()
+	was := target.inMaintenance
+	result, err := n.director.backend.Maintenance(ctx, api.MaintenanceRequest{Node: target.name, On: on})
+	s.tell(n, "maintenance of %s: %v (done: %v, %q, %q, %v)", target.name, on, result.Done, result.Refused, result.Later, err)
+	target.maintained, target.maintenanceKnown = on, result.Done || !on && result.Later != ""
+	if result.Done && on && !was && (target.other.slow || target.other.inMaintenance) {
+		s.fail("rule 6: %s has entered maintenance, although the other node cannot serve", target.name)
+	}
+	s.pass(time.Second)
+}
+
+// changeKey gives a node a new key, or copies the newer one if the nodes have different keys.
+func (s *simulation) changeKey(n *simulatedNode) {
+	if here, there := n.key.Load(), n.other.key.Load(); here == there {
+		s.tell(n, "make a new key")
+		n.key.Add(1)
+	} else {
+		s.tell(n, "give both nodes the newer key")
+		n.key.Store(max(here, there))
+		n.other.key.Store(max(here, there))
+	}
+	for _, n := range s.both { // an order that still waits ends with its key
+		n.maintenanceKnown = n.maintenanceKnown && n.maintained == n.inMaintenance
+	}
+	s.pass(contact)
+}
+
+// unplug keeps the director of a node from making and answering requests.
+func (s *simulation) unplug(n *simulatedNode) {
+	s.network.locked(func() { delete(s.network.links, n.name) })
+}
+
+func (s *simulation) powerOff(n *simulatedNode) {
+	s.tell(n, "power off")
+	s.unplug(n)
+	s.kill(n.name)
+	n.up, n.restarted = false, false
+	s.pass(election)
+}
+
+func (s *simulation) stop(n *simulatedNode) {
+	s.tell(n, "stop")
+	testenv.Must(s, n.stopDirector())
+	s.unplug(n)
+	n.killSpeaker()
+	n.up, n.restarted = false, false
+	s.pass(time.Second)
+}
+
+// boot starts a node. Its tracker needs a second for the first check, or much longer.
+func (s *simulation) boot(n *simulatedNode) {
+	n.slow = s.chance(20)
+	s.tell(n, "boot (slow tracker: %v)", n.slow)
+	if n.file != n.runs {
+		n.other.promised = version{}
+	}
+	if n.file.single {
+		clear(s.orders)
+	}
+	n.up, n.runs, n.ran, n.waits = true, n.file, append(n.ran, n.file), false
+	n.start()
+	s.pass(time.Second)
+	s.pass(2 * time.Second)
+}
+
+func (s *simulation) finishChecks(n *simulatedNode) {
+	if n.slow {
+		s.tell(n, "the tracker comes up")
+		n.slow = false
+		s.pass(0)
+	}
+}
+
+func (s *simulation) crash(n *simulatedNode) {
+	s.tell(n, "the director crashes")
+	s.unplug(n)
+	n.killDirector()
+	_ = n.endDirector()
+	n.startDirector()
+	s.pass(time.Second)
+	s.pass(2 * time.Second)
+}
+
+// copyOf returns a new folder with the files of another one.
+func (s *simulation) copyOf(folder string) string {
+	next := s.TempDir()
+	testenv.Must(s, os.CopyFS(next, os.DirFS(folder)))
+	return next
+}
+
+// reinstall gives a node an empty or old state folder, while its partner knows all that it knew. It may also give it another file.
+func (s *simulation) reinstall(n *simulatedNode) {
+	if !s.talking() {
+		return
+	}
+	s.powerOff(n)
+	if n.backup != "" {
+		s.tell(n, "restore the state folder")
+		n.state, n.backup = n.backup, ""
+	} else {
+		s.tell(n, "empty the state folder")
+		n.state = s.TempDir()
+	}
+	n.runDir = s.TempDir()
+	s.forgetPromises()
+	s.editOften(n)
+	s.boot(n)
+}
+
+// disturb begins or ends a fault of the network.
+func (s *simulation) disturb(n *simulatedNode) {
+	next := sound
+	if s.network.state() == sound {
+		next = []trouble{lossy, lossy, filtered, partitioned}[s.random.IntN(4)]
+	}
+	s.setNetwork(n, next)
+}
+
+func (s *simulation) setNetwork(n *simulatedNode, next trouble) {
+	s.tell(n, "the network is %s", next)
+	s.network.locked(func() { s.network.trouble = next })
+	s.wire.setCut(next == partitioned)
+	if s.lan.Heal(); next == partitioned {
+		s.lan.Partition([]string{"lvs1"}, []string{"lvs2"})
+	}
+	switch next {
+	case sound:
+		s.pass(contact + 3*time.Second) // an exchange may still wait for its timeout
+	case partitioned:
+		s.pass(election)
+	}
+}

@@ -1,0 +1,46 @@
+package partner
+
+import (
+	"cmp"
+	"encoding/hex"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/override"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/util/secret"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// Link carries the requests between directors that have the same pair key.
+type Link interface {
+	// UseKeys makes the link accept only directors with one of the keys, and ends all that was opened with other keys. Without keys it
+	// refuses every director. UseKeys and Close are called by one goroutine at a time.
+	UseKeys(keys []secret.Key) error
+	// Close stops listening until UseKeys gets a key.
+	Close()
+	// Keyed reports whether the link has a key.
+	Keyed() bool
+	// Client returns another director. The argument by names the operator who makes the requests.
+	Client(other peer.Peer, by string) api.Partner
+}
+
+// Connector returns a link that passes the requests of other directors to server.
+type Connector func(server api.Partner, env node.Env) Link
+
+// useKeys reads the key file, so that a new file takes effect by itself. If the file cannot be read, this node keeps listening but
+// refuses each connection, and the other directors report that it has no usable key.
+func (p *Pair) useKeys() error {
+	keys, err := p.Keys()
+	if err == nil {
+		ids := slicesx.Map(keys, func(k secret.Key) string { return hex.EncodeToString(k.Derive("orders")[:8]) })
+		_ = p.node.Visit(p.env.Background, func(v node.View, b *override.Book) error {
+			p.record(b.SetKeys(v, ids))
+			return nil
+		})
+	}
+	if err == nil && len(keys) == 0 {
+		defer p.link.Close()
+	}
+	return cmp.Or(p.link.UseKeys(keys), err)
+}
