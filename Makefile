@@ -6,6 +6,7 @@
 
 GO          ?= go
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
+ACTIONLINT  := github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 BIN         := bin/haldir
 
 export CGO_ENABLED = 0
@@ -48,6 +49,7 @@ lint-all: lint
 	GOOS=darwin $(GO) vet ./...
 	GOOS=windows $(GO) build ./vrrp/... ./arp ./ipvsctl/... ./healthcheck ./realserver
 	GOARCH=arm $(GO) vet ./...
+	$(GO) run $(ACTIONLINT) -shellcheck= -pyflakes= .github/workflows/*.yml
 
 tools:
 	scripts/install-test-tools

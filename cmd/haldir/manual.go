@@ -67,11 +67,10 @@ var (
 
 // firstPage returns haldir(8): how to set up a pair, from the README, and a list of the commands.
 func firstPage(root *cobra.Command, readme string, date time.Time) []byte {
-	_, guide, _ := strings.Cut(readme, "\n## Two machines")
-	guide, _, _ = strings.Cut(guide, "\n## What it is")
-	guide = strings.ReplaceAll("# Two machines"+guide, "\n## ", "\n# ")
+	_, guide, _ := strings.Cut(readme, "\n## Quick start")
+	guide, _, _ = strings.Cut(guide, "\n## ")
 	var b strings.Builder
-	fmt.Fprintf(&b, "haldir 8 %q haldir Haldir\n==\n# NAME\nhaldir - %s\n# SYNOPSIS\n**haldir** *COMMAND*\n\n%s\n# COMMANDS\n", date.Format("Jan 2006"), root.Short, guide)
+	fmt.Fprintf(&b, "haldir 8 %q haldir Haldir\n==\n# NAME\nhaldir - %s\n# SYNOPSIS\n**haldir** *COMMAND*\n\n# QUICK START%s\n# COMMANDS\n", date.Format("Jan 2006"), root.Short, guide)
 	for _, cmd := range root.Commands() {
 		if cmd.IsAvailableCommand() {
 			fmt.Fprintf(&b, "**haldir-%s**(8)\n: %s\n\n", cmd.Name(), cmd.Short)

@@ -21,6 +21,9 @@ func TestManualPageOfKeysFitsATerminal(t *testing.T) {
 	if out, err := write.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+	if first, err := os.ReadFile(filepath.Join(folder, "haldir.8")); err != nil || !strings.Contains(string(first), "[[vrrp]]") {
+		t.Errorf("haldir(8) lacks the quick start of the README (error %v)", err)
+	}
 	var warnings strings.Builder
 	man := exec.Command(program, "--warnings", "--local-file", filepath.Join(folder, "haldir.toml.5"))
 	man.Env, man.Stderr = append(os.Environ(), "MANWIDTH=80", "LC_ALL=C.UTF-8"), &warnings

@@ -67,3 +67,29 @@ func TestPathsInContributingExist(t *testing.T) {
 		}
 	}
 }
+
+// The tables of the troubleshooting page begin with what commands print. These words must be in the program.
+func TestTroubleshootingQuotesTheProgram(t *testing.T) {
+	var texts strings.Builder
+	for _, f := range tree(t) {
+		ast.Inspect(f.syntax, func(n ast.Node) bool {
+			if literal, ok := n.(*ast.BasicLit); ok {
+				texts.WriteString(literal.Value)
+			}
+			return !f.test
+		})
+	}
+	rows := regexp.MustCompile("(?m)^\\| (`[^|]*)\\|").FindAllStringSubmatch(readManual(t)["docs/troubleshooting.md"], -1)
+	if len(rows) < 15 {
+		t.Errorf("found %d rows", len(rows))
+	}
+	for _, row := range rows {
+		for _, quote := range inlineCode.FindAllString(row[1], -1) {
+			for words := range strings.SplitSeq(strings.Trim(quote, "`"), "…") {
+				if !strings.Contains(texts.String(), strings.TrimSpace(words)) {
+					t.Errorf("the program does not have the words %q of %s", words, quote)
+				}
+			}
+		}
+	}
+}
