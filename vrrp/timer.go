@@ -1,6 +1,10 @@
 package vrrp
 
-import "time"
+import (
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/util/alarm"
+)
 
 // Timer is a timer that also knows when the machine was suspended. It is for one goroutine.
 type Timer interface {
@@ -17,15 +21,8 @@ type Timer interface {
 
 // NewTimer returns a timer of the Go runtime. The timer can be a millisecond late, because the
 // runtime waits for files and timers in whole milliseconds. It does not notice suspensions.
-func NewTimer() Timer {
-	t := time.NewTimer(0)
-	t.Stop()
-	return runtimeTimer{t}
-}
+func NewTimer() Timer { return runtimeTimer{alarm.Runtime()} }
 
-type runtimeTimer struct{ timer *time.Timer }
+type runtimeTimer struct{ alarm.Timer }
 
-func (t runtimeTimer) Set(at time.Time)     { t.timer.Reset(time.Until(at)) }
-func (t runtimeTimer) C() <-chan time.Time  { return t.timer.C }
-func (t runtimeTimer) Slept() time.Duration { return 0 }
-func (t runtimeTimer) Stop()                { t.timer.Stop() }
+func (runtimeTimer) Slept() time.Duration { return 0 }

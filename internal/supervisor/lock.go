@@ -15,6 +15,9 @@ var ErrLocked = errors.New("another haldir uses it")
 // lockName is the file in a run directory that a node locks.
 const lockName = "lock"
 
+// relockEvery is the shortest time between two checks whether the lock file still exists.
+const relockEvery = 500 * time.Millisecond
+
 // Lock locks an existing run directory for one node, until the returned file is closed or the
 // process ends. The error wraps ErrLocked if another node uses the directory.
 func Lock(dir string) (*os.File, error) { return LockAs(dir, lockName) }

@@ -2,6 +2,7 @@ package supervisor
 
 import (
 	"time"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -14,6 +15,7 @@ func Uptime() time.Duration { return read(unix.CLOCK_BOOTTIME) }
 
 func read(clock int32) time.Duration {
 	var now unix.Timespec
-	_ = unix.ClockGettime(clock, &now) // it cannot fail
+	// The call cannot fail. It is raw, so that a heartbeat does not wake the runtime's monitor thread.
+	_, _, _ = unix.RawSyscall(unix.SYS_CLOCK_GETTIME, uintptr(clock), uintptr(unsafe.Pointer(&now)), 0)
 	return time.Duration(now.Nano())
 }

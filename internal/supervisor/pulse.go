@@ -4,17 +4,20 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/util/alarm"
 )
 
 // Applier is the part of the director that applies the desired state to the host. It has its own heartbeat, because the
 // director can stay responsive while the applier is stuck in the kernel.
 const Applier Role = "applier"
 
-// Pulse holds the heartbeats of a node's processes in memory that they share. A heartbeat needs no system call and
-// wakes no process. A nil Pulse ignores heartbeats, and never reports one as late.
+// Pulse holds the heartbeats of a node's processes in memory that they share. A heartbeat wakes no other process.
+// A nil Pulse ignores heartbeats, and never reports one as late.
 type Pulse struct {
 	beats *beats
 	clock func() time.Duration
+	timer func() alarm.Timer // follows the clock
 }
 
 // beating lists the roles with heartbeats, in the order of their entries in the beats array.
@@ -29,7 +32,9 @@ type beat struct {
 }
 
 // NewPulse returns a Pulse for the goroutines of this process. The clock must not start at 0.
-func NewPulse(clock func() time.Duration) *Pulse { return &Pulse{beats: new(beats), clock: clock} }
+func NewPulse(clock func() time.Duration) *Pulse {
+	return &Pulse{beats: new(beats), clock: clock, timer: alarm.Runtime}
+}
 
 func (p *Pulse) of(role Role) *beat { return &p.beats[slices.Index(beating[:], role)] }
 
@@ -43,12 +48,15 @@ func (p *Pulse) Beat(role Role, within time.Duration) {
 	p.of(role).due.Store(int64(now + within))
 }
 
-// Every returns a channel that delivers a value whenever a heartbeat is due.
-func (p *Pulse) Every(interval time.Duration) <-chan time.Time {
-	if p == nil {
-		return nil
+// Timer returns a timer for a loop that sends or checks heartbeats. It fires at once, for the first heartbeat.
+func (p *Pulse) Timer() alarm.Timer {
+	newTimer := alarm.Runtime
+	if p != nil {
+		newTimer = p.timer
 	}
-	return time.Tick(interval)
+	t := newTimer()
+	t.Set(time.Now())
+	return t
 }
 
 // Late returns how long the heartbeat of a role has been overdue. It returns 0 if the heartbeat is not overdue, or if

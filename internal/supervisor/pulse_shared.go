@@ -8,6 +8,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/util/alarm"
 )
 
 // newSharedPulse returns a Pulse and the descriptor that gives other processes access to it.
@@ -33,7 +35,7 @@ func sharePulse(fd int) (*Pulse, error) {
 	if err != nil {
 		return nil, fmt.Errorf("mapping the memory of the heartbeats: %w", os.NewSyscallError("mmap", err))
 	}
-	return &Pulse{beats: (*beats)(unsafe.Pointer(unsafe.SliceData(memory))), clock: Monotonic}, nil
+	return &Pulse{beats: (*beats)(unsafe.Pointer(unsafe.SliceData(memory))), clock: Monotonic, timer: alarm.Kernel}, nil
 }
 
 // activityOf reads the states of all threads of a process. A process that has ended counts as busy, because the

@@ -201,8 +201,9 @@ func (s *supervisor) sendChildren() {
 // supervise restarts processes that die, until a stop is requested or a crash loop is detected.
 func (s *supervisor) supervise() error {
 	messages := s.director.Receive()
-	hangs := time.NewTimer(0)
+	hangs := s.pulse.Timer()
 	defer hangs.Stop()
+	var relocked time.Time
 	for {
 		reload := s.Reload
 		if !s.children[Director].listens {
@@ -214,9 +215,11 @@ func (s *supervisor) supervise() error {
 			return nil
 		case <-s.alive:
 			s.Alive()
-		case <-hangs.C:
-			hangs.Reset(s.killHung())
-			s.lock = relock(s.lock, s.RunDir)
+		case <-hangs.C():
+			hangs.Set(time.Now().Add(s.killHung()))
+			if time.Since(relocked) >= relockEvery {
+				s.lock, relocked = relock(s.lock, s.RunDir), time.Now()
+			}
 		case <-reload:
 			s.signal(Director, syscall.SIGHUP)
 		case m, ok := <-messages:

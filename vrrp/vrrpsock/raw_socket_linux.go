@@ -7,14 +7,12 @@ import (
 	"net"
 	"os"
 	"syscall"
+	"unsafe"
 
 	"golang.org/x/net/bpf"
-	"golang.org/x/net/ipv4"
-	"golang.org/x/net/ipv6"
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/internal/util/rawip"
-	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // rawSocket is a socket that wakes the Go runtime only when there are packets to receive. The runtime's poller would
@@ -24,6 +22,9 @@ import (
 //
 // That instance reports a socket only once for each Wait. Otherwise each packet of a flood would
 // wake the runtime, even while no goroutine waits.
+//
+// The system calls for each advert never block, so they are raw. An ordinary one would wake the runtime's monitor
+// thread, which then wakes up every 20 µs until the process is idle again.
 type rawSocket struct {
 	file       *os.File
 	ready      *os.File                 // the epoll instance
@@ -46,8 +47,10 @@ func (q *rawSocket) readable(epoll uintptr) bool {
 	for _, e := range q.events[:q.reported] {
 		_ = watchOnce(int(epoll), unix.EPOLL_CTL_MOD, int(e.Fd)) // it fails only for a closed socket
 	}
-	n, _ := unix.EpollWait(int(epoll), q.events[:], 0)
-	q.reported = max(n, 0)
+	n, _, errno := unix.RawSyscall6(unix.SYS_EPOLL_PWAIT, epoll, uintptr(unsafe.Pointer(&q.events)), uintptr(len(q.events)), 0, 0, 0)
+	if q.reported = 0; errno == 0 {
+		q.reported = int(n)
+	}
 	return n != 0
 }
 
@@ -92,36 +95,6 @@ func (q *rawSocket) watch(other syscall.RawConn) error {
 	return control(q.poll, func(epoll int) error {
 		return control(other, func(fd int) error { return watchOnce(epoll, unix.EPOLL_CTL_ADD, fd) })
 	})
-}
-
-// packets returns the socket as a packetConn. The closed conn only provides its type and its
-// addresses.
-func (q *rawSocket) packets(conn *net.IPConn, family vrrp.Family) packetConn {
-	if family == vrrp.IPv4 {
-		return ipv4.NewPacketConn(unpolled{conn, q.file})
-	}
-	return ipv6.NewPacketConn(unpolled{conn, q.file})
-}
-
-// unpolled is an IPConn that uses the descriptor of another file.
-type unpolled struct {
-	*net.IPConn
-	socket *os.File
-}
-
-func (u unpolled) SyscallConn() (syscall.RawConn, error) {
-	raw, err := u.socket.SyscallConn()
-	return writer{raw}, err
-}
-
-// writer is a RawConn whose Write returns net.ErrClosed for a closed socket, as package net does.
-type writer struct{ syscall.RawConn }
-
-func (w writer) Write(f func(uintptr) bool) error {
-	if w.RawConn.Write(f) != nil {
-		return net.ErrClosed
-	}
-	return nil
 }
 
 func (q *rawSocket) close() error { return errors.Join(q.ready.Close(), q.file.Close()) }

@@ -16,7 +16,7 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// mmsghdr is struct mmsghdr of recvmmsg(2).
+// mmsghdr is struct mmsghdr of recvmmsg(2) and sendmmsg(2).
 type mmsghdr struct {
 	hdr unix.Msghdr
 	len uint32
@@ -32,8 +32,13 @@ type receiver struct {
 	metadata []metadata6 // only of raw IPv6 sockets
 	n        int
 	errno    unix.Errno
+	streak   int              // the number of packets since the socket was last empty
 	take     func(fd uintptr) // recvmmsg, bound only once to avoid garbage
 }
+
+// floodStreak is more than the adverts of all virtual routers of a link. If so many packets arrive without a pause, the
+// process is not idle, and the runtime's monitor thread has to give its other goroutines their turns.
+const floodStreak = 512
 
 func (r *receiver) init(family vrrp.Family) {
 	r.family = family
@@ -62,7 +67,7 @@ func (r *receiver) receive(socket syscall.RawConn, into []vrrp.Datagram) (int, e
 			return 0, net.ErrClosed
 		}
 		switch r.errno {
-		case 0:
+		case 0, unix.EINTR:
 		case unix.EAGAIN:
 			return 0, nil
 		default:
@@ -129,18 +134,18 @@ func (r *receiver) attach(into []vrrp.Datagram) {
 
 // recvmmsg receives the packets that have arrived.
 func (r *receiver) recvmmsg(fd uintptr) {
-	for {
-		n, _, errno := unix.Syscall6(unix.SYS_RECVMMSG, fd, uintptr(unsafe.Pointer(&r.headers[0])), uintptr(r.n),
-			unix.MSG_DONTWAIT, 0, 0)
-		if errno == unix.EINTR {
-			continue
-		}
-		r.errno, r.n = errno, 0
-		if errno == 0 {
-			r.n = int(n)
-		}
-		return
+	call := unix.RawSyscall6
+	if r.streak == floodStreak {
+		call = unix.Syscall6
 	}
+	n, _, errno := call(unix.SYS_RECVMMSG, fd, uintptr(unsafe.Pointer(&r.headers[0])), uintptr(r.n), unix.MSG_DONTWAIT, 0, 0)
+	if errno != 0 {
+		n = 0
+	}
+	if r.streak = min(r.streak+int(n), floodStreak); int(n) < r.n {
+		r.streak = 0
+	}
+	r.errno, r.n = errno, int(n)
 }
 
 // metadata6 receives the data about an IPv6 message: its sender, and control messages with

@@ -1,10 +1,12 @@
 package vrrpsock
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
+	"unsafe"
 
 	"golang.org/x/net/ipv4"
 	"golang.org/x/net/ipv6"
@@ -13,15 +15,27 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// sender holds the data that Send and SendTo reuse.
+// sender holds the data that Send and SendTo reuse. The batch writer of x/net would make an ordinary system call; see
+// rawSocket.
 type sender struct {
-	source   netip.Addr
-	control  []byte // the control message with the source address and interface
-	group    *net.IPAddr
-	peers    map[netip.Addr]*net.IPAddr
-	buffers  [][]byte
-	messages []ipv4.Message
+	group   netip.Addr
+	source  netip.Addr
+	control []byte // the control message with the source address and interface
+	batch   []envelope
+	headers []mmsghdr
+	sent    int
+	errno   unix.Errno
+	give    func(fd uintptr) // sendmmsg, bound only once to avoid garbage
 }
+
+// envelope is a message and its destination, in the form of the kernel.
+type envelope struct {
+	message unix.Iovec
+	to4     unix.RawSockaddrInet4
+	to6     unix.RawSockaddrInet6
+}
+
+func (s *sender) init(family vrrp.Family) { s.group, s.give = family.Group(), s.sendmmsg }
 
 // Send implements vrrp.Port with sendmmsg(2).
 func (p *port) Send(source netip.Addr, messages [][]byte) (int, error) {
@@ -65,46 +79,61 @@ func sameWay(messages []vrrp.Outgoing) int {
 func (p *port) sendTo(source netip.Addr, messages []vrrp.Outgoing) (int, error) {
 	p.sender.begin(source, p.index)
 	for _, m := range messages {
-		p.sender.add(m.Message, p.sender.peer(m.To))
+		p.sender.add(m.Message, cmp.Or(m.To, p.sender.group))
 	}
 	return p.write(source)
 }
 
 // add adds a message to the batch.
-func (s *sender) add(message []byte, to *net.IPAddr) {
-	s.buffers = append(s.buffers, message)
-	s.messages = append(s.messages, ipv4.Message{Buffers: s.buffers[len(s.buffers)-1:], OOB: s.control, Addr: to})
+func (s *sender) add(message []byte, to netip.Addr) {
+	e := envelope{message: unix.Iovec{Base: unsafe.SliceData(message)}}
+	e.message.SetLen(len(message))
+	if to.Is4() {
+		e.to4 = unix.RawSockaddrInet4{Family: unix.AF_INET, Addr: to.As4()}
+	} else {
+		e.to6 = unix.RawSockaddrInet6{Family: unix.AF_INET6, Addr: to.As16()}
+	}
+	s.batch = append(s.batch, e)
 }
 
-// peer returns the address in the form of package net, from a cache to avoid garbage.
-func (s *sender) peer(a netip.Addr) *net.IPAddr {
-	if !a.IsValid() {
-		return s.group
-	}
-	known := s.peers[a]
-	if known == nil {
-		known = &net.IPAddr{IP: a.AsSlice()}
-		s.peers[a] = known
-	}
-	return known
-}
-
-// write hands the prepared messages to the kernel.
+// write hands the batch to the kernel.
 func (p *port) write(source netip.Addr) (int, error) {
-	// Do not wait for room in a stuck device queue: that would delay all other links.
-	n, err := p.packet.WriteBatch(p.sender.messages, unix.MSG_DONTWAIT)
-	if errors.Is(err, unix.EPERM) {
+	s := &p.sender
+	var err error
+	switch {
+	case p.raw.Control(s.give) != nil:
+		err = net.ErrClosed
+	case s.errno == 0:
+		return s.sent, nil
+	case s.errno == unix.EPERM:
 		err = vrrp.ErrFirewall
+	default:
+		err = os.NewSyscallError("sendmmsg", s.errno)
 	}
-	if err != nil {
-		return max(n, 0), fmt.Errorf("sending on %s from %s: %w", p.ifname, source, err)
+	return 0, fmt.Errorf("sending on %s from %s: %w", p.ifname, source, err)
+}
+
+// sendmmsg sends the batch. It does not wait for room in a stuck device queue, because that would delay all other links.
+func (s *sender) sendmmsg(fd uintptr) {
+	s.headers = s.headers[:0]
+	for i := range s.batch {
+		e := &s.batch[i]
+		h := unix.Msghdr{Iov: &e.message, Iovlen: 1, Control: unsafe.SliceData(s.control)}
+		h.SetControllen(len(s.control))
+		h.Name, h.Namelen = (*byte)(unsafe.Pointer(&e.to4)), unix.SizeofSockaddrInet4
+		if e.to6.Family != 0 {
+			h.Name, h.Namelen = (*byte)(unsafe.Pointer(&e.to6)), unix.SizeofSockaddrInet6
+		}
+		s.headers = append(s.headers, mmsghdr{hdr: h})
 	}
-	return n, nil
+	n, _, errno := unix.RawSyscall6(unix.SYS_SENDMMSG, fd, uintptr(unsafe.Pointer(unsafe.SliceData(s.headers))), uintptr(len(s.headers)),
+		unix.MSG_DONTWAIT, 0, 0)
+	s.sent, s.errno = int(n), errno
 }
 
 // begin starts an empty batch of messages from a source address.
 func (s *sender) begin(source netip.Addr, index int) {
-	s.buffers, s.messages = s.buffers[:0], s.messages[:0]
+	s.batch = s.batch[:0]
 	switch {
 	case source == s.source:
 		return

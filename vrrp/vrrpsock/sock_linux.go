@@ -5,12 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/netip"
 	"strconv"
 	"sync/atomic"
 	"syscall"
 
-	"golang.org/x/net/ipv4"
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/vrrp"
@@ -31,7 +29,6 @@ type port struct {
 	family  vrrp.Family
 	index   int
 	socket  *rawSocket
-	packet  packetConn
 	raw     syscall.RawConn
 	deposit func(fd int) // see Network
 	known6  address6     // the last source of multicast adverts over IPv6, see rejoin
@@ -40,12 +37,6 @@ type port struct {
 	frames   frames
 	receiver receiver
 	early    atomic.Pointer[earlySocket] // nil until ListenEarly needs it
-}
-
-// packetConn is implemented by ipv4.PacketConn and ipv6.PacketConn, whose messages are of the
-// same type.
-type packetConn interface {
-	WriteBatch(messages []ipv4.Message, flags int) (int, error)
 }
 
 func open(ifname string, family vrrp.Family, deposit func(fd int)) (*port, error) {
@@ -147,8 +138,7 @@ func (p *port) prepare(conn *net.IPConn) (err error) {
 	if p.raw, err = p.socket.file.SyscallConn(); err != nil {
 		return errors.Join(err, p.Close())
 	}
-	p.packet = p.socket.packets(conn, p.family)
-	p.sender = sender{group: groupAddr(p.family), peers: map[netip.Addr]*net.IPAddr{}}
+	p.sender.init(p.family)
 	p.receiver.init(p.family)
 	return nil
 }

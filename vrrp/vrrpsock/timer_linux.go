@@ -1,52 +1,21 @@
 package vrrpsock
 
 import (
-	"os"
 	"time"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/util/syncx"
+	"github.com/haldir-lb/haldir/internal/util/alarm"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// timer is a timerfd. The Go runtime polls it like a socket, which avoids the delay of Go's timers.
+// timer is a timer of the kernel that also notices suspensions.
 type timer struct {
-	fd   int // kept separately, because using it through os.File would allocate in each Set
-	file *os.File
-	c    chan time.Time
+	alarm.Timer
 	sleep
 }
 
-func newTimer() vrrp.Timer {
-	fd, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
-	if err != nil {
-		return vrrp.NewTimer()
-	}
-	t := &timer{fd: fd, file: os.NewFile(uintptr(fd), "timer"), c: make(chan time.Time, 1), sleep: newSleep()}
-	go t.run()
-	return t
-}
-
-func (t *timer) run() {
-	expirations := make([]byte, 8)
-	for {
-		if _, err := t.file.Read(expirations); err != nil {
-			return // stopped
-		}
-		syncx.Offer(t.c, time.Now())
-	}
-}
-
-func (t *timer) Set(at time.Time) {
-	wait := max(time.Until(at), 1) // zero would stop the timer
-	// This can only fail for invalid arguments.
-	_ = unix.TimerfdSettime(t.fd, 0, &unix.ItimerSpec{Value: unix.NsecToTimespec(int64(wait))}, nil)
-}
-
-func (t *timer) C() <-chan time.Time { return t.c }
-
-func (t *timer) Stop() { _ = t.file.Close() }
+func newTimer() vrrp.Timer { return &timer{alarm.Kernel(), newSleep()} }
 
 // sleep measures how long this machine was suspended. After a suspension the wall clock, which can be read without a
 // system call, is ahead of the monotonic clock. But the wall clock also jumps when it is set, so Slept takes each

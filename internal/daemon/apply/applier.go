@@ -167,6 +167,7 @@ func (a *Applier) Run(ctx context.Context) error {
 	timer, driftTimer, fingerprints := time.NewTimer(SweepEvery), time.NewTimer(DriftEvery), make(chan fingerprint, 1)
 	defer timer.Stop()
 	defer driftTimer.Stop()
+	watching := true // driftTimer runs, or a fingerprint is being read
 	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
@@ -174,8 +175,7 @@ func (a *Applier) Run(ctx context.Context) error {
 		case <-a.wake:
 		case <-timer.C:
 		case <-driftTimer.C:
-			if !a.table.asDesired { // there are no services, or the next application compares everything anyway
-				driftTimer.Reset(DriftEvery)
+			if watching = a.table.asDesired; !watching { // there are no services, or the next application compares everything anyway
 				continue
 			}
 			changes := a.table.changes
@@ -193,6 +193,10 @@ func (a *Applier) Run(ctx context.Context) error {
 			continue
 		}
 		timer.Reset(a.applyLatest(ctx))
+		if !watching && a.table.asDesired {
+			watching = true
+			driftTimer.Reset(DriftEvery)
+		}
 	}
 	return nil
 }

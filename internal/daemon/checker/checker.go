@@ -36,12 +36,14 @@ func Run(ctx context.Context, director supervisor.Link, pulse *supervisor.Pulse,
 
 	// The director answers a hello with the targets.
 	s.send(supervisor.KindHello, "", supervisor.NewHello())
-	beat := pulse.Every(beatEvery)
+	beat := pulse.Timer()
+	defer beat.Stop()
 	for {
 		select {
 		case err := <-ended:
 			return err
-		case <-beat:
+		case <-beat.C():
+			beat.Set(time.Now().Add(beatEvery))
 			if _, err := s.runner.History(loop, nil); err == nil { // send a heartbeat only if the runner responds too
 				pulse.Beat(supervisor.Checker, beatEvery*5/2)
 			}

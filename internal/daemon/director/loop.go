@@ -23,13 +23,13 @@ func (d *Director) loop(ended <-chan error) error {
 	if d.Pulse != nil {
 		heartbeat = now
 	}
-	timer := time.NewTimer(0)
+	timer := d.Pulse.Timer()
 	defer timer.Stop()
 	for {
-		timer.Reset(time.Until(desired.Earlier(desired.Earlier(tick, heartbeat), d.next(now))))
+		timer.Set(desired.Earlier(desired.Earlier(tick, heartbeat), d.next(now)))
 		var c command
 		select {
-		case <-timer.C:
+		case <-timer.C():
 		case c = <-d.commands:
 			c.run()
 		case err := <-ended:
@@ -37,7 +37,7 @@ func (d *Director) loop(ended <-chan error) error {
 			return errors.Join(errors.New("a part of the director ended unexpectedly"), err)
 		}
 		now = time.Now()
-		if node.Reached(heartbeat, now) {
+		if d.Pulse != nil { // in each turn, so that the next one seldom needs a wake-up of its own
 			heartbeat = now.Add(d.heartbeat(now))
 		}
 		if node.Reached(tick, now) {

@@ -65,9 +65,9 @@ func TestClockIsReadInLoopsOnly(t *testing.T) {
 		"internal/daemon/cleanup.go": true, "internal/daemon/evidence/watcher.go": true,
 	}
 	shells := []string{
-		"lab", "internal/supervisor", "internal/daemon/director", "internal/daemon/apply", "internal/daemon/speaker", "internal/api", "internal/daemon/notify",
+		"lab", "internal/supervisor", "internal/daemon/director", "internal/daemon/apply", "internal/daemon/speaker", "internal/daemon/checker", "internal/api", "internal/daemon/notify",
 		"internal/linux/netif", "internal/api/journal", "internal/util/statefile", "ipvsctl/ipvsnl", "vrrp/vrrpsock", "vrrp/vrrptest", "realserver",
-		"internal/drill/probe", "internal/util/syncx", "internal/testutil/testenv",
+		"internal/drill/probe", "internal/util/syncx", "internal/util/alarm", "internal/testutil/testenv",
 		"internal/daemon/handover", "internal/daemon/reload", "internal/daemon/partner",
 	}
 	pure := map[string]bool{
@@ -103,7 +103,7 @@ func TestSystemCallsAreMadeByNamedPackagesOnly(t *testing.T) {
 	}
 	allowed := []string{
 		"vrrp/vrrpsock", "arp", "ipvsctl/ipvsnl", "internal/linux/netif", "internal/supervisor", "internal/testutil/testenv",
-		"internal/util/script", "internal/peer", "internal/doctor/facts", "internal/linux/firewall", "internal/linux/nftrace", "internal/linux/fwmark", "internal/linux/snat", "internal/util/nldump", "internal/linux/nft", "internal/util/rawip", "internal/doctor/trace", "internal/linux/vipprobe", "healthcheck", "internal/api", "internal/drill/probe", "internal/drill/wire", "internal/linux/privilege", "lab",
+		"internal/util/script", "internal/peer", "internal/doctor/facts", "internal/linux/firewall", "internal/linux/nftrace", "internal/linux/fwmark", "internal/linux/snat", "internal/util/nldump", "internal/linux/nft", "internal/util/rawip", "internal/util/alarm", "internal/doctor/trace", "internal/linux/vipprobe", "healthcheck", "internal/api", "internal/drill/probe", "internal/drill/wire", "internal/linux/privilege", "lab",
 	}
 	for _, f := range tree(t) {
 		if f.test || under(f.dir, allowed...) {
