@@ -33,7 +33,7 @@ func (r *Runner) redirectRules(state State) ruleSet[netif.Redirect] {
 }
 
 func (r *Runner) clampRules(state State) ruleSet[netif.Clamp] {
-	s := ruleSet[netif.Clamp]{noun: "clamp of TCP segments for", plural: "clamps", table: "inet " + netif.ClampTable,
+	s := ruleSet[netif.Clamp]{noun: "clamp of TCP segments for", plural: "MSS limits", table: "inet " + netif.ClampTable,
 		read: r.kernel().ReadClamps, set: r.kernel().SetClamps, log: r.log()}
 	for _, w := range state.Clamps {
 		s.want, s.services = append(s.want, w.Clamp), append(s.services, w.Services)
@@ -42,7 +42,7 @@ func (r *Runner) clampRules(state State) ruleSet[netif.Clamp] {
 }
 
 func (r *Runner) silenceRules(state State) ruleSet[netif.Silence] {
-	s := ruleSet[netif.Silence]{noun: "ARP silence", plural: "silences", table: "arp " + netif.SilenceTable,
+	s := ruleSet[netif.Silence]{noun: "ARP silence", plural: "ARP filters", table: "arp " + netif.SilenceTable,
 		read: r.kernel().ReadSilences, set: r.kernel().SetSilences, log: r.log()}
 	for _, w := range state.Silences {
 		s.want, s.services = append(s.want, w.Silence), append(s.services, w.Services)

@@ -22,8 +22,8 @@ func TestCheckWarnsOfMissingInterface(t *testing.T) {
 	if status, out, _ = haldir("check", "-c", path, "--node", "rs1"); status != exitDone || strings.Contains(out, "warning") {
 		t.Errorf("on a real server: exit status %d, %q; want no warning", status, out)
 	}
-	if !strings.Contains(out, `This node, "rs1", is not a director: priority names only lvs1`) || !strings.Contains(out, "haldir run does not start here") {
-		t.Errorf("on a real server: %q lacks the note that this node is not a director", out)
+	if !strings.Contains(out, `This host, "rs1", is not a node: priority names only lvs1`) || !strings.Contains(out, "haldir run does not start here") {
+		t.Errorf("on a real server: %q lacks the note that this host is not a node", out)
 	}
 	path = write(t, router)
 	if status, out, errs = haldir("check", "-c", path, "--node", "rs1", "--director"); status != exitUsage || !strings.Contains(errs, `no priority names this node, "rs1"`) {

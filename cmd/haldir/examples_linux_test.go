@@ -247,6 +247,7 @@ func (s *network) apiServer(node string) func() {
 
 // patroni answers GET /primary as Patroni does on the leader.
 func (s *network) patroni(node string) func() {
+	s.server(node, 5432, "/").Start() // in place of PostgreSQL
 	server := s.server(node, 8008, "/primary")
 	server.Start()
 	return server.Close

@@ -64,6 +64,21 @@ func realServer(weight, active uint32, list ...api.Override) api.Server {
 	}
 }
 
+func TestOverrideWarnsIfItHoldsOnOneNode(t *testing.T) {
+	pair := still{status: api.Status{Node: "lvs1", Pair: api.PairStatus{Nodes: []string{"lvs1", "lvs2"}}}}
+	for _, others := range [][]api.Partnership{nil, {{Node: "lvs2"}}} {
+		server := realServer(0, 0, api.Override{What: api.OverrideDrain, Ended: time.Now()})
+		server.Others = others
+		dir := serveBackend(t, scripted{still: pair, servers: []api.Server{server}, orders: new([]api.Order)})
+		for _, command := range []string{"drain", "disable"} {
+			status, _, stderr := haldir(command, "web", "192.0.2.11", "--run-dir", dir)
+			if status != exitDone || strings.Contains(stderr, "applies only to lvs1, not to lvs2") != (others == nil) {
+				t.Errorf("%s, shared with %v: exit status %d, %q", command, others, status, stderr)
+			}
+		}
+	}
+}
+
 func TestOrderCommands(t *testing.T) {
 	answer := realServer(1, 2)
 	for line, want := range map[string]api.Order{

@@ -85,7 +85,7 @@ func TestStatusAnswersWithoutTheDirector(t *testing.T) {
 	}
 	defer listener.Close() // never accepts
 	got, _, stderr := haldir("status", "--run-dir", dir)
-	if got != exitProblem || !strings.Contains(stderr, "the director did not answer within 2s; this host has") {
+	if got != exitProblem || !strings.Contains(stderr, "the director process did not answer within 2s; this host has") {
 		t.Errorf("exit status %d, %q", got, stderr)
 	}
 }

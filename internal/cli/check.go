@@ -73,7 +73,7 @@ invalid.`,
 		Example: "  haldir check\n  haldir check ./haldir.toml --json\n  haldir check --probe\n  haldir check --as conf.d/web.toml ./web.toml",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return c.run(cmd.Context()) },
 	}
-	cmd.Flags().BoolVar(&c.director, "director", false, "require that this host can be a director now: its interfaces exist and its name is listed")
+	cmd.Flags().BoolVar(&c.director, "director", false, "require that this host can be a node now: its interfaces exist and its name is listed")
 	cmd.Flags().StringVar(&c.as, "as", "", "check FILE as this part of the configuration: haldir.toml or conf.d/NAME.toml")
 	withFlags(cmd, c.addConfig, c.addRunDir, c.addJSON)
 	takeFile := cmd.PreRunE
@@ -135,7 +135,8 @@ func (c *checkCommand) run(ctx context.Context) error {
 			Timers: elections, Pools: pools, Running: running,
 		}, "", well)
 	}
-	render.PrintCheck(c.stdout, cfg, elections)
+	render.PrintWarnings(c.stdout, cfg.Warnings)
+	fmt.Fprint(c.stdout, render.Check(cfg, elections, servedHere(cfg)))
 	render.PrintPools(c.stdout, pools, c.paint())
 	if refused {
 		fmt.Fprintf(c.stderr, "The running haldir would refuse it:\n%s\n", strings.Join(running.Errors, "\n"))

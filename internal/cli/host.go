@@ -6,11 +6,14 @@ import (
 	"fmt"
 	"io/fs"
 	"net/netip"
+	"slices"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // hostFlags are the flags of the commands that examine this host.
@@ -78,4 +81,17 @@ func addressesOf(ifname string) (all []netip.Prefix) {
 		}
 	}
 	return all
+}
+
+// servedHere returns the services of which this host is a real server.
+func servedHere(cfg *config.Config) []config.Service {
+	addresses, _ := load.HostAddresses() // if they are unknown, nothing is claimed
+	return slicesx.Filter(cfg.Services, func(s config.Service) bool {
+		for _, a := range addresses {
+			if slices.ContainsFunc(s.RemoteServers(), func(r config.Real) bool { return r.Address == a.Prefix.Addr() }) {
+				return true
+			}
+		}
+		return false
+	})
 }

@@ -47,7 +47,7 @@ use `+"`haldir drain`"+`. The server stays disabled across restarts and reloads,
 func (c *orderCommand) newOrder(cmd *cobra.Command, send func(context.Context, api.Order, []string) error) *cobra.Command {
 	order := api.Order{Action: cmd.Name()}
 	cmd.Flags().StringVar(&order.Reason, "reason", "", "reason to show in haldir status")
-	cmd.Flags().BoolVar(&order.Here, "here", false, "limit the order to this node, even if the pair has a key")
+	cmd.Flags().BoolVar(&order.Here, "here", false, "limit the override to this node, even if the pair has a key")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		order.Service, order.Real = args[0], args[1]
 		return send(cmd.Context(), order, args[2:])
@@ -77,9 +77,23 @@ the word "configured" instead of a number.`,
 	})
 }
 
+// send sends an order, and warns if there are other nodes to which it does not apply.
+func (c *orderCommand) send(ctx context.Context, order api.Order) (api.Server, error) {
+	server, err := c.client().Order(ctx, order)
+	if err != nil || len(server.Others) > 0 || c.json {
+		return server, err
+	}
+	bounded, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	if status, err := c.client().Status(bounded); err == nil {
+		fmt.Fprint(c.stderr, render.OnlyHere(status, order.Here))
+	}
+	return server, nil
+}
+
 // order sends an order and prints the state of the server.
 func (c *orderCommand) order(ctx context.Context, order api.Order) error {
-	server, err := c.client().Order(ctx, order)
+	server, err := c.send(ctx, order)
 	if err != nil {
 		return err
 	}
@@ -92,13 +106,13 @@ func newDrain(out output) *cobra.Command {
 	var noWait bool
 	cmd := &cobra.Command{
 		Use:   "drain SERVICE REAL",
-		Short: "Remove a real server from its service when its connections have ended",
+		Short: "Remove a real server when its connections have ended",
 		Long: `Stop sending new connections to a real server, wait until the open ones have ended,
 and remove it. New connections go to other servers, even if the service is persistent.
 The drain continues if you interrupt this command, and lasts across restarts and
 reloads, until ` + "`haldir undrain`" + `. If the pair has a key (see haldir pair key), it
-holds on both directors, and this command waits on either. Otherwise drain the server
-on the other director too, or a takeover brings it back.
+holds on both nodes, and this command waits on either. Otherwise drain the server
+on the other node too, or a takeover brings it back.
 
 Exit status 0: the server was removed, and no connection was cut. 1: connections
 were cut at the deadline, another user ended the drain, or the master cannot be asked.`,
@@ -121,7 +135,7 @@ were cut at the deadline, another user ended the drain, or the master cannot be 
 func (c *orderCommand) drain(ctx context.Context, order api.Order) error {
 	ctx, stop := interruptible(ctx)
 	defer stop()
-	server, err := c.client().Order(ctx, order)
+	server, err := c.send(ctx, order)
 	if err != nil {
 		return err
 	}

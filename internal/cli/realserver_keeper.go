@@ -109,9 +109,9 @@ func newKeeperStatus(out output) *cobra.Command {
 	c := &realserverCommand{output: out}
 	return withFlags(&cobra.Command{
 		Use:   "status",
-		Short: "Show the state of this real server, and what its keeper has done",
+		Short: "Show the state of this real server",
 		Long: `Show which services this host serves, how many connections they have, what haldir
-realserver run (the keeper) has done, and the current value of every setting in the
+realserver run has done, and the current value of every setting in the
 kernel.
 
 Exit status 0: there is no problem. 1: there is one.`,
@@ -158,11 +158,11 @@ func judgeServer(s *render.ServerStatus) {
 		return
 	}
 	if !*s.Running {
-		s.Problems = append(s.Problems, fmt.Sprintf("the keeper (pid %d) ended without undoing its changes, so changes by other programs are not repaired", s.Keeper.PID))
+		s.Problems = append(s.Problems, fmt.Sprintf("haldir realserver run (pid %d) ended without undoing its changes, so changes by other programs are not repaired", s.Keeper.PID))
 		return
 	}
 	if s.Keeper.Problem != "" {
-		s.Problems = append(s.Problems, fmt.Sprintf("the keeper has had a problem for %s: %s", render.Age(s.Keeper.ProblemSince, s.At), s.Keeper.Problem))
+		s.Problems = append(s.Problems, fmt.Sprintf("haldir realserver run has had a problem for %s: %s", render.Age(s.Keeper.ProblemSince, s.At), s.Keeper.Problem))
 	}
 	s.Problems = append(s.Problems, s.Keeper.Lost...)
 	if s.Keeper.Refused != "" {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,8 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/cli/render"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/source"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/verdict"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
@@ -31,7 +34,8 @@ const statusTimeout = 2 * time.Second
 type statusCommand struct {
 	output
 	daemonFlags
-	release string // the version of this program
+	config  source.File // read only if no daemon runs
+	release string      // the version of this program
 	view    view
 	watches bool
 	check   bool
@@ -39,7 +43,7 @@ type statusCommand struct {
 }
 
 func newStatus(out output, release string) *cobra.Command {
-	c := &statusCommand{output: out, release: release}
+	c := &statusCommand{output: out, release: release, config: source.File{Path: defaultConfig}}
 	cmd := &cobra.Command{
 		Use:   "status [NAME]...",
 		Short: "Show whether the pair is healthy, its nodes and real servers",
@@ -50,6 +54,8 @@ attention are listed. The state is read from the kernel and the running processe
 
 With names or --all, show every detail: trackers, addresses, announcements, and
 real servers with their health and connections.
+
+On a real server, show its setup, as haldir realserver status does.
 
 Exit status 0: there is no problem. 1: there is one, or the daemon does not run.
 It is 0 too if only the state of the other node is unknown.
@@ -129,7 +135,7 @@ func (c *statusCommand) fetchStatus(ctx context.Context) (api.Status, error) {
 	if err == nil || ctx.Err() != nil || bounded.Err() == nil && !silent {
 		return status, err
 	}
-	why := fmt.Sprintf("the director did not answer within %v", statusTimeout)
+	why := fmt.Sprintf("the director process did not answer within %v", statusTimeout)
 	if silent {
 		why = api.ErrNoDirector.Error()
 	}
@@ -160,6 +166,9 @@ func (c *statusCommand) heldAddresses(ctx context.Context) (ours []string, err e
 
 func (c *statusCommand) status(ctx context.Context) error {
 	status, err := c.fetchStatus(ctx)
+	if errors.Is(err, api.ErrNotRunning) && !c.json {
+		return cmp.Or(c.realServerStatus(ctx), err)
+	}
 	if err != nil {
 		return err
 	}
@@ -168,6 +177,23 @@ func (c *statusCommand) status(ctx context.Context) error {
 		return err
 	}
 	return c.print(status, text+render.Outdated(status.Release, c.release), len(status.Problems)+len(status.Unknown) == 0)
+}
+
+// realServerStatus prints the state of a host that is a real server but not a node. Its error, which is nil on any other
+// host, names the nodes that know the status of the pair.
+func (c *statusCommand) realServerStatus(ctx context.Context) error {
+	cfg, err := c.config.Load()
+	if err != nil || cfg.Directs() {
+		return nil
+	}
+	names := slicesx.Map(servedHere(cfg), func(s config.Service) string { return s.Name })
+	if len(names) == 0 {
+		return nil
+	}
+	server := &realserverCommand{c.output, configFlags{c.config}, c.daemonFlags}
+	_ = server.status(ctx) // with source NAT there is no setup to show
+	return fmt.Errorf("this host is a real server of %s, not a node (remedy: run haldir status on %s; here, haldir realserver status and haldir doctor test this host)",
+		safetext.List(names), strings.Join(cfg.Nodes(), " or "))
 }
 
 // Exit statuses of monitoring plugins.

@@ -100,12 +100,16 @@ type trackedServer struct {
 }
 
 // trackedServers returns the tracked servers of a block. A block with services has none, because its clients are
-// meant to reach the real servers.
+// meant to reach the real servers. A tracker with leader = true counts only if it is the only one, because it usually
+// asks the manager of a cluster, which clients do not use.
 func trackedServers(c *config.Config, v config.VRRP) (all []trackedServer) {
-	for _, t := range c.Trackers(v) {
-		if v.Priority == 0 || t.Kind != config.TrackCheck || !t.OfServer() || t.Check.Port == 0 {
-			continue
-		}
+	trackers := slicesx.Filter(c.Trackers(v), func(t config.Tracker) bool {
+		return v.Priority != 0 && t.Kind == config.TrackCheck && t.OfServer() && t.Check.Port != 0
+	})
+	if others := slicesx.Filter(trackers, func(t config.Tracker) bool { return !t.Leader }); len(others) > 0 {
+		trackers = others
+	}
+	for _, t := range trackers {
 		s := trackedServer{t.Name(), "tcp", netip.AddrPortFrom(t.Address, t.Check.Port)}
 		if t.Check.Type == "udp" || t.Check.Type == "dns" {
 			s.protocol = "udp"

@@ -28,7 +28,7 @@ func TestDatabaseExampleFollowsPatroni(t *testing.T) {
 	db1.direct("database-pair.toml")
 	db2.direct("database-pair.toml")
 	c.patroni(db2, "192.0.2.3")
-	db2.await("haldir status | head -n 1", "Not redundant: db2 has the address, but http 127.0.0.1:8008/primary is down on db1. Remedy: start or repair what listens on port 8008 on db1")
+	db2.await("haldir status | head -n 1", "Not redundant: db2 serves, but http 127.0.0.1:8008/primary and tcp 127.0.0.1:5432 are down on db1. Remedy: start or repair what listens on port 8008 and what listens on port 5432 on db1")
 	defer c.write()()
 	c.patroni(db1, "192.0.2.2")
 	c.leads(db2, db1)
@@ -68,7 +68,7 @@ func TestDatabaseExampleFollowsPatroni(t *testing.T) {
 	c.switches.Run(t, "ip link set db2.eth0 down")
 	db2.Crash()
 	c.takesWrites(db1)
-	db1.await("haldir status | head -n 1", "Not redundant: db1 has the address, but db2 has been silent")
+	db1.await("haldir status | head -n 1", "Not redundant: db1 serves, but db2 has been silent")
 }
 
 func newCluster(t *testing.T) *cluster {
@@ -91,12 +91,14 @@ func newCluster(t *testing.T) *cluster {
 }
 
 // patroni starts a member with the settings that Debian generates. Only the timers are shorter, and clients may log in.
+// With the default timers, a demoted PostgreSQL may wait a minute for a client or a replica that it no longer reaches.
 func (c *cluster) patroni(h host, address string) {
 	file := "/etc/patroni/" + c.version + "-test.yml"
 	h.run(`rm -rf /etc/postgresql/*; install -d -o postgres -g postgres /var/lib/postgresql /var/log/postgresql /run/postgresql
 		printf 'etcd3:\n  hosts: 192.0.2.5:2379\n' >/etc/patroni/dcs.yml
 		pg_createconfig_patroni --port=5432 --hostip=` + address + ` --network=192.0.2.0/24 ` + c.version + ` test
 		sed -i 's/ttl: 30/ttl: 14/; s/loop_wait: 10/loop_wait: 2/; s/retry_timeout: 10/retry_timeout: 4/; s/^#\( *- host .*\) md5/\1 trust/' ` + file + `
+		sed -i 's/^\( *\)unix_socket_directories:.*/&\n\1authentication_timeout: 5s\n\1wal_sender_timeout: 10s/' ` + file + `
 		grep -x '  listen: ` + address + `:8008' ` + file)
 	h.Start(c, "patroni", "setpriv --reuid=postgres --regid=postgres --init-groups env -C / HOME=/var/lib/postgresql LC_ALL=C.UTF-8 patroni "+file)
 }
@@ -115,7 +117,7 @@ func (c *cluster) leads(leader, replica host) {
 	c.takesWrites(leader)
 	leader.await(`su postgres -c "cd /; psql -XAtc 'select state from pg_stat_replication'"`, "streaming")
 	for _, h := range []host{leader, replica} {
-		h.await("haldir status --check", fmt.Sprintf("OK: %s is the leader and has the address; %s follows if it becomes the leader.", leader.name, replica.name))
+		h.await("haldir status --check", fmt.Sprintf("OK: %s is the leader and serves; %s follows if it becomes the leader.", leader.name, replica.name))
 		h.await(`haldir status --json | grep -A 2 '"problems"' | tr -d ' \n'`, `"problems":[]`)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -47,34 +48,55 @@ func PrintWarnings(w io.Writer, warnings config.Diagnostics) {
 	}
 }
 
-// PrintCheck prints the warnings and the elections of a valid configuration.
-func PrintCheck(w io.Writer, cfg *config.Config, elections []simulate.Outcome) {
-	PrintWarnings(w, cfg.Warnings)
-	fmt.Fprintf(w, "The configuration is valid: %s, %s.\n", phrase.Count(len(cfg.VRRP), "virtual router"), phrase.Count(len(cfg.Services), "service"))
+// Check formats a valid configuration: its elections, or what it means for a host that is not a node. The parameter
+// serves lists the services of which this host is a real server.
+func Check(cfg *config.Config, elections []simulate.Outcome, serves []config.Service) string {
+	head := fmt.Sprintf("The configuration is valid: %s, %s.\n", phrase.Count(len(cfg.VRRP), "virtual router"), phrase.Count(len(cfg.Services), "service"))
 	if !cfg.Directs() {
-		fmt.Fprintf(w, "This node, %q, is not a director: priority names only %s. haldir run does not start here with this file.\n", cfg.Node, strings.Join(cfg.Nodes(), ", "))
+		head += fmt.Sprintf("This host, %q, is not a node: priority names only %s. haldir run does not start here with this file.\n", cfg.Node, strings.Join(cfg.Nodes(), ", "))
 	}
-	for _, p := range elections {
-		fmt.Fprintf(w, "\nvirtual router %q, one advert every %v\n", p.VRRP, p.Interval)
-		table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-		fmt.Fprintln(table, "  node\tpriority\tif it fails\tif it hands over")
-		for _, n := range p.Nodes {
-			name := cmp.Or(n.Node, "(every node)")
-			if !n.Takes {
-				fmt.Fprintf(table, "  %s\t%d\tno node takes over\t\n", name, n.Priority)
-				continue
-			}
-			taker := cmp.Or(n.Taker, "the node with the higher address")
-			fmt.Fprintf(table, "  %s\t%d\t%s takes over within %v\t%s takes over within %v\n",
-				name, n.Priority, taker, simulate.RoundUp(n.Crash), taker, simulate.RoundUp(n.Planned))
-		}
-		_ = table.Flush()
-		printPriorityRanges(w, p)
-		fmt.Fprintf(w, "  %s\n", normalMaster(p))
+	if !cfg.Directs() && len(serves) > 0 {
+		return sections(head, describeDuties(serves))
+	}
+	texts := []string{head}
+	for _, o := range elections {
+		block, _ := slicesx.Find(cfg.VRRP, func(v config.VRRP) bool { return v.Name == config.Block(o.VRRP) })
+		texts = append(texts, describeElection(o, cfg.Trackers(block)))
 	}
 	if s, exists := slicesx.Find(cfg.Services, func(s config.Service) bool { return !s.NAT() && len(s.RemoteServers()) > 0 }); exists {
-		fmt.Fprintf(w, "\nTest service %q from a client: with %s, a request from the master itself gets no answer.\n", s.Name, s.Forward)
+		texts = append(texts, fmt.Sprintf("Test service %q from a client: with %s, a request from the master itself gets no answer.\n", s.Name, s.Forward))
 	}
+	return sections(texts...)
+}
+
+// describeDuties describes the services of a real server, and the next step there.
+func describeDuties(serves []config.Service) string {
+	names := slicesx.Map(serves, func(s config.Service) string { return s.Name + " (" + s.Forward + ")" })
+	next := "haldir realserver apply sets it up; haldir realserver status shows its state."
+	if !slices.ContainsFunc(serves, func(s config.Service) bool { return !s.SNAT() }) {
+		next = "It needs no setup."
+	}
+	return "It is a real server of " + strings.Join(names, ", ") + ".\n" + next + "\n"
+}
+
+// describeElection shows which node takes over when, and what the trackers do.
+func describeElection(o simulate.Outcome, trackers []config.Tracker) string {
+	head := fmt.Sprintf("virtual router %q, one advert every %v\n", o.VRRP, o.Interval)
+	if leader, exists := slicesx.Find(trackers, func(t config.Tracker) bool { return t.Leader }); exists {
+		return sections(head+"  The leader is the node on which "+leader.Name()+" is up.\n  Only the leader has the addresses, whatever its priority.\n",
+			trackerEffects(o, leader.Name()))
+	}
+	t := newTable("  ", "node", "priority", "if it fails", "if it hands over")
+	for _, n := range o.Nodes {
+		name, priority := cmp.Or(n.Node, "(every node)"), fmt.Sprint(n.Priority)
+		if !n.Takes {
+			t.add(name, priority, "no node takes over")
+			continue
+		}
+		within := cmp.Or(n.Taker, "the node with the higher address") + " takes over within "
+		t.add(name, priority, within+simulate.RoundUp(n.Crash).String(), within+simulate.RoundUp(n.Planned).String())
+	}
+	return sections(head+t.text(false)+"  "+normalMaster(o)+"\n", trackerEffects(o, ""))
 }
 
 // normalMaster describes which node is master while all nodes are up.
@@ -86,31 +108,39 @@ func normalMaster(o simulate.Outcome) string {
 	return fmt.Sprintf("While all nodes are up, %s is master.", winner)
 }
 
-// printPriorityRanges shows how trackers can change the priorities.
-func printPriorityRanges(w io.Writer, p simulate.Outcome) {
-	if len(p.Nodes[0].PriorityRange.Worst) == 0 {
-		return
-	}
-	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "  node\tbase\twith trackers\tif down")
-	for _, n := range p.Nodes {
-		s := n.PriorityRange
-		reach := fmt.Sprint(s.Low)
-		if s.Low != s.High {
-			reach += fmt.Sprintf("..%d", s.High)
+// trackerEffects shows what each tracker but the leader's does. Weights do not affect the owner of the addresses, so it
+// shows them for the lowest priority.
+func trackerEffects(o simulate.Outcome, leader string) string {
+	t := newTable("  ", "tracker", "effect on its node")
+	for _, e := range slices.MinFunc(o.Nodes, func(a, b simulate.Node) int { return cmp.Compare(a.Priority, b.Priority) }).PriorityRange.Worst {
+		effect := "priority " + e.Effect
+		switch {
+		case e.Tracker == leader:
+			continue
+		case e.Effect == "out":
+			effect = "gives up the addresses while down"
+		case e.Effect == "nothing":
+			effect = "none"
+		case strings.HasSuffix(e.Effect, ", or out"):
+			effect = strings.TrimSuffix(effect, "out") + "gives up the addresses"
+		case strings.HasPrefix(e.Effect, "-"):
+			effect += " while down"
 		}
-		if s.Out {
-			reach += ", or out"
-		}
-		effects := slicesx.Map(s.Worst, func(t config.TrackerEffect) string { return t.Tracker + ": " + t.Effect })
-		fmt.Fprintf(table, "  %s\t%d\t%s\t%s\n", cmp.Or(n.Node, "(every node)"), n.Priority, reach, strings.Join(effects, "; "))
+		t.add(e.Tracker, effect)
 	}
-	_ = table.Flush()
+	var ranges []string
+	for _, n := range o.Nodes {
+		if r := n.PriorityRange; r.Low != r.High {
+			ranges = append(ranges, fmt.Sprintf("%d..%d on %s", r.Low, r.High, cmp.Or(n.Node, "every node")))
+		}
+	}
+	return t.text(false) + phrase.IfSet("  The priority can be %s.\n", phrase.Join(ranges...))
 }
 
 // PrintPools prints the pool of each listener as a table.
 func PrintPools(w io.Writer, candidates []desired.Candidate, p Paint) {
-	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	var b strings.Builder // a Screen wraps only whole lines
+	table := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	head := ""
 	for _, c := range candidates {
 		if title := fmt.Sprintf("service %q at %s", c.Service, c.Listen); title != head {
@@ -127,6 +157,7 @@ func PrintPools(w io.Writer, candidates []desired.Candidate, p Paint) {
 		fmt.Fprintf(table, "  %s\t%s\tweight %d\t%s\n", c.Real, verdict, c.Weight, reasons(c))
 	}
 	_ = table.Flush()
+	fmt.Fprint(w, b.String())
 }
 
 // reasons returns the result of each check of a candidate.

@@ -2,34 +2,37 @@ package render
 
 import (
 	"net/netip"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
-	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/simulate"
+	"github.com/haldir-lb/haldir/internal/config/source"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 )
 
-func TestPriorityRangesArePrinted(t *testing.T) {
-	var out strings.Builder
-	printPriorityRanges(&out, simulate.Outcome{Nodes: []simulate.Node{
-		{Node: "lvs1", Priority: 150, PriorityRange: config.PriorityRange{Low: 90, High: 150, Out: true, Worst: []config.TrackerEffect{
-			{Tracker: "interface eth1", Effect: "out"}, {Tracker: "process named", Effect: "-60"},
-		}}},
-		{Priority: 255, PriorityRange: config.PriorityRange{Low: 255, High: 255, Worst: []config.TrackerEffect{{Tracker: "process named", Effect: "nothing"}}}},
-	}})
-	want := `  node          base  with trackers    if down
-  lvs1          150   90..150, or out  interface eth1: out; process named: -60
-  (every node)  255   255              process named: nothing
-`
-	if out.String() != want {
-		t.Errorf("printed:\n%swant:\n%s", out.String(), want)
-	}
-	out.Reset()
-	if printPriorityRanges(&out, simulate.Outcome{Nodes: []simulate.Node{{Node: "lvs1"}}}); out.String() != "" {
-		t.Errorf("without trackers:\n%s", out.String())
+func TestCheckLayouts(t *testing.T) {
+	const router = "[[vrrp]]\nname = 'edge'\ninterface = 'eth0'\nrouter_id = 51\npriority = { lvs1 = 150, lvs2 = 100 }\naddresses = ['192.0.2.100/24']\n"
+	for name, test := range map[string]struct{ node, text string }{
+		"plain":       {"lvs1", router},
+		"trackers":    {"lvs1", router + "track = [{ interface = 'eth1' }, { process = 'named', weight = -60 }, { process = 'ntpd', weight = 5 }]"},
+		"owner":       {"lvs1", strings.Replace(router, "150", "255", 1) + "track = [{ process = 'named', weight = -60 }]"},
+		"leader":      {"lvs1", router + "track = [{ check = { type = 'http', port = 8008, path = '/primary' }, leader = true }, { check = { port = 5432 } }]"},
+		"real-server": {"rs1", router + "[[service]]\nname = 'web'\nlisten = ['192.0.2.100:80']\nforward = 'dr'\nreal = [{ address = '192.0.2.11' }]"},
+	} {
+		file := filepath.Join(t.TempDir(), "haldir.toml")
+		if err := os.WriteFile(file, []byte(test.text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		cfg, err := source.File{Path: file, Node: test.node}.Load()
+		if err != nil {
+			t.Fatal(err)
+		}
+		elections, _, _ := simulate.Check(cfg, desired.Routers)
+		golden(t, "check-"+name+".txt", []byte(Fit(Check(cfg, elections, cfg.Services), 80)))
 	}
 }
 

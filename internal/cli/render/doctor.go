@@ -22,7 +22,7 @@ type Examination struct {
 // Doctor formats the findings.
 func Doctor(e Examination, p Paint) string {
 	var b strings.Builder
-	role := cmp.Or(strings.Join(e.Roles, ", "), "neither a director nor a real server in the configuration")
+	role := cmp.Or(strings.Join(e.Roles, ", "), "neither a node nor a real server in the configuration")
 	if e.Node != "" {
 		fmt.Fprintf(&b, "%s  %s\n", p.head(e.Node), p.faint(role))
 	}
@@ -38,7 +38,7 @@ func Doctor(e Examination, p Paint) string {
 		}
 		fmt.Fprintf(&b, "\n%s  %s: %s\n", mark, p.head(f.ID), f.Title)
 		for _, line := range [][2]string{{"evidence", f.Evidence}, {"consequence", f.Consequence}, {"remedy", f.Remedy}} {
-			fmt.Fprintf(&b, "         %-12s %s\n", p.faint(line[0]), line[1])
+			fmt.Fprintf(&b, "         %s  %s\n", p.faint(fmt.Sprintf("%-11s", line[0])), line[1])
 		}
 	}
 	if len(e.Findings) > 0 {

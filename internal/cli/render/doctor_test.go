@@ -50,7 +50,7 @@ unknown  the firewall: no privilege
 		t.Errorf("output (-want +got):\n%s", d)
 	}
 	well := Doctor(Examination{Node: "desk"}, Paint(false))
-	if !strings.Contains(well, "neither a director nor a real server") || !strings.HasSuffix(well, "\nno faults\n") {
+	if !strings.Contains(well, "neither a node nor a real server") || !strings.HasSuffix(well, "\nno faults\n") {
 		t.Errorf("output of a healthy host:\n%s", well)
 	}
 }

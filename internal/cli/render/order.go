@@ -34,6 +34,20 @@ func Others(all []api.Partnership) string {
 	return listOthers(all, "also on", "will follow when it can be reached")
 }
 
+// OnlyHere returns the warning that a command changes only this node, or an empty string if there is no other node. The
+// parameter meant is true if the operator asked for that.
+func OnlyHere(s api.Status, meant bool) string {
+	others := strings.Join(slicesx.Filter(s.Pair.Nodes, func(n string) bool { return n != s.Node }), " and ")
+	if others == "" {
+		return ""
+	}
+	text := fmt.Sprintf("warning: this applies only to %s, not to %s, which may take over", s.Node, others)
+	if !meant {
+		text += " (remedy: repeat the command there; with a key from haldir pair key, one command applies to both)"
+	}
+	return text + "\n"
+}
+
 // Missed lists the other directors that a command has not reached, with the reasons. It is empty if there are none.
 func Missed(all []api.Partnership) string {
 	missed := slicesx.Filter(all, func(o api.Partnership) bool { return o.Problem != "" })

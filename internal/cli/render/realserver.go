@@ -33,13 +33,13 @@ func Realserver(s ServerStatus, p Paint) string {
 	if s.Connections != nil {
 		fmt.Fprintf(&b, "connections  %d\n", *s.Connections)
 	}
-	fmt.Fprintf(&b, "keeper       %s\n\n", keeperLine(s, p))
+	fmt.Fprintf(&b, "daemon       %s\n\n", keeperLine(s, p))
 	b.WriteString(Findings(s.Findings, p))
 	if len(s.Problems)+len(s.Unknown) > 0 {
 		b.WriteByte('\n')
 	}
-	PrintLines(&b, p.middle("unknown")+" ", s.Unknown...)
-	PrintLines(&b, p.bad("problem")+" ", s.Problems...)
+	PrintLines(&b, p.middle("Unknown:")+" ", s.Unknown...)
+	PrintLines(&b, p.bad("Problem:")+" ", s.Problems...)
 	return b.String()
 }
 
@@ -48,7 +48,7 @@ func keeperLine(s ServerStatus, p Paint) string {
 	case s.Running == nil:
 		return p.middle("unknown whether it runs")
 	case !*s.Running:
-		return "not running: changes by other programs are not repaired"
+		return "not running: only haldir realserver run repairs changes by other programs"
 	case s.Keeper == nil:
 		return p.middle("starting")
 	}
@@ -61,16 +61,19 @@ func keeperLine(s ServerStatus, p Paint) string {
 	return line
 }
 
+// plainWords rewords the items of findings, which stay as they are in JSON.
+var plainWords = strings.NewReplacer("holders of", "hosts with", "clamp of TCP segments", "MSS limit", "ARP silence about", "ARP filter for")
+
 // Findings formats each finding as one line.
 func Findings(findings []realserver.Finding, p Paint) string {
 	var b strings.Builder
 	for _, f := range findings {
 		mark, wrong := p.good("ok   "), ""
 		if !f.OK {
-			mark, wrong = p.bad("WRONG"), fmt.Sprintf(", want %s: %s", f.Want, f.Remedy)
+			mark, wrong = p.bad("WRONG"), fmt.Sprintf(", want %s (remedy: %s)", f.Want, f.Remedy)
 		}
 		by := p.faint(phrase.IfSet("(%s)", strings.Join(f.Services, ", ")))
-		fmt.Fprintf(&b, "%s  %s = %s%s%s\n", mark, f.Item, f.Got, wrong, phrase.IfSet("  %s", by))
+		fmt.Fprintf(&b, "%s  %s = %s%s%s\n", mark, plainWords.Replace(f.Item), f.Got, wrong, phrase.IfSet("  %s", by))
 	}
 	return b.String()
 }

@@ -3,28 +3,12 @@ package render
 import (
 	"fmt"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
 )
-
-// layout compares a text with its file in testdata.
-func layout(t *testing.T, name, got string) {
-	t.Helper()
-	file := filepath.Join("testdata", name+".txt")
-	if *update {
-		if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if want, err := os.ReadFile(file); err != nil || got != string(want) {
-		t.Errorf("%s (%v): got:\n%s\nwant:\n%s", file, err, got, want)
-	}
-}
 
 // wellPair returns the status of the master of a healthy pair.
 func wellPair(servers int) api.Status {
@@ -99,7 +83,7 @@ func TestOverviewLayouts(t *testing.T) {
 		s := wellPair(2)
 		change(&s)
 		got := Fit(Overview(s, false), 80)
-		layout(t, "overview-"+name, got)
+		golden(t, "overview-"+name+".txt", []byte(got))
 		if coloured := uncoloured(Fit(Overview(s, true), 80)); coloured != got {
 			t.Errorf("%s: colours change the layout:\n%s", name, coloured)
 		}

@@ -9,12 +9,12 @@ import (
 )
 
 func TestFitLayout(t *testing.T) {
-	layout(t, "wrapped", Fit(`Not served: lvs1 has 192.0.2.100, but connections to web at 192.0.2.100:80 do not complete there. Remedy: run haldir doctor on 10.1.0.11, 10.1.0.12; probably the route back to clients bypasses this director
+	golden(t, "wrapped.txt", []byte(Fit(`Not served: lvs1 has 192.0.2.100, but connections to web at 192.0.2.100:80 do not complete there. Remedy: run haldir doctor on 10.1.0.11, 10.1.0.12; probably the route back to clients bypasses this director
 haldir: cannot save the state (remedy: free some space (see df), or use another directory): no space left on device
   192.0.2.11:80  drained  0  root for alice, 2h ago: the disk makes noises, and a new one comes on Monday
       --real string   show the checks of one real server (address with or without port) and their recent results
 an unfinished (remedy: stays where it is
-`, 80))
+`, 80)))
 }
 
 func TestFitBreaksNoCommandAndLosesNoWord(t *testing.T) {

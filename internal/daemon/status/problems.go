@@ -196,7 +196,11 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 			addf("virtual router %q is %s, but %s is not on %s", r.Name, r.State, a.Address, a.Interface)
 		case !holds && *a.Present && (v.Roles[r.Name].Release.Pending || v.Roles[r.Name].Arriving):
 		case !holds && *a.Present && r.State != "unknown":
-			addf("virtual router %q is %s, but %s is on %s", r.Name, r.State, a.Address, a.Interface)
+			remedy := ""
+			if !a.Ours {
+				remedy = fmt.Sprintf(" (remedy: it was added by hand or by another program, and draws clients away; run ip address del %s dev %s)", a.Address, a.Interface)
+			}
+			addf("virtual router %q is %s, but %s is on %s%s", r.Name, r.State, a.Address, a.Interface, remedy)
 		}
 	}
 	for _, a := range r.Addresses {

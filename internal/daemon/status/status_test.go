@@ -195,6 +195,8 @@ func TestStatusNamesEveryProblem(t *testing.T) {
 			`virtual router "edge" is master, but 192.0.2.100/24 is not on eth0`},
 		"address left": {func(v *View) { v.Speaker.Value.Routers[0].State = vrrp.Backup },
 			`virtual router "edge" is backup, but 192.0.2.100/24 is on eth0`},
+		"address added by hand": {func(v *View) { v.Speaker.Value.Routers[0].State, v.Addresses.Value[0].Ours = vrrp.Backup, false },
+			"by hand or by another program, and draws clients away; run ip address del 192.0.2.100/24 dev eth0)"},
 		"service missing": {func(v *View) { v.Table.Value = nil }, `service "web" at 192.0.2.100:80 is not in the kernel`},
 		"server down": {func(v *View) {
 			v.Health[configtest.Web1] = healthcheck.Verdict{Status: healthcheck.Down, Reason: "connection refused", Checked: noon}

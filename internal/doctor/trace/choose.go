@@ -26,7 +26,7 @@ func service(in Input) (ipvsctl.LiveService, bool) {
 // choose returns the real server that gets the packet. Like ip_vs_in it uses the connection
 // table, then the template of a persistent service, then the scheduler.
 func choose(in Input, s ipvsctl.LiveService) Choice {
-	candidates := candidatesOf(s)
+	candidates := candidatesOf(s, in.ReplacedSource().IsValid())
 	// Without the client's port, this finds any connection of the client.
 	existing := slices.IndexFunc(in.Connections, func(c ipvsctl.Connection) bool {
 		same := c.Client.Addr() == in.Client.Addr() && c.Virtual == in.Target && c.Protocol == in.Protocol
@@ -70,12 +70,15 @@ func template(in Input, s ipvsctl.LiveService) (ipvsctl.Connection, bool) {
 	return ipvsctl.Connection{}, false
 }
 
-func candidatesOf(s ipvsctl.LiveService) []Candidate {
+func candidatesOf(s ipvsctl.LiveService, snat bool) []Candidate {
 	var list []Candidate
 	for _, d := range s.Dests {
 		c := Candidate{
 			Real: netip.AddrPortFrom(d.Key.Address, d.Key.Port), Forward: d.Forward.String(),
 			Weight: d.Weight, Active: d.ActiveConns, Inactive: d.InactiveConns,
+		}
+		if snat && d.Forward == ipvsctl.NAT { // IPVS does not know that a rule replaces the source
+			c.Forward = "snat"
 		}
 		switch {
 		case d.Weight == 0:

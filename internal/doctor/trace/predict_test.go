@@ -307,7 +307,7 @@ func TestChoice(t *testing.T) {
 func TestCandidatesThatAreOut(t *testing.T) {
 	full := dest("192.0.2.12", 80, ipvsctl.DR, 1)
 	full.Upper, full.ActiveConns = 10, 10
-	got := candidatesOf(ipvsctl.LiveService{Dests: []ipvsctl.LiveDest{dest("192.0.2.11", 80, ipvsctl.DR, 0), full, dest("192.0.2.13", 80, ipvsctl.DR, 1)}})
+	got := candidatesOf(ipvsctl.LiveService{Dests: []ipvsctl.LiveDest{dest("192.0.2.11", 80, ipvsctl.DR, 0), full, dest("192.0.2.13", 80, ipvsctl.DR, 1)}}, false)
 	if got[0].Out != "weight 0" || got[1].Out != "it has reached its limit of 10 connections" || got[2].Out != "" {
 		t.Errorf("candidates = %+v", got)
 	}
@@ -323,6 +323,16 @@ func TestATemplateOfAQuiescentServer(t *testing.T) {
 			Connections: []ipvsctl.Connection{{Protocol: ipvsctl.TCP, Client: at("198.51.100.7:0"), Virtual: at("192.0.2.100:80"), Dest: at("192.0.2.12:80")}}}
 		if got := choose(in, s); got.Real != at(want) {
 			t.Errorf("expire_quiescent_template = %s: %s (%s), want %s", value, got.Real, got.Why, want)
+		}
+	}
+}
+
+func TestSourceNATIsCalledThat(t *testing.T) {
+	for _, forward := range []string{"nat", "snat"} {
+		in := master(t, ipvsctl.NAT, 8080)
+		in.Config.Services[0].Forward = forward
+		if got := Predict(in).Choice.Candidates[0].Forward; got != forward {
+			t.Errorf("a service with %s is shown as %s", forward, got)
 		}
 	}
 }
