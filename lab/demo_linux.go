@@ -55,6 +55,7 @@ func Demo(ctx context.Context, o DemoOptions) (err error) {
 		return err
 	}
 	defer d.recorder.stop()
+	d.recorder.only = "udp" // as in the table: the few TCP connections would overstate an outage
 	d.say("%d machines, a switch, a router and a client were built in %v, each in a network namespace of its own.",
 		o.Spec.Lab.Directors+o.Spec.Lab.RealServers, time.Since(begin).Round(time.Millisecond))
 
@@ -129,6 +130,14 @@ type act struct {
 	spotless bool
 }
 
+// budget returns the longest outage with which the act passes.
+func (a act) budget() time.Duration {
+	if a.spotless {
+		return 0
+	}
+	return a.floor + demoAllowance
+}
+
 func (d *demo) title(kernel string) string {
 	title := fmt.Sprintf("%s, an advert every %v", d.spec.title(), d.spec.Lab.Interval)
 	if kernel != "" {
@@ -160,11 +169,7 @@ func (d *demo) play(ctx context.Context) ([]traffic.Report, error) {
 func (d *demo) begin(ctx context.Context, a act) error {
 	d.acts = append(d.acts, a)
 	if a.step.Do != "" {
-		slack := demoAllowance
-		if a.spotless {
-			slack = 0
-		}
-		d.recorder.step(a.step, slack)
+		d.recorder.step(a.step, a.floor, a.budget(), uint64(float64(d.spec.Client.UDP)*a.budget().Seconds()))
 	}
 	return d.client.Mark(ctx, a.phase)
 }

@@ -1,8 +1,10 @@
 package lab
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -35,7 +37,7 @@ func TestDemonstrationOfAPair(t *testing.T) {
 	testenv.Root(t)
 	testenv.Long(t)
 	var page strings.Builder
-	demonstrated(t, DemoOptions{Spec: DefaultSpec(ForwardNone), HTML: &page},
+	terminal := demonstrated(t, DemoOptions{Spec: DefaultSpec(ForwardNone), HTML: &page},
 		"Election. d1 becomes master", "d1 answers all of them", "A process dies.", "The master crashes.",
 		"d2 is master, and all requests are answered again", "d1 is master again", "d2 is master, and d1 has removed the address",
 	)
@@ -44,10 +46,19 @@ func TestDemonstrationOfAPair(t *testing.T) {
 			t.Errorf("the page lacks %q", want)
 		}
 	}
+	figures := regexp.MustCompile(`(?s)The whole run +(\d+ ms) +(\d+ ms) +(\d+) +(\d+).*The budget is (\d+ ms)`).FindStringSubmatch(terminal)
+	if figures == nil {
+		t.Fatal("the output lacks the figures of the whole run")
+	}
+	text := strings.Join(strings.Fields(regexp.MustCompile(`<[^>]*>`).ReplaceAllString(page.String(), " ")), " ")
+	want := fmt.Sprintf("Outage %s timers allow %s, the budget is %s Lost %s of %s requests", figures[1], figures[2], figures[5], figures[3], figures[4])
+	if !strings.Contains(text, want) {
+		t.Errorf("the page lacks the figures of the terminal, %q: %s", want, regexp.MustCompile(`Outage .{0,120}`).FindString(text))
+	}
 }
 
 // demonstrated runs a demonstration whose output must have these texts.
-func demonstrated(t *testing.T, o DemoOptions, wanted ...string) {
+func demonstrated(t *testing.T, o DemoOptions, wanted ...string) string {
 	t.Helper()
 	out, err := os.Create(filepath.Join(t.TempDir(), "out"))
 	if err != nil {
@@ -71,6 +82,7 @@ func demonstrated(t *testing.T, o DemoOptions, wanted ...string) {
 	if strings.Contains(string(text), "\x1b") {
 		t.Error("escape codes in a file")
 	}
+	return string(text)
 }
 
 func TestADemonstrationNeedsAPairAndRealServers(t *testing.T) {

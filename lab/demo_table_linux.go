@@ -20,8 +20,8 @@ const demoAllowance = time.Second
 // result formats the result of the demonstration.
 func (d *demo) result(reports []traffic.Report, remarks []string) string {
 	rows := [][]string{{"what happened", "outage", "timers allow", "lost", "of", "answered by"}}
-	late := time.Duration(0)
-	var connections, failed, sent, skipped uint64
+	var late, longest, timers, budget time.Duration
+	var connections, failed, sent, lost, skipped uint64
 	var notes []string
 	for _, a := range d.acts {
 		r, _ := Find(reports, "udp", a.phase)
@@ -29,13 +29,16 @@ func (d *demo) result(reports []traffic.Report, remarks []string) string {
 		late = max(late, r.Lateness.P99)
 		connections += tcp.Sent
 		failed += tcp.Failed()
-		sent += r.Sent
+		sent, lost = sent+r.Sent, lost+r.Failed()
+		longest, timers, budget = max(longest, r.Gap.Duration), max(timers, a.floor), max(budget, a.budget())
 		skipped += r.Skipped
 		rows = append(rows, []string{a.title, outage(r.Gap.Duration), outage(a.floor), fmt.Sprint(r.Failed()), fmt.Sprint(r.Sent), served(r)})
 		if a.floor > 0 {
 			notes = append(notes, outage(a.floor)+": "+a.why+".")
 		}
 	}
+	rows = append(rows, []string{"The whole run", outage(longest), outage(timers), fmt.Sprint(lost), fmt.Sprint(sent), ""})
+	notes = append(notes, fmt.Sprintf("The budget is %s: a busy machine may add %v to the timers.", outage(budget), demoAllowance))
 	lines := append([]string{"Outage: from the last answered UDP request to the next one.", pace(d.spec.Client.UDP, sent, skipped)}, notes...)
 	if connections > 0 {
 		lines = append(lines, fmt.Sprintf("TCP: %d connections, %d without an answer.", connections, failed))

@@ -71,7 +71,8 @@ func Play(ctx context.Context, o PlayOptions) (err error) {
 		if err := client.Mark(ctx, phase); err != nil {
 			return err
 		}
-		recorder.step(step, 0)
+		outage, lost := o.Spec.allowed(step)
+		recorder.step(step, outage, outage, lost)
 		if err := cluster.do(ctx, step); err != nil {
 			return fmt.Errorf("step %s: %w", phase, err)
 		}

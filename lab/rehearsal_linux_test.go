@@ -142,9 +142,11 @@ func (p *pair) measured(fault string) {
 	key := filepath.Join(p.d1.StateDir(), "drill.key")
 	probed := make(chan string, 1)
 	ctx := bound(p.t, patience)
+	var probeErr error
 	go func() {
 		err := Await(ctx, "the key of the drill", func(context.Context) error { _, err := os.Stat(key); return err })
 		out, failed := p.Nodes(KindClient)[0].Haldir(ctx, "drill", "probe", p.d1.Address.String(), "--key-file", key)
+		probeErr = failed
 		probed <- fmt.Sprint(out, err, failed)
 	}()
 	p.t.Log(p.drill(fault, "--ask", fmt.Sprintf("%s:%d", p.Spec.VIP(), servicePort)), <-probed)
@@ -161,6 +163,9 @@ func (p *pair) measured(fault string) {
 		p.t.Errorf("%s: afterwards the pair is %+v", fault, r.After)
 	case fault == "failover" && !slices.ContainsFunc(r.Timeline, func(m report.Moment) bool { return m.Node == "d2" && m.To == "master" }):
 		p.t.Errorf("%s: the report does not mention that d2 was master", fault)
+	}
+	if (probeErr == nil) != (r.Result == report.Passed) {
+		p.t.Errorf("%s: the result is %q, but the probe ends with %v", fault, r.Result, probeErr)
 	}
 	if r.Result == report.Failed { // on a busy machine the outage may be too long
 		_, err := p.d1.Haldir(ctx, "drill", "accept", "--state-dir", p.d1.StateDir())

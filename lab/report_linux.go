@@ -23,6 +23,7 @@ type recorder struct {
 	report   report.Report
 	steps    []Step
 	pictures map[string]report.Picture // by stream
+	only     string                    // the one stream that the report is about; empty means all
 	heard    func() ([]report.Moment, error)
 }
 
@@ -95,19 +96,17 @@ func (r *recorder) tick(t traffic.Tick) {
 	r.pictures[t.Stream] = report.Picture{From: cmp.Or(p.From, t.At), Step: 100, Good: append(p.Good, t.Good()), Bad: append(p.Bad, t.Sent-t.Good())}
 }
 
-// step records the next fault and its allowed outage. That is the outage that the timers cause, plus slack for a busy
-// machine.
-func (r *recorder) step(s Step, slack time.Duration) {
+// step records the next fault, the outage that the timers cause, and the outage and the lost requests with which it still passes.
+func (r *recorder) step(s Step, timers, outage time.Duration, lost uint64) {
 	now, name := time.Now(), s.String()
 	r.report.Fault.At = cmp.Or(r.report.Fault.At, now)
 	r.steps = append(r.steps, s)
 	r.report.Timeline = append(r.report.Timeline, report.Moment{
 		At: now, Node: cmp.Or(s.Node, "the lab"), Kind: report.Injected, Subject: name, Text: "Step: " + name + ".",
 	})
-	outage, lost := r.cluster.Spec.allowed(s)
-	r.report.Announced.Outage = max(r.report.Announced.Outage, api.Of(outage))
-	r.report.Budget.MaxOutage = max(r.report.Budget.MaxOutage, api.Of(outage+slack))
-	r.report.Budget.MaxLost += lost + r.cluster.Spec.requests(slack)
+	r.report.Announced.Outage = max(r.report.Announced.Outage, api.Of(timers))
+	r.report.Budget.MaxOutage = max(r.report.Budget.MaxOutage, api.Of(outage))
+	r.report.Budget.MaxLost += lost
 }
 
 // recoveryBound limits the wait for a healthy pair at the end.
@@ -136,6 +135,9 @@ func (r *recorder) finish(ctx context.Context, accounts []traffic.Report) (repor
 	r.report.Clients = &report.Clients{Node: "the client"}
 	busy := ""
 	for _, cfg := range spec.clientConfig().Streams {
+		if r.only != "" && cfg.Name() != r.only {
+			continue
+		}
 		stream := r.stream(cfg, accounts)
 		r.report.Clients.Streams = append(r.report.Clients.Streams, stream)
 		if stream.Late > api.Of(spec.Lab.Interval) {

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/drill/report"
 )
 
 func TestAllowedFollowsFromTheTimers(t *testing.T) {
@@ -35,19 +35,12 @@ func TestAllowedFollowsFromTheTimers(t *testing.T) {
 }
 
 func TestBudgetHasSlack(t *testing.T) {
-	spec := DefaultSpec(ForwardDR)
-	spec.Client.UDP, spec.Client.TCP = 1000, 100
-	strict, lenient := recorder{cluster: &Cluster{Spec: spec}}, recorder{cluster: &Cluster{Spec: spec}}
-	crash := Step{Do: "crash", Node: "d1"}
-	strict.step(crash, 0)
-	lenient.step(crash, time.Second)
-	if lenient.report.Announced != strict.report.Announced {
-		t.Errorf("slack changes the expected outage from %+v to %+v", strict.report.Announced, lenient.report.Announced)
+	var r recorder
+	for _, a := range []act{{spotless: true}, {floor: 302 * time.Millisecond}, {}} {
+		r.step(a.step, a.floor, a.budget(), 10)
 	}
-	want := strict.report.Budget
-	want.MaxOutage, want.MaxLost = api.Of(want.MaxOutage.Duration()+time.Second), want.MaxLost+1100
-	if lenient.report.Budget != want {
-		t.Errorf("the budget with slack is %+v, want %+v", lenient.report.Budget, want)
+	if want := (report.Budget{MaxOutage: 1302, MaxLost: 30}); r.report.Announced.Outage != 302 || r.report.Budget != want {
+		t.Errorf("%+v is expected, and %+v allowed; want 302 ms and %+v", r.report.Announced, r.report.Budget, want)
 	}
 }
 

@@ -174,6 +174,9 @@ func (c *drillCommand) runDrill(ctx context.Context, d drill.Drill) error {
 	if err != nil {
 		return refusedDrill(err)
 	}
+	if door, remote := d.Probe.(*probe.Door); remote {
+		door.Conclude(context.WithoutCancel(ctx), probe.Conclusion{Result: r.Result, Reason: r.Reason})
+	}
 	err = c.print(r, r.Summary()+"\nFor the timeline and the measurements, run haldir drill report.\n", r.Result != report.Failed)
 	if err == nil && r.Result != report.Passed {
 		return &statusError{code: exitUnmeasured}

@@ -45,8 +45,8 @@ the results. It contacts no other machine.
 Without a key, ADDRESS is a service, such as 192.0.2.100:25 for TCP, http://192.0.2.100/up,
 or udp://192.0.2.100:53. The probe runs until its time is over or you press Ctrl-C.
 
-Exit status 0: every request was answered and no connection broke. 1: a request was not
-answered, a connection broke, or nothing could be measured. 2: wrong usage.`,
+Exit status 0: the drill has passed, or without a key, every request was answered and no
+connection broke. 1: that is not so, or nothing could be measured. 2: wrong usage.`,
 		Example: `  haldir drill probe 192.0.2.2 --key k3v7-x2aa-m5qe-7tbn
   haldir drill probe http://192.0.2.100/ --rate 1000 --for 10s`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -102,12 +102,16 @@ func (c *probeCommand) visitDrill(ctx context.Context, where string) error {
 	if err := cmp.Or(badKey, badAddress); err != nil {
 		return usage(err)
 	}
-	visit := probe.Visit{Drill: at, Key: key, Standby: c.standby(ctx), Say: c.say}
+	var end probe.Conclusion
+	visit := probe.Visit{Drill: at, Key: key, Standby: c.standby(ctx), Say: c.say, Concluded: func(c probe.Conclusion) { end = c }}
 	clients, err := visit.Run(ctx)
 	if errors.Is(err, context.Canceled) {
 		return errors.New("interrupted: the drill gets no results from this probe")
 	}
-	return c.probed(clients, err)
+	if err != nil || end.Result == "" {
+		return c.probed(clients, err)
+	}
+	return c.print(clients, fmt.Sprintf("%s\nResult of the drill: %s. %s\n", clients.Text(), end.Result, end.Reason), end.Result == report.Passed)
 }
 
 // standby returns the addresses that this machine may take over. There are none if no director runs here.

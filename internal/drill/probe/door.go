@@ -118,6 +118,15 @@ func (d *Door) Stop(ctx context.Context) (report.Clients, []report.Clock, error)
 	return result.Clients, []report.Clock{result.Clock}, nil
 }
 
+// Conclude passes the result of the drill to a probe that waits for it.
+func (d *Door) Conclude(ctx context.Context, c Conclusion) {
+	d.change(func() { d.order.Conclusion = &c })
+	ctx, cancel := context.WithTimeout(ctx, d.patience)
+	defer cancel()
+	// A probe that misses the result judges its measurements by itself.
+	_ = d.until(ctx, "passing on the result", func() (bool, error) { return d.result == nil || !d.latest.Waits, nil })
+}
+
 // change calls fn with the lock held and wakes all calls of Door.until.
 func (d *Door) change(fn func()) {
 	d.mu.Lock()

@@ -216,3 +216,27 @@ func TestParseKey(t *testing.T) {
 		}
 	}
 }
+
+// A drill of an earlier release closes its door without a result.
+func TestProbeLearnsTheResultOfTheDrill(t *testing.T) {
+	server := httptest.NewServer(http.NotFoundHandler())
+	defer server.Close()
+	for _, want := range []Conclusion{{report.Passed, "Within the budget."}, {}} {
+		var got Conclusion
+		door, visit := opened(t)
+		visit.Concluded = func(c Conclusion) { got = c }
+		done := run(t.Context(), visit)
+		testenv.Must(t, door.Start(t.Context(), Options{Targets: []Target{{Address: addressOf(server.Listener.Addr()), Protocol: "http", Rate: 100}}}))
+		_, _, err := door.Stop(t.Context())
+		testenv.Must(t, err)
+		if want.Result != "" {
+			door.Conclude(t.Context(), want)
+		} else {
+			testenv.Must(t, door.server.Shutdown(t.Context())) // after the answer to the account
+		}
+		testenv.Must(t, door.Close())
+		if end := <-done; end.err != nil || got != want {
+			t.Errorf("the probe ends with %+v and %v, want %+v", got, end.err, want)
+		}
+	}
+}

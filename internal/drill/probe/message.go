@@ -38,6 +38,14 @@ type beat struct {
 	Progress Progress `json:"progress"`
 	// Problem is the reason why the probe cannot send, if any.
 	Problem string `json:"problem,omitempty"`
+	// Waits is set until the probe has the result of the drill, if it wants that.
+	Waits bool `json:"waits,omitempty"`
+}
+
+// Conclusion is the result of a drill, and its reason.
+type Conclusion struct {
+	Result report.Result `json:"result"`
+	Reason string        `json:"reason"`
 }
 
 // order is the answer to a beat.
@@ -47,6 +55,8 @@ type order struct {
 	Probe *Options `json:"probe,omitempty"`
 	// Stop makes the probe deliver its account.
 	Stop bool `json:"stop,omitempty"`
+	// Conclusion is set at the end. A drill of release 0.3.0 or earlier ends without it.
+	Conclusion *Conclusion `json:"conclusion,omitempty"`
 }
 
 // account contains the measurements of a probe. Times are based on the drill's clock.

@@ -19,6 +19,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/drill/report"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
@@ -31,6 +32,8 @@ type Visit struct {
 	Standby Standby
 	// Say prints a line of progress.
 	Say func(format string, args ...any)
+	// Concluded receives the result of the drill before Run returns, if the drill reports it. If it is nil, Run does not wait for that.
+	Concluded func(Conclusion)
 }
 
 // refused is a permanent error, so a retry cannot help.
@@ -59,7 +62,7 @@ func (v Visit) Run(ctx context.Context) (report.Clients, error) {
 		return report.Clients{}, err
 	}
 	name, _ := os.Hostname() // after an error, the report shows no name
-	p := &visit{Visit: v, said: beat{ID: rand.Text(), Node: name}, quickest: time.Hour}
+	p := &visit{Visit: v, said: beat{ID: rand.Text(), Node: name, Waits: v.Concluded != nil}, quickest: time.Hour}
 	p.http = http.Client{Timeout: beatBound, Transport: &http.Transport{
 		TLSClientConfig: config, TLSHandshakeTimeout: beatBound, DialContext: (&net.Dialer{Timeout: beatBound}).DialContext,
 	}}
@@ -92,7 +95,28 @@ func (v Visit) Run(ctx context.Context) (report.Clients, error) {
 	if err := p.deliver(ctx, result); err != nil {
 		return clients, fmt.Errorf("the drill did not receive the measurements: %w", err)
 	}
+	if p.said.Waits {
+		p.awaitConclusion(ctx)
+	}
 	return clients, err
+}
+
+// awaitConclusion waits for the result of the drill, and confirms that it has arrived.
+func (p *visit) awaitConclusion(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, gone)
+	defer cancel()
+	for {
+		o, err := p.beat(ctx)
+		if c := o.Conclusion; err == nil && c != nil {
+			p.said.Waits = false
+			_, _ = p.beat(ctx) // the drill may close its port before it answers
+			p.Concluded(Conclusion{report.Result(safetext.Line(string(c.Result), 100)), safetext.Line(c.Reason, 1000)})
+			return
+		}
+		if final(err) || over(err) || syncx.Sleep(ctx, beatEvery) != nil {
+			return
+		}
+	}
 }
 
 // orders waits for the options of the drill.

@@ -173,8 +173,12 @@ func (r Report) Headline() []Fact {
 	if c == nil {
 		return nil
 	}
+	allowed := "of " + Duration(r.Budget.MaxOutage) + " allowed"
+	if timers := r.Announced.Outage; timers > 0 && r.Budget.MaxOutage > 2*timers { // such a budget says little about the pair
+		allowed = fmt.Sprintf("timers allow %s, the budget is %s", Duration(timers), Duration(r.Budget.MaxOutage))
+	}
 	facts := []Fact{
-		{Name: "Outage", Value: Duration(c.Outage()), Note: "of " + Duration(r.Budget.MaxOutage) + " allowed", Bad: c.Outage() > r.Budget.MaxOutage},
+		{Name: "Outage", Value: Duration(c.Outage()), Note: allowed, Bad: c.Outage() > r.Budget.MaxOutage},
 		{Name: "Lost", Value: fmt.Sprint(c.Lost()), Note: fmt.Sprintf("of %s, %d allowed", count(c.Sent(), "request"), r.Budget.MaxLost), Bad: c.Lost() > r.Budget.MaxLost},
 	}
 	l := c.lasting()

@@ -120,7 +120,7 @@ func (e *ear) advert(at time.Time, source netip.Addr, mac [6]byte, ours bool, m 
 	}
 	e.ousted[router] = before == e.Node && !resigned
 	if before != "" && (before != e.Node || e.ousted[router]) {
-		e.role(at, before, name, "no master")
+		e.role(at, before, name, "not master")
 	}
 }
 

@@ -71,15 +71,15 @@ func TestEarRecordsTakeover(t *testing.T) {
 		{At: at(0), Node: "lvs1", Kind: report.Role, To: "master"},
 		{At: at(100), Node: "lvs1", Kind: report.Advert},
 		{At: at(101), Node: "lvs2", Kind: report.Advert},
-		{At: at(101), Node: "lvs1", Kind: report.Role, To: "no master"},
+		{At: at(101), Node: "lvs1", Kind: report.Role, To: "not master"},
 		{At: at(102), Node: "lvs2", Kind: report.Announcement},
 		{At: at(500), Node: "lvs1", Kind: report.Advert},
 		{At: at(500), Node: "lvs1", Kind: report.Role, To: "master"},
-		{At: at(500), Node: "lvs2", Kind: report.Role, To: "no master"},
+		{At: at(500), Node: "lvs2", Kind: report.Role, To: "not master"},
 		{At: at(501), Node: "lvs1", Kind: report.Announcement},
 		{At: at(600), Node: "lvs2", Kind: report.Advert},
 		{At: at(600), Node: "lvs2", Kind: report.Role, To: "master"},
-		{At: at(600), Node: "lvs1", Kind: report.Role, To: "no master"},
+		{At: at(600), Node: "lvs1", Kind: report.Role, To: "not master"},
 	}
 	if len(e.moments) != len(want) {
 		t.Fatalf("heard %+v, want %d moments", e.moments, len(want))
