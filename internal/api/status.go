@@ -371,13 +371,19 @@ func (r RealStatus) TakenOut() string {
 	return o.What
 }
 
-// Stats are the kernel's counters since the entry was added.
+// Stats are the kernel's counters since the entry was added, and its estimates of the present rates.
 type Stats struct {
 	Connections uint64 `json:"connections"` // new connections
 	InPackets   uint64 `json:"in_packets"`  // packets from clients
 	OutPackets  uint64 `json:"out_packets"` // packets to clients, with NAT only
 	InBytes     uint64 `json:"in_bytes"`    // octets from clients
 	OutBytes    uint64 `json:"out_bytes"`   // octets to clients, with NAT only
+
+	ConnectionRate uint64 `json:"connections_per_second"` // new connections per second
+	InPacketRate   uint64 `json:"in_packets_per_second"`  // packets per second from clients
+	OutPacketRate  uint64 `json:"out_packets_per_second"` // packets per second to clients, with NAT only
+	InByteRate     uint64 `json:"in_bytes_per_second"`    // octets per second from clients
+	OutByteRate    uint64 `json:"out_bytes_per_second"`   // octets per second to clients, with NAT only
 }
 
 // DriftStatus describes the last time that another program changed haldir's part of the IPVS table. haldir

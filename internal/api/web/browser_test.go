@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"net/http/httptest"
+	"net/netip"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -16,42 +18,55 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// TestPageInABrowser compares the text of the page with what the daemon reports, while it answers and after it has died.
+const hostile = "<img src=x>"
+
+// troubled returns the status of a pair that is well, with 200 real servers of which one is down and one is drained.
+func troubled(now time.Time) api.Status {
+	service := api.ServiceStatus{Name: "web", Pool: api.PoolStatus{State: "ok"}, Stats: &api.Stats{InPacketRate: 12000, OutPacketRate: 345, InByteRate: 2_500_000}}
+	for i := range byte(200) {
+		service.Real = append(service.Real, api.RealStatus{Address: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, i}), 80), Health: "up", Active: 2})
+	}
+	service.Real[150].Health, service.Real[150].Reason = "down", "connection refused"
+	service.Real[160].Overrides = []api.Override{{What: api.OverrideDrain, By: "bob", At: now, Reason: hostile}}
+	return api.Status{
+		Node: "lvs1", At: now, Release: "1.0", Services: []api.ServiceStatus{service},
+		Pair:     api.PairStatus{State: "ok", Served: true, Text: "OK: lvs1 serves.", Lines: []string{"OK: lvs1 serves."}},
+		Problems: []string{"a server is down (remedy: start it)"},
+		Routers: []api.RouterStatus{{
+			Name: hostile, Trackers: []api.TrackerStatus{{Name: "proxy", State: "up"}},
+			Nodes: []api.NodeRole{{Node: "lvs1", State: "master"}, {Node: "lvs2", State: "unknown", Silent: api.Of(40 * time.Second)}},
+		}},
+	}
+}
+
+// TestPageInABrowser compares the page with what the daemon reports, while it answers and after it has died.
 func TestPageInABrowser(t *testing.T) {
 	testenv.Long(t)
 	browser := testenv.Program(t, "chromium", "chromium")
-	const hostile = "<img src=x>"
 	now := time.Now()
-	status := api.Status{
-		Node: "lvs1", At: now, Release: "1.0",
-		Pair:    api.PairStatus{State: "not redundant", Text: "Not redundant: lvs2.", Lines: []string{"Not redundant: lvs2."}, Remedy: "start lvs2", Nodes: []string{"lvs1", "lvs2"}},
-		Routers: []api.RouterStatus{{Name: hostile, State: "master", Since: now.Add(-time.Hour), Trackers: []api.TrackerStatus{{Name: "proxy", State: "up"}}}},
-		Directors: []api.DirectorStatus{{
-			Node: "lvs2", Age: api.Of(40 * time.Second), Silent: true, Routers: []api.PeerRouter{{Name: hostile, State: "backup"}},
-		}},
-		Services: []api.ServiceStatus{{Name: "web", Pool: api.PoolStatus{State: "ok"}, Real: []api.RealStatus{{Health: "down", Reason: "connection refused"}}}},
-	}
 	for name, test := range map[string]struct {
 		answers int64 // of the daemon until it dies
 		want    []string
 	}{
-		"alive": {1 << 40, []string{"Not redundant: lvs2.", "start lvs2", "master", "proxy", "silent for 40", "backup 40", "connection refused", "failed", "12 times", "alice"}},
-		"dead":  {1, []string{"No answer from lvs1", "It was: Not redundant: lvs2.", `class="old"`}},
+		"alive": {1 << 40, []string{
+			`<header class="warn"`, "Warning: lvs1 serves.", "Next step:</b> start it", "master", "proxy", "silent for 40", "alice",
+			"198 of 200 in use", "198 servers that are well", "10.0.0.150:80</span>", "connection refused", "draining", "by bob", "haldir undrain web 10.0.0.160:80",
+			"<b>400</b>", "<b>12.3 k</b>", "<b>2.5 MB</b>", `983,10 1000,10"`, // the last two points of a graph, a second apart
+		}},
+		"dead": {1, []string{`<header class="unknown"`, "No answer from lvs1", "It was: OK: lvs1 serves.", `class="old"`}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var asked atomic.Int64
 			server := httptest.NewServer(Handler(node{
 				status: func(context.Context) (api.Status, error) {
-					if asked.Add(1) > test.answers {
+					n := asked.Add(1)
+					if n > test.answers {
 						return api.Status{}, errors.New("dead")
 					}
-					return status, nil
+					return troubled(now.Add(time.Duration(n) * time.Second)), nil
 				},
 				events: func(api.EventsRequest) api.EventsResult {
 					return api.EventsResult{Events: []journal.Event{{ID: 1, At: now, Kind: journal.KindOperator, Subject: "failover", By: "alice"}}}
-				},
-				checks: func(string) (api.ChecksReport, error) {
-					return api.ChecksReport{Checks: []api.CheckReport{{History: []api.CheckRecord{{First: now, Last: now, Count: 12, Outcome: "failed"}}}}}, nil
 				},
 			}))
 			defer server.Close()
@@ -63,7 +78,7 @@ func TestPageInABrowser(t *testing.T) {
 			defer cancel()
 			dom, err := exec.CommandContext(ctx, browser, arguments...).Output()
 			testenv.Must(t, err)
-			text := strings.ReplaceAll(string(dom), "&nbsp;", " ")
+			text := strings.ReplaceAll(regexp.MustCompile(`(?s)<header.*</main>`).FindString(string(dom)), "&nbsp;", " ")
 			for _, want := range append(test.want, "&lt;img src=x&gt;") {
 				if !strings.Contains(text, want) {
 					t.Errorf("the page lacks %q", want)
@@ -72,8 +87,11 @@ func TestPageInABrowser(t *testing.T) {
 			if strings.Contains(text, hostile) {
 				t.Error("a name has become an element")
 			}
+			if rows := strings.Count(text, `<summary class="row`); rows != 2 || strings.Contains(text, ` open=""`) {
+				t.Errorf("%d real servers have a row, want only the two that are not well, and both folded", rows)
+			}
 			if t.Failed() {
-				t.Log(text[strings.Index(text, "<header"):])
+				t.Log(text)
 			}
 		})
 	}

@@ -4,12 +4,16 @@
 
 const every = 1000; // milliseconds between two reads
 const patience = 3000; // milliseconds without an answer until the page reports that
-const day = 24 * 3600 * 1000;
+const minute = 60e3;
+const day = 24 * 60 * minute;
+const memory = 5 * minute; // of the graphs
+const mostRows = 10; // of a list; the others are folded
 
 let status; // the last answer
 let answered = 0; // when it arrived
 let problem = ""; // why a later read has failed
 let events = []; // the newest first
+let samples = new Map(); // by service: the figures of the last minutes. Only the browser keeps them.
 const checks = new Map(); // recent results, by real server
 
 async function read(path) {
@@ -23,6 +27,7 @@ async function poll() {
   try {
     status = await read("status");
     [answered, problem] = [Date.now(), ""];
+    remember();
     const since = new Date(Date.parse(status.at) - day).toISOString();
     const news = await read(events.length ? `events?after=${events[0].id}` : `events?since=${since}`);
     events = [...news.events.reverse(), ...events].slice(0, 1000);
@@ -38,6 +43,8 @@ async function poll() {
   render();
 }
 
+// Elements.
+
 // make returns an element with a class, as in "li.bad". Text becomes text nodes, and empty values are left out.
 function make(name, ...content) {
   const [tag, ...classes] = name.split(".");
@@ -47,31 +54,77 @@ function make(name, ...content) {
   return element;
 }
 
-// patch makes a node equal to another one. It keeps what has not changed, so that selected text, the focus and
-// opened details stay.
+// set sets properties of an element, and returns it.
+function set(element, { data, ...properties }) {
+  Object.assign(element.dataset, data);
+  return Object.assign(element, properties);
+}
+
+// patch makes a node equal to another one. It keeps what has not changed, so that selected text and the focus stay.
 function patch(now, next) {
   if (now.nodeName !== next.nodeName || now.id !== next.id) return now.replaceWith(next);
   if (now.nodeType === Node.TEXT_NODE) return now.data === next.data || (now.data = next.data);
-  for (const { name } of [...now.attributes]) if (!next.hasAttribute(name) && name !== "open") now.removeAttribute(name);
-  for (const { name, value } of next.attributes) if (now.getAttribute(name) !== value && name !== "open") now.setAttribute(name, value);
+  for (const { name } of [...now.attributes]) if (!next.hasAttribute(name)) now.removeAttribute(name);
+  for (const { name, value } of next.attributes) if (now.getAttribute(name) !== value) now.setAttribute(name, value);
   const children = [...next.childNodes];
   children.forEach((child, i) => (now.childNodes[i] ? patch(now.childNodes[i], child) : now.append(child)));
   while (now.childNodes.length > children.length) now.lastChild.remove();
 }
 
+// fold returns a summary that the user can open. Only then does it call the function content.
+function fold(id, summary, content) {
+  const open = document.getElementById(id)?.open ?? false;
+  return set(make("details", summary, open && content()), { id, open });
+}
+
+// rest folds the items that a list does not show.
+function rest(id, items, what, show) {
+  return items.length > 0 && set(fold(id, make("summary", `${items.length} ${what}`), () => show(items)), { className: "rest" });
+}
+
+// list shows all items of a short list. Of a long list it shows the first ones that are not well, and folds the others.
+function list(id, items, isWell, noun, show) {
+  if (items.length <= mostRows) return items.map(show);
+  const [well, unwell] = [items.filter(isWell), items.filter((item) => !isWell(item))];
+  const all = (some) => some.map(show);
+  return [all(unwell.slice(0, mostRows)), rest(`${id} unwell`, unwell.slice(mostRows), `more ${noun} that need attention`, all), rest(`${id} well`, well, `${noun} that are well`, all)];
+}
+
+const together = (...texts) => [...new Set(texts.filter(Boolean))].join(", ");
+const mark = (kind, word) => make(`b.mark.${kind}`, word);
+const note = (...texts) => texts.some(Boolean) && make("p.note", together(...texts));
+const next = (...step) => step[0] && make("p.next", make("b", "Next step:"), " ", step);
+const head = (names, figures) => make("div.row.head", names.map((name) => make("span", name)), figures.map((name) => make("span.figure", name)));
+
+// figure is a number in a row. A narrow page has no column heads, and shows the words before and after it instead.
+const figure = (text, before, after) => set(make("span.figure", text), { data: { before, after } });
+
+// Times and numbers.
+
 function duration(ms) {
-  const units = [[2 * day, day, "days"], [2 * 3600e3, 3600e3, "h"], [120e3, 60e3, "min"], [0, 1000, "s"]];
+  const units = [[2 * day, day, "days"], [120 * minute, 60 * minute, "h"], [2 * minute, minute, "min"], [0, 1000, "s"]];
   const [, size, unit] = units.find(([from]) => ms >= from) ?? units[3];
   return `${Math.max(0, Math.floor(ms / size))}\u00a0${unit}`; // a space that does not break
 }
 
 const elapsed = (time) => Date.parse(status.at) - Date.parse(time);
 const clock = (time) => time.slice(11, 19); // of the node, not of the browser
-const together = (...texts) => texts.filter(Boolean).join(", ");
 
-// mark is a shape and a word, so that a state needs no colour.
-const mark = (kind, word) => make(`b.mark.${kind}`, word);
-const note = (...texts) => texts.some(Boolean) && make("p.note", together(...texts));
+// amount returns a number with three digits at most, as in "12.3 kB".
+function amount(n, unit = "") {
+  let power = 0;
+  for (; n >= 999.5; n /= 1000) power++;
+  return `${Number(n.toPrecision(3))}\u00a0${["", "k", "M", "G", "T", "P", "E"][power]}${unit}`.trimEnd();
+}
+
+// The verdict.
+
+// severity returns the colour that the exit status of haldir status --check stands for.
+function severity({ pair, problems, unknown }) {
+  if (pair.state === "cut off") return "unknown";
+  if (!pair.served) return "bad";
+  return pair.state === "ok" && !problems?.length && !unknown?.length ? "good" : "warn";
+}
 
 // announce names the state in the title, and reads it out if it has changed.
 function announce(state) {
@@ -79,143 +132,232 @@ function announce(state) {
   if (live.textContent !== state) document.title = live.textContent = state;
 }
 
-const severity = { ok: "good", differs: "warn", unknown: "unknown", "not redundant": "warn" };
+function renderSilence() {
+  const from = status ? ` from ${status.node} for ${duration(Date.now() - answered)}` : "";
+  announce("No answer");
+  return make("header.unknown", make("h1", `No answer${from}`),
+    problem && problem !== "no answer" && make("p", `haldir reports: ${problem}`),
+    next("run systemctl status haldir there, and open the page of the other node."),
+    status && make("p", `Below is the state of ${clock(status.at)}. It was: ${status.pair.text}`));
+}
+
+// problemItem shows a problem, and its remedy on a line of its own.
+function problemItem(text) {
+  const [, before, remedy, after] = text.match(/^(.*?) \(remedy: (.*)\)(.*)$/) ?? [, text, "", ""];
+  return make("li", before + after, next(remedy));
+}
 
 function renderVerdict() {
-  const header = make("header");
-  header.id = "verdict";
-  const silence = Date.now() - answered;
-  if (!status || problem || silence > patience) {
-    header.className = "unknown";
-    const from = status ? ` from ${status.node} for ${duration(silence)}` : "";
-    const busy = problem && problem !== "no answer" ? `haldir answers: ${problem}` : "";
-    header.append(make("h1", `No answer${from}`), make("p.first", make("b", "First: "), busy || "run systemctl status haldir there, and open the page of the other node."));
-    if (status) header.append(make("p", `Below is the state of ${clock(status.at)}. It was: ${status.pair.text}`));
-    announce("No answer");
-    return header;
-  }
-  const warns = status.pair.state === "ok" && (status.problems?.length || status.unknown?.length);
-  const [text, ...lines] = status.pair.lines.map((line) => (warns ? line.replace(/^OK/, "Warning") : line));
-  header.className = severity[status.pair.state] ?? "bad";
-  if (warns) header.className = "warn";
-  header.append(make("h1", text));
-  if (status.pair.evidence) header.append(make("p", status.pair.evidence));
-  if (status.pair.remedy) header.append(make("p.first", make("b", "First: "), status.pair.remedy));
-  const others = [...lines, ...(status.problems ?? []).filter((p) => !status.pair.lines.includes(p)), ...(status.unknown ?? []).map((u) => `unknown: ${u}`)];
-  if (others.length) header.append(make("ul", others.slice(0, 20).map((p) => make("li", p)), others.length > 20 && make("li", `${others.length - 20} more`)));
+  const { pair } = status;
+  const kind = severity(status);
+  const [text, ...lines] = pair.lines.map((line) => (pair.state === "ok" && kind !== "good" ? line.replace(/^OK/, "Warning") : line));
+  const problems = [...lines, ...(status.problems ?? []).filter((p) => !pair.lines.includes(p)), ...(status.unknown ?? []).map((u) => `unknown: ${u}`)];
+  const show = (some) => make("ul", some.map(problemItem));
+  const shown = problems.length > 5 ? 3 : 5;
   announce(`${text.split(":")[0]}: ${status.node}`);
-  return header;
+  return make(`header.${kind}`, make("h1", text), next(pair.remedy), note(pair.evidence),
+    show(problems.slice(0, shown)), rest("problems", problems.slice(shown), "more problems", show));
 }
 
-const roles = { master: "good", backup: "idle", leaving: "idle", unknown: "unknown", second: "bad" };
-const role = (state, ms, word = state) => [mark(roles[state] ?? "warn", word), ms > 0 && ` for ${duration(ms)}`];
+// Virtual routers.
 
-function trackers(router) {
-  const kinds = { up: "good", down: "bad" };
-  return (router.trackers ?? []).map((t) =>
-    make("p.tracker", mark(t.follows ? kinds.up : kinds[t.state] ?? "unknown", t.state), ` ${t.name}`, (t.state !== "up" || t.warning) && note(t.reason, t.detail, t.effect)));
-}
+const roles = { master: "good", backup: "idle", leaving: "idle", unknown: "unknown" };
 
-// here is the state of a virtual router on this node.
-function here(router) {
-  const holds = router.state === "master" || router.state === "leaving";
-  const missing = (router.addresses ?? []).filter((a) => holds && a.present === false).map((a) => `${a.address} on ${a.interface}`);
+// nodeNotes returns what is remarkable about a node, for one virtual router.
+function nodeNotes(router, node) {
+  const here = node.node === status.node;
+  const other = (status.directors ?? []).find((d) => d.node === node.node && !d.silent);
+  const holds = here && (node.state === "master" || node.state === "leaving");
+  const missing = holds ? (router.addresses ?? []).filter((a) => a.present === false).map((a) => a.address) : [];
   if (holds && router.moved && !router.moved.here) missing.push(...router.moved.addresses);
-  return make("td", role(router.split_brain ? "second" : router.state, elapsed(router.since), router.state),
-    note(`priority ${router.priority}`, router.priority_reason, router.ineligible),
-    missing.map((address) => make("p.note", mark("bad", "missing"), ` ${address}`)), trackers(router));
+  const reason = here ? status.maintenance?.reason : other?.maintenance_reason;
+  return together(
+    node.maintenance ? `in maintenance${reason ? `: ${reason}` : ""}` : node.hindrance || (here && router.priority_reason),
+    node.silent_ms && `silent for ${duration(node.silent_ms)}`,
+    missing.length && `lacks ${missing.join(", ")}`,
+    here && router.split_brain && `${router.split_brain.with} is master too`,
+    node.awaits_failback && "preferred; waits for haldir failback",
+    node.advert_from && "known only from its adverts",
+    other && !other.same_config && "different configuration",
+    other?.unserved && `reaches too few real servers of ${other.unserved.join(", ")}`,
+    other && other.release !== status.release && `haldir ${other.release}`);
 }
 
-// there is its state on another node, from the messages of that director or else from its adverts.
-function there(router, director, alone) {
-  const told = director?.routers?.find((r) => r.name === router.name);
-  const advert = router.peer;
-  const second = router.split_brain;
-  const denies = second?.evidence !== "adverts" && told?.state === "backup" && !director.silent; // another station has the address
-  if (alone && second && !denies) return make("td", role("second", elapsed(second.since), "also master"), note(`according to ${second.evidence}`, `from ${second.with}`));
-  if (told && !director.silent) return make("td", role(told.state, told.for_ms), note(`priority ${told.priority}`, told.hindrance));
-  if (alone && advert?.priority > 0 && advert.age_ms < 3 * advert.interval_ms)
-    return make("td", role("master"), note("according to its adverts", `priority ${advert.priority}`));
-  return make("td", role("unknown"), note(told ? `${told.state} ${duration(director.age_ms)} ago` : "not reported"));
+function nodeRow(router, node) {
+  const lowered = node.priority && node.configured_priority && node.priority !== node.configured_priority;
+  const kind = node.state === "master" && router.split_brain ? "bad" : roles[node.state] ?? "warn";
+  const notes = nodeNotes(router, node);
+  return make("div.row.node", make("span", node.node, node.node === status.node && make("span.note", " this node")),
+    mark(kind, node.state === "init" ? "cannot serve" : node.state),
+    figure(node.priority && `${node.priority}${lowered ? ` of ${node.configured_priority}` : ""}`, "priority ", ""),
+    figure(node.for_ms && duration(node.for_ms), "for ", ""), notes && make("span.why", notes));
 }
 
-function renderNodes() {
-  const newest = (name) => (status.directors ?? []).filter((d) => d.node === name).sort((a, b) => a.age_ms - b.age_ms)[0];
-  const { nodes } = status.pair;
-  const heads = nodes.map((name) => {
-    const d = newest(name);
-    const m = status.maintenance;
-    if (name === status.node)
-      return make("th", name, make("p.note", `this node, haldir ${status.release}`), m && make("p.note", mark("warn", "maintenance"), ` for ${duration(elapsed(m.since))}`, m.reason && `: ${m.reason}`));
-    if (!d) return make("th", name, make("p.note", mark("unknown", "never heard")));
-    return make("th", name, make("p.note", d.silent ? mark("unknown", `silent for ${duration(d.age_ms)}`) : `heard now, haldir ${d.release}`),
-      d.maintenance && make("p.note", mark("warn", "maintenance"), d.maintenance_reason && `: ${d.maintenance_reason}`),
-      !d.same_config && make("p.note", mark("warn", "different configuration")),
-      d.unserved && make("p.note", mark("warn", "too few real servers"), ` of ${d.unserved.join(", ")}`));
+function trackerRow(t) {
+  const kind = t.follows ? "idle" : { up: "good", down: "bad" }[t.state] ?? "unknown";
+  const why = (t.state !== "up" || t.warning) && together(t.reason, t.detail, t.effect);
+  return make(`div.row.node.${kind}`, make("span", t.name, make("span.note", " tracker")), mark(kind, t.follows ? "not the leader" : t.state),
+    figure("", "", ""), figure(t.since && duration(elapsed(t.since)), "for ", ""), why && make("span.why", why));
+}
+
+const routerIsWell = (r) => !r.problem && (r.nodes ?? []).every((n) => (n.state === "master" || n.state === "backup") && !n.hindrance) && !r.split_brain;
+
+function routerCard(router) {
+  const addresses = [...(router.addresses ?? []).map((a) => a.address.split("/")[0]), ...(router.moved?.addresses ?? [])];
+  return make("article",
+    make("div.title", make("h3", together(...addresses) || router.name), make("span.note", `${router.name}, VRID ${router.vrid} on ${router.interface}`)),
+    head(["Node", "Role"], ["Priority", "For"]), (router.nodes ?? []).map((node) => nodeRow(router, node)), (router.trackers ?? []).map(trackerRow));
+}
+
+// Services.
+
+const serviceKey = (s) => `${s.name} ${s.protocol} ${s.listen}`;
+
+// figures returns the active connections and the kernel's rates of a service or a real server, both directions together.
+const figures = (active, s) => [active, s.connections_per_second, s.in_packets_per_second + s.out_packets_per_second, s.in_bytes_per_second + s.out_bytes_per_second];
+const measures = [["active connections", ""], ["new per second", ""], ["packets/s", ""], ["per second", "B"]];
+
+// remember adds the present figures to the samples, and forgets old samples and services.
+function remember() {
+  const at = Date.parse(status.at);
+  samples = new Map((status.services ?? []).map((service) => {
+    const kept = (samples.get(serviceKey(service)) ?? []).filter((s) => s.at < at && at - s.at <= memory);
+    const active = [...service.real, service.sorry, ...(service.leaving ?? [])].reduce((sum, real) => sum + (real?.active_connections ?? 0), 0);
+    return [serviceKey(service), service.stats ? [...kept, { at, values: figures(active, service.stats) }] : kept];
+  }));
+}
+
+// graph draws one measure of the samples, with the present at the right edge. It leaves out times without readings.
+function graph(all, measure) {
+  const [name, unit] = measures[measure];
+  const now = all.at(-1);
+  const span = Math.max(minute, Math.ceil((now.at - all[0].at) / minute) * minute);
+  const peak = Math.max(...all.map((s) => s.values[measure]));
+  const runs = [];
+  all.forEach((s, i) => {
+    if (i === 0 || s.at - all[i - 1].at > 3 * patience) runs.push([]);
+    runs.at(-1).push([Math.round(1000 - (1000 * (now.at - s.at)) / span), Math.round(100 - (90 * s.values[measure]) / (peak || 1))]);
   });
-  const bodies = (status.routers ?? []).map((router) => {
-    const title = make("th", router.name, " ", make("span.note", together(...(router.addresses ?? []).map((a) => a.address.split("/")[0])), ` on ${router.interface}`));
-    title.colSpan = nodes.length;
-    return make("tbody", make("tr", title), make("tr", nodes.map((name) => (name === status.node ? here(router) : there(router, newest(name), nodes.length === 2)))));
-  });
-  return make("section.nodes", make("h2", "Nodes ", make("span.note", `at ${clock(status.at)}`)), make("table", make("thead", make("tr", heads)), bodies));
+  const svg = document.getElementById("graph").content.firstChild.cloneNode(true);
+  svg.setAttribute("aria-label", `graph of the last ${span / minute} min`);
+  svg.firstChild.setAttribute("d", runs.map((run) => `M${run[0][0]},100L${run.join(" ")}V100Z`).join(""));
+  svg.lastChild.setAttribute("d", runs.map((run) => `M${run.join(" ")}`).join(""));
+  return make("figure", make("figcaption", make("b", amount(now.values[measure], unit)), " ", make("span.note", name)), svg,
+    make("p.note", make("span", `${span / minute} min ago`), make("span", `peak ${amount(peak, unit)}`)));
 }
 
-function history(real) {
+// serverState returns the colour and the word for a real server.
+function serverState(real) {
+  const out = (real.overrides ?? []).find((o) => o.what !== "weight");
+  if (out) return ["warn", out.what === "disable" ? "disabled" : out.ended ? "drained" : "draining"];
+  if (real.health === "down") return ["bad", "down"];
+  if (real.traffic?.failed) return ["bad", "clients fail"];
+  if (real.health === "unknown") return ["unknown", "unknown"];
+  return [real.stale || real.warning || real.error ? "warn" : "good", real.health];
+}
+
+const serverIsWell = (real) => serverState(real)[0] === "good";
+const inUse = (real) => ["up", "unchecked"].includes(serverState(real)[1]);
+
+// serverNotes returns why a real server is not well, and its overrides.
+function serverNotes(real, service) {
+  const undo = { drain: "undrain", disable: "enable" };
+  const overrides = (real.overrides ?? []).map((o) => make("p",
+    `${o.what === "weight" ? `weight ${o.weight} ` : ""}by ${o.by}, ${duration(elapsed(o.at))} ago${o.reason ? `: ${o.reason}` : ""}`,
+    undo[o.what] && [". To undo: ", make("code", `haldir ${undo[o.what]} ${service.name} ${real.address}`)]));
+  const health = together(real.error, real.stale && "not checked lately", real.traffic?.failed && `${real.traffic.failed} attempts of clients failed`,
+    ...(real.health === "down" || real.health === "unknown" || real.warning ? [real.reason, real.detail] : []),
+    real.health === "down" && real.health_since && `for ${duration(elapsed(real.health_since))}`, real.rising_to_weight && `slow start, up to weight ${real.rising_to_weight}`);
+  return (health || overrides.length > 0) && make("div.why", health && make("p", health), overrides);
+}
+
+function checkHistory(real) {
   const known = checks.get(real);
-  if (!known) return make("p.note", "reading the recent checks");
-  if (known.unknown) return make("p.note", `recent checks unknown: ${known.unknown}`);
+  if (!known) return note("reading the recent checks");
+  if (known.unknown) return note(`recent checks unknown: ${known.unknown}`);
   return known.checks.map((check) => [
-    make("p.note", check.target),
+    note(`health check ${check.target}`),
     make("ol", check.history.slice(-8).reverse().map((r) =>
-      make("li", make("time", clock(r.last)), " ", mark(r.outcome === "passed" ? "good" : "bad", r.outcome), r.count > 1 && ` ${r.count} times since ${clock(r.first)}`, note(r.reason, r.detail, `at most ${r.longest_ms} ms`)))),
+      make("li", make("time", clock(r.last)), " ", mark(r.outcome === "passed" ? "good" : "bad", r.outcome), r.count > 1 && ` ${r.count} times since ${clock(r.first)}`,
+        " ", make("span.note", together(r.reason, r.detail, `at most ${r.longest_ms} ms`))))),
   ]);
 }
 
-function server(real, service) {
-  const kinds = { up: "good", down: "bad", unchecked: "idle" };
-  const orders = (real.overrides ?? []).map((o) => (o.what === "weight" ? `weight ${o.weight} by ${o.by}` : `${o.what} by ${o.by}`));
-  const facts = [`weight ${real.weight ?? real.configured_weight}`, real.weight !== undefined && `${real.active_connections} connections`, ...orders];
-  const summary = make("summary", mark(kinds[real.health] ?? "unknown", real.health), ` ${real.address} `,
-    make("span.note", together(...facts)), (real.health !== "up" || real.warning || real.stale) && note(real.reason, real.detail, real.stale && "not checked lately"));
-  const details = make("details", summary, history(real.address));
-  details.id = `${service.name} ${service.listen} ${real.address} ${real.health}`; // opens again if the health changes
-  details.dataset.real = real.address;
-  details.open = real.health === "down";
-  return details;
+function serverRow(real, service) {
+  const [kind, word] = real === service.sorry ? ["idle", "sorry server"] : serverState(real);
+  const s = real.stats;
+  const [active, fresh, packets, bytes] = s ? figures(real.active_connections, s).map((n, i) => amount(n, measures[i][1])) : [];
+  const weight = real.weight ?? (service.stats ? "" : real.configured_weight);
+  const summary = make(`summary.row.${kind}`, make("span", real.address), mark(kind, word), figure(`${weight}`, "weight ", ""), figure(active, "", " active"),
+    set(figure(fresh, "", ""), { className: "figure wide" }), figure(packets, "", " packets/s"), figure(bytes, "", "/s"), serverNotes(real, service));
+  const totals = s && `In all: ${amount(s.connections)} connections, ${amount(s.in_packets)} packets and ${amount(s.in_bytes, "B")} from clients` +
+    (s.out_packets ? `, ${amount(s.out_packets)} packets and ${amount(s.out_bytes, "B")} to clients` : "");
+  return set(fold(`${serviceKey(service)} ${real.address}`, summary, () => make("div.inside", totals && make("p", totals), checkHistory(real.address))), { data: { real: real.address } });
 }
 
-const pools = { ok: "good", undecided: "unknown" };
+const pools = {
+  "below quorum": "Too few real servers are up",
+  sorry: "Too few real servers are up, so the sorry server gets new connections",
+  panic: "So many real servers fail their checks that all stay in the pool",
+  unreached: "No real server answers at the virtual address",
+};
 
-function renderServices() {
-  return make("section.services", make("h2", "Services"), status.services.map((service) => make("article",
-    make("h3", service.name, " ", make("span.note", `${service.listen} ${service.protocol}, ${service.forward}, ${service.scheduler}`)),
-    service.pool.state !== "ok" && make("p", mark(pools[service.pool.state] ?? "bad", service.pool.state), ` weight ${service.pool.up_weight} of ${service.pool.all_weight} is up, the quorum is ${service.pool.quorum}`),
-    service.real.map((real) => server(real, service)))));
+const serviceFails = (s) => pools[s.pool.state] || s.traffic?.failed || s.error;
+const serviceIsWell = (s) => !serviceFails(s) && s.real.every(serverIsWell);
+
+function serviceCard(service) {
+  const { real, pool } = service;
+  const key = serviceKey(service);
+  const used = pool.state === "unreached" ? 0 : real.filter(inUse).length;
+  const kind = serviceFails(service) ? "bad" : pool.state === "undecided" ? "unknown" : used < real.length ? "warn" : "good";
+  const remark = (text) => text && make("p.remark", text);
+  return make("article",
+    make("div.title", make("h3", service.name), make("span.note", `${service.listen} ${service.protocol}, ${service.forward}, ${service.scheduler}`),
+      mark(kind, `${used} of ${real.length} in use`)),
+    remark(service.error), remark(pools[pool.state] && `${pools[pool.state]}: weight ${pool.up_weight} of ${pool.all_weight} is up, the quorum is ${pool.quorum}.`),
+    service.stats ? make("div.graphs", measures.map((_, i) => graph(samples.get(key), i))) : make("p.remark.note", "This node does not forward for the service, so it has no traffic to show."),
+    real.length > mostRows && make("div.pool", real.map((r) => set(make(`i.${serverState(r)[0]}`), { title: `${r.address} ${serverState(r)[1]}` }))),
+    head(["Real server", "State"], ["Weight", "Active", "New/s", "Packets/s", "Bytes/s"]),
+    list(key, real, serverIsWell, "servers", (r) => serverRow(r, service)), service.sorry && serverRow(service.sorry, service),
+    (service.leaving ?? []).map((r) => make("div.row", make("span", r.address), mark("idle", "removed"), figure("", "", ""), figure(amount(r.active_connections), "", " active"))));
+}
+
+// Events.
+
+const verdicts = { ok: "good", "not served": "bad", "cut off": "unknown" };
+
+function eventItem(e) {
+  const tracker = e.kind === "health" && e.subject.match(/^track (.*) #[0-9a-f]{8}$/);
+  const unnamed = ["transition", "health", "start", "stop", "operator"].includes(e.kind); // the change explains itself
+  const subject = tracker ? `tracker ${tracker[1]}` : [!unnamed && e.kind.replace("ipvs", "IPVS table"), e.subject].filter(Boolean).join(" ");
+  const kind = e.to === "down" || e.kind === "split-brain" ? ".bad" : "";
+  const [verdict, ...sentence] = (e.reason ?? "").split(": ");
+  return make("li", make("time", e.at.startsWith(status.at.slice(0, 10)) ? clock(e.at) : `${e.at.slice(5, 10)} ${clock(e.at)}`),
+    e.kind === "pair"
+      ? make("div", make(`b.${verdicts[e.to] ?? "warn"}`, verdict), note(sentence.join(": ")))
+      : make("div", make(`b${kind}`, subject), " ", e.from && e.to ? `${e.from} to ${e.to}` : e.to, note(e.reason, e.detail, e.by && `by ${e.by}`)));
 }
 
 function renderEvents() {
-  const today = status.at.slice(0, 10);
-  const plain = ["transition", "health", "start", "stop", "operator"]; // need no name
-  const change = (e) => (e.from && e.to ? `${e.from} to ${e.to}` : e.to);
-  const line = (e) => make("li", make("time", e.at.startsWith(today) ? clock(e.at) : `${e.at.slice(5, 10)} ${clock(e.at)}`), " ",
-    e.kind === "pair" ? mark(severity[e.to] ?? "bad", e.to) : [make("b", (e.subject || e.kind).replace(/^track | #[0-9a-f]{8}$/g, "")), " ", e.subject && !plain.includes(e.kind) && `${e.kind} `, change(e)],
-    note(e.reason, e.detail, e.by && `by ${e.by}`));
-  const shown = 25;
-  return make("section.events", make("h2", "Events ", make("span.note", `on ${status.node} in the last 24 hours`)),
-    events.length ? make("ol", events.slice(0, shown).map(line)) : make("p", "None."),
-    events.length > shown && make("details", make("summary", `${events.length - shown} earlier`), make("ol", events.slice(shown).map(line))));
+  const show = (some) => make("ol", some.map(eventItem));
+  return make("section.events", make("h2", "Events of the last 24 hours"),
+    events.length ? show(events.slice(0, mostRows)) : note("None."), rest("events", events.slice(mostRows), "earlier", show));
 }
 
+// The page.
+
 function render() {
-  patch(document.getElementById("verdict"), renderVerdict());
+  const put = (id, element) => patch(document.getElementById(id), set(element, { id }));
+  const silent = !status || problem || Date.now() - answered > patience;
+  put("verdict", silent ? renderSilence() : renderVerdict());
   if (!status) return;
-  const main = make("main", renderNodes(), status.services?.length > 0 && renderServices(), renderEvents());
-  main.id = "report";
-  if (problem || Date.now() - answered > patience) main.className = "old";
-  patch(document.getElementById("report"), main);
+  const section = (title, items, isWell, card) => items?.length > 0 && make("section", make("h2", title), list(title, items, isWell, title.toLowerCase(), card));
+  put("about", make("p", make("b", `haldir on ${status.node}`), make("span", `version ${status.release}`), make("span", `read at ${clock(status.at)}`)));
+  put("report", make(silent ? "main.old" : "main",
+    make("div", section("Virtual routers", status.routers, routerIsWell, routerCard), section("Services", status.services, serviceIsWell, serviceCard)), renderEvents()));
 }
 
 poll();
 setInterval(() => Date.now() - answered > patience && render(), every); // while a read takes long
 document.addEventListener("visibilitychange", render); // a browser stops the timers of a hidden page
+document.addEventListener("toggle", render, true); // a fold gets its content

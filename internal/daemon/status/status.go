@@ -321,6 +321,7 @@ func (v *View) real(s config.Service, real config.Real, targets []healthcheck.Ta
 func StatsOf(s ipvsctl.Stats) *api.Stats {
 	return &api.Stats{
 		Connections: s.Conns, InPackets: s.InPackets, OutPackets: s.OutPackets, InBytes: s.InBytes, OutBytes: s.OutBytes,
+		ConnectionRate: s.ConnsPerSec, InPacketRate: s.InPacketsPerSec, OutPacketRate: s.OutPacketsPerSec, InByteRate: s.InBytesPerSec, OutByteRate: s.OutBytesPerSec,
 	}
 }
 
