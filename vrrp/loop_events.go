@@ -278,8 +278,11 @@ func (l *loop) packetIn(now time.Time, k *link, d *Datagram) {
 	}
 	if r.compare(d.Source, &l.packet) {
 		if ok, suppressed := r.mismatchLimit.pass(now); ok {
-			l.log.Warn("configuration mismatch with another router", "router", r.cfg.Name, "difference", r.mismatch,
-				"suppressed", suppressed)
+			log := l.log.Warn
+			if !sameAddresses(r.cfg.Addresses, l.packet.Addresses) || l.packet.Interval != r.cfg.Interval {
+				log = l.log.Info // as while the routers get a new configuration one after the other
+			}
+			log("configuration mismatch with another router", "router", r.cfg.Name, "difference", r.mismatch, "suppressed", suppressed)
 		}
 	}
 	l.step(now, r, Event{Kind: EventPacket, From: d.Source, Packet: &l.packet})
@@ -290,8 +293,11 @@ func (l *loop) logDrop(now time.Time, k *link, d *Datagram, reason DropReason) b
 	ok, suppressed := k.limits[reason].pass(now)
 	if ok {
 		id, _ := vrid(d.Payload)
-		l.log.Warn("packet dropped", "interface", k.name, "source", d.Source, "vrid", id, "reason", reason.String(),
-			"suppressed", suppressed)
+		log := l.log.Warn
+		if reason == DropVRID {
+			log = l.log.Info // other virtual routers may share the network
+		}
+		log("packet dropped", "interface", k.name, "source", d.Source, "vrid", id, "reason", reason.String(), "suppressed", suppressed)
 	}
 	return ok
 }

@@ -11,7 +11,7 @@ func (l *loop) handleSuspension(now time.Time) {
 		return
 	}
 	l.slept = slept
-	l.log.Warn("this machine was suspended", "for", d)
+	l.log.Warn("this node was suspended", "for", d)
 	for _, r := range l.routers {
 		r.heard.at = r.heard.at.Add(-d)
 		if r.machine != nil {

@@ -181,7 +181,7 @@ func TestUpgradeKeepsTheRoleAndABadOneChangesNothing(t *testing.T) {
 	if reason := last.Routers[0].Reason; reason != string(vrrp.ReasonReplaced) {
 		t.Errorf("master because of %q, want %q", reason, vrrp.ReasonReplaced)
 	}
-	if status, events := m.run(nil, "events", "--run-dir", m.runDir); status != exitDone || !strings.Contains(events, "taking over from the director that an upgrade has ended") {
+	if status, events := m.run(nil, "events", "--run-dir", m.runDir); status != exitDone || !strings.Contains(events, "director process replaced by an upgrade") {
 		t.Errorf("events: exit status %d, %s; want that an upgrade ended the last director", status, events)
 	}
 	if n := m.vrrpSockets(); n != 1 {

@@ -1,24 +1,34 @@
 package daemon
 
 import (
+	"bytes"
 	"io"
 	"log/slog"
 	"os"
 
 	sd "github.com/coreos/go-systemd/v22/daemon"
+	"github.com/coreos/go-systemd/v22/journal"
 )
 
 // debugVariable turns on debug messages.
 const debugVariable = "HALDIR_DEBUG"
 
-// NewLogger returns a logger that writes text lines. It omits the time under systemd, whose journal
-// records it.
+// EnableDebug turns on debug messages for new loggers, in this process and in those that it starts.
+func EnableDebug() { _ = os.Setenv(debugVariable, "1") } // fails only for an invalid name
+
+// NewLogger returns a logger that writes text lines. In systemd's journal, they have a priority and no time.
 func NewLogger(w io.Writer, process string) *slog.Logger {
+	journaled, _ := journal.StderrIsJournalStream() // after an error, plain lines are the safe choice
+	return newLogger(w, journaled && w == os.Stderr).With("process", process)
+}
+
+func newLogger(w io.Writer, journaled bool) *slog.Logger {
 	options := &slog.HandlerOptions{Level: slog.LevelInfo}
 	if os.Getenv(debugVariable) != "" {
 		options.Level = slog.LevelDebug
 	}
-	if os.Getenv("JOURNAL_STREAM") != "" {
+	if journaled {
+		w = prioritised{w}
 		options.ReplaceAttr = func(groups []string, a slog.Attr) slog.Attr {
 			if len(groups) == 0 && a.Key == slog.TimeKey {
 				return slog.Attr{}
@@ -26,7 +36,21 @@ func NewLogger(w io.Writer, process string) *slog.Logger {
 			return a
 		}
 	}
-	return slog.New(slog.NewTextHandler(w, options)).With("process", process)
+	return slog.New(slog.NewTextHandler(w, options))
+}
+
+// priorities maps the first word of a line to the prefix of sd-daemon(3). Without it, journalctl -p and syslog would take every line for
+// information.
+var priorities = map[string]string{"level=ERROR": "<3>", "level=WARN": "<4>", "level=INFO": "<6>", "level=DEBUG": "<7>"}
+
+// prioritised puts the priority before each line. A slog.TextHandler writes one line at a time.
+type prioritised struct{ io.Writer }
+
+func (p prioritised) Write(line []byte) (int, error) {
+	level, _, _ := bytes.Cut(line, []byte(" "))
+	prefix := priorities[string(level)]
+	n, err := p.Writer.Write(append([]byte(prefix), line...))
+	return max(0, n-len(prefix)), err
 }
 
 // NotifySystemd reports the state of this service. It does nothing if systemd did not start the service.

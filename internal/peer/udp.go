@@ -79,7 +79,7 @@ func (u *UDP) Run(ctx context.Context, sink func(Datagram)) error {
 			}
 		}
 		if err := errors.Join(errs...); last.Record(err) {
-			u.log.Warn("sending to the other directors failed; retrying", "error", err)
+			u.log.Warn("sending to the other nodes failed; retrying", "error", err)
 		}
 	}
 }

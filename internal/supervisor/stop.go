@@ -55,7 +55,7 @@ func (s *supervisor) endDirector() bool {
 		case <-s.alive:
 			s.Alive()
 		case <-limit:
-			s.Log.Error("the director did not stop in time", "limit", s.directorStop)
+			s.Log.Error("the director process did not stop in time", "limit", s.directorStop)
 			s.signal(Director, syscall.SIGKILL)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
@@ -69,6 +70,12 @@ func (e Event) cleaned() Event {
 
 // String formats the event as one line, without the time.
 func (e Event) String() string {
+	if e.Kind == KindPair && e.Reason != "" {
+		return "verdict: " + e.Reason // the sentence begins with the state
+	}
+	if tracker := config.TrackerOf(e.Subject); e.Kind == KindHealth && tracker != "" {
+		e.Kind, e.Subject = "tracker", tracker
+	}
 	var b strings.Builder
 	b.WriteString(string(e.Kind))
 	if e.Subject != "" {

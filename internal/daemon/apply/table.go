@@ -3,12 +3,12 @@ package apply
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -134,9 +134,9 @@ func (a *Applier) noteDrift(ops []ipvsctl.Op) {
 	a.log.Warn("undid another program's changes to the IPVS table", "operations", len(ops), "first", ops[0].String())
 }
 
-// summary returns the number of operations and the first one.
+// summary returns the first operation, and counts the others.
 func summary(ops []ipvsctl.Op) string {
-	return fmt.Sprintf("%d operations, the first %s", len(ops), ops[0])
+	return ops[0].String() + phrase.IfSet(", and %d more", len(ops)-1)
 }
 
 // fingerprint is the result of reading the fingerprint of the IPVS table.

@@ -105,7 +105,7 @@ func (t *Table) Publish(v node.View, own *Own) [][]byte {
 	datagrams, err := peer.Encode(m)
 	if err != nil {
 		if out.encoding.Record(err) {
-			t.log.Error("cannot encode the message to the other directors", "error", err)
+			t.log.Error("cannot encode the message to the other nodes", "error", err)
 		}
 		return nil
 	}

@@ -38,7 +38,7 @@ func (t *Table) ResumeKeys(saved SavedKeys, file []vrrp.HMACKey, err error, now 
 	if i := slices.Index(proofs(file, ""), saved.Signs); i >= 0 {
 		k.used = file[i : i+1]
 	} else if saved.Signs != "" {
-		t.log.Warn("the previous pair key is gone: the other directors need the new one now")
+		t.log.Warn("the previous pair key is gone: the other nodes need the new one now")
 	}
 	k.read(file, now)
 	k.renew(false, true, now)

@@ -65,7 +65,7 @@ func (d *Director) begin(ctx context.Context) error {
 		// An interface may be missing. That must not stop a running node.
 		d.Log.Error("cannot set kernel parameters", "error", err)
 	}
-	d.Log.Info("director started", "node", c.Node, "takes_over", replacement, "routers", len(c.VRRP), "services", len(c.Services))
+	d.Log.Info("director process started", "node", c.Node, "version", d.Release, "replacement", replacement, "routers", len(c.VRRP), "services", len(c.Services))
 	d.record(journal.Event{Kind: journal.KindStart, Subject: c.Node, To: howBegun(replacement), Detail: "haldir " + d.Release})
 	_ = d.reloader.Remember() // the status shows the error
 	d.orders.Reconfigure(c, true)
@@ -90,9 +90,9 @@ func (d *Director) begin(ctx context.Context) error {
 func howBegun(replacement bool) string {
 	switch {
 	case replacement && supervisor.NewHello().Replaced:
-		return "taking over from the director that an upgrade has ended"
+		return "director process replaced by an upgrade"
 	case replacement:
-		return "taking over from a director that died"
+		return "director process restarted after its death"
 	}
 	return "started"
 }

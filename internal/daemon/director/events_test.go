@@ -92,7 +92,7 @@ func TestEventsAreRecorded(t *testing.T) {
 		settle(time.Second)
 		lines, _ := n.events(0)
 		if !slices.Contains(lines, "operator failover: not handed over, by bob") ||
-			lines[len(lines)-1] != "start lvs1: taking over from a director that died (haldir )" {
+			lines[len(lines)-1] != "start lvs1: director process restarted after its death (haldir )" {
 			t.Errorf("after a crash of the director: %q", lines)
 		}
 	})

@@ -68,7 +68,7 @@ func (n handoverNode) Exclude(ctx context.Context, m *api.Maintenance) error {
 		d.orders.RecordMaintenance(d.index.Config.Node, m != nil, record)
 		d.pair.Wake()
 		d.record(e)
-		d.Log.Warn("maintenance", "on", m != nil, "by", by)
+		d.Log.Info("maintenance "+e.To, "node", d.index.Config.Node, "by", by)
 		return nil
 	})
 }

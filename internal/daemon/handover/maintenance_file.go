@@ -31,7 +31,7 @@ func (p *Procedures) LoadMaintenance() *api.Maintenance {
 	}
 	p.env.Problems.Set(maintenanceUnknown, err)
 	if m != nil {
-		p.env.Log.Warn("in maintenance: this node does not become master", "since", m.Since, "by", m.By.String(), "reason", m.Reason)
+		p.env.Log.Info("in maintenance: this node does not become master", "since", m.Since, "by", m.By.String(), "reason", m.Reason)
 	}
 	return m
 }

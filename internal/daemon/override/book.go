@@ -83,7 +83,7 @@ func (b *Book) Apply(v node.View, order api.Order, by string) ([]journal.Event, 
 
 // Note logs an order that was followed, and returns its event.
 func (b *Book) Note(order api.Order, by string) journal.Event {
-	b.log.Info("order", "action", order.Action, "service", order.Service, "real", order.Real, "by", by, "reason", order.Reason)
+	b.log.Info("override", "action", order.Action, "service", order.Service, "real", order.Real, "by", by, "reason", order.Reason)
 	return eventOf(order, by)
 }
 
@@ -101,7 +101,7 @@ func (b *Book) Merge(v node.View, theirs api.Exchange) (events []journal.Event, 
 			maintenance = maintenance || nodeOf(o) == v.Config.Node
 			continue
 		}
-		b.log.Info("order from another director", "from", theirs.Node, "service", o.Service, "real", o.Real, "what", o.What,
+		b.log.Info("override from another node", "from", theirs.Node, "service", o.Service, "real", o.Real, "what", o.What,
 			"revoked", o.Revoked, "by", o.By, "reason", o.Reason)
 		events = append(events, eventOf(api.Order{Action: o.Action(), Service: o.Service, Real: o.Real, Weight: o.Weight, Reason: o.Reason}, o.By))
 	}
@@ -128,7 +128,7 @@ func (b *Book) Reconfigure(c *config.Config, back bool) (lines []string) {
 	}
 	kept, lines := b.active.DropUnconfigured(c)
 	for _, line := range lines {
-		b.log.Warn(line)
+		b.log.Info("override dropped", "what", line)
 	}
 	b.active, b.dropped = kept, slices.Concat(waiting, without(b.active, kept))
 	b.revision++

@@ -36,7 +36,7 @@ func (b *Book) RecordMaintenance(name string, on bool, o api.Override) int64 {
 func (b *Book) SetKeys(v node.View, keys []string) (events []journal.Event) {
 	b.keys = keys
 	kept := slices.DeleteFunc(slices.Clone(b.records), func(o desired.Override) bool {
-		e := journal.Event{Kind: journal.KindOperator, Subject: "maintenance of " + nodeOf(o), To: "order dropped"}
+		e := journal.Event{Kind: journal.KindOperator, Subject: "maintenance of " + nodeOf(o), To: "request dropped"}
 		switch {
 		case !o.Waits(), nodeOf(o) == v.Config.Node:
 			return false

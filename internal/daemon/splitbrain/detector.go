@@ -145,7 +145,7 @@ func (d *Detector) reannounce(v node.View, needs func(desired.Role) bool) {
 }
 
 func (d *Detector) began(router string, r *otherMaster, now time.Time) {
-	d.log.Error("split brain: another host has our addresses too", "router", router, "with", r.With, "evidence", r.Evidence)
+	d.log.Error("split brain: another host has the virtual addresses too", "router", router, "with", r.With, "evidence", r.Evidence)
 	d.record(journal.Event{
 		At: r.Since, Kind: journal.KindSplitBrain, Subject: router, To: "began", Reason: r.Evidence, Detail: "with " + r.With,
 	}, now)
@@ -167,7 +167,7 @@ func (d *Detector) endIfOver(router string, r *otherMaster, role desired.Role, n
 		d.changeRole(router, desired.RoleEvent{Reannounce: true}, now)
 		d.work.Won = append(d.work.Won, router)
 	}
-	d.log.Warn("split brain is over", "router", router, "outcome", outcome)
+	d.log.Info("split brain is over", "router", router, "outcome", outcome)
 	lasted := max(0, ended.Sub(began)).Round(time.Millisecond)
 	d.record(journal.Event{
 		At: now, Kind: journal.KindSplitBrain, Subject: router, To: "over", Reason: outcome,

@@ -81,7 +81,11 @@ func (d *Driver) Report(j resource.Job, o resource.Outcome) []journal.Event {
 	default:
 		e.To = "not taken"
 	}
-	d.Log.Info("address of a cloud", "addresses", e.Subject, "now", e.To, "reason", e.Reason)
+	if e.Reason == "" {
+		d.Log.Info("address of a cloud", "address", e.Subject, "now", e.To)
+	} else {
+		d.Log.Warn("address of a cloud", "address", e.Subject, "now", e.To, "cause", e.Reason)
+	}
 	return []journal.Event{e}
 }
 
