@@ -368,3 +368,19 @@ func TestStrangerChangesNothing(t *testing.T) {
 		}
 	})
 }
+
+func TestOrderOfTheOtherNodeSurvivesARestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startKeyed(t)
+		defer p.end()
+		p.nodes["lvs1"].order("disable", "192.0.2.12")
+		p.lines.setCut(true)
+		p.kill("lvs1")
+		p.kill("lvs2")
+		p.start("lvs2")
+		settle(election)
+		if got := p.nodes["lvs2"].overrides(); got != "disabled by alice on lvs1: a disk" {
+			t.Errorf("overrides %q, want the one by alice", got)
+		}
+	})
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -134,5 +135,53 @@ func TestRemovedResourceIsStoppedUntilThatSucceeds(t *testing.T) {
 	r.run(nil, "free unit")
 	if !r.Next().IsZero() || len(r.retired) > 0 {
 		t.Errorf("it is not forgotten: %d are retired, next at %v", len(r.retired), r.Next())
+	}
+}
+
+func TestTwoMastersDoNotTakeAnAddressFromEachOther(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	s := NewSet(&fakeDriver{Spec{Mode: Pulled, Name: "address", Checks: true}})
+	v := node.View{Index: node.NewIndex(c), Now: noon, Roles: map[string]desired.Role{"edge": {State: vrrp.Master, Epoch: noon}}}
+	s.Configure(c, noon)
+	jobs := func(contested bool) []Job { return s.Advance(v, func(string) bool { return contested }).Start }
+	s.Done(jobs(false)[0], nil, noon)
+	v.Now = noon.Add(time.Hour) // a check is overdue
+	if got := jobs(true); len(got) != 0 {
+		t.Fatalf("with a second master: %+v, want no job", got)
+	}
+	if got := jobs(false); len(got) != 1 || got[0].Action != Apply {
+		t.Errorf("after its end: %+v, want the address to be taken", got)
+	}
+}
+
+func TestRecordOfATakenAddressCountsOnlyForTheSameTermAsMaster(t *testing.T) {
+	for master, want := range map[time.Time]int{noon: 0, noon.Add(-time.Hour): 1} {
+		c := configtest.Pair("lvs1")
+		s := NewSet(&fakeDriver{Spec{Mode: Pulled, Name: "address"}})
+		v := node.View{Index: node.NewIndex(c), Now: noon, Roles: map[string]desired.Role{"edge": {State: vrrp.Master, Since: noon, Epoch: noon}}}
+		s.Configure(c, noon)
+		s.Resume(v, map[string]Taken{"edge": {At: master, Master: master}})
+		if got := s.Advance(v, func(string) bool { return false }).Start; len(got) != want {
+			t.Errorf("taken as the master since %v: %d jobs, want %d", master, len(got), want)
+		}
+	}
+}
+
+func TestBetterBackupWantsTheUnitsOnlyIfItPreempts(t *testing.T) {
+	for preempt, want := range map[bool]string{true: peer.Wanted, false: peer.Away} {
+		c := configtest.Pair("lvs1")
+		c.VRRP[0].Preempt = preempt
+		master := peer.Router{Name: "edge", State: "master", Priority: 100, Units: peer.Here}
+		r := &rig{t, NewSet(&fakeDriver{Spec{Mode: Exclusive, Name: "unit"}}), node.View{
+			Index: node.NewIndex(c), Now: noon, Roles: map[string]desired.Role{"edge": {State: vrrp.Backup}},
+			Priorities: map[string]track.EffectivePriority{"edge": {Priority: 150}},
+			Peers:      []peer.Peer{{Message: peer.Message{Node: "lvs2", Routers: []peer.Router{master}}, Last: noon}},
+		}}
+		r.Configure(c, noon)
+		r.Hear(r.view)
+		r.run(nil, "free unit")
+		if got := r.Units()["edge"]; got != want {
+			t.Errorf("preempt = %v: it reports %q, want %q", preempt, got, want)
+		}
 	}
 }
