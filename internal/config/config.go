@@ -362,6 +362,8 @@ type API struct {
 	Group string
 	// Listen is where HTTP serves metrics and status. The zero value disables it.
 	Listen netip.AddrPort
+	// Hosts lists further host names to which the page answers if it listens on loopback.
+	Hosts []string
 }
 
 // ConnectionSync configures the kernel's daemons that copy connections between directors.

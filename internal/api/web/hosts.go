@@ -13,12 +13,12 @@ import (
 func OnlyFor(names func() []string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		host := strings.TrimSuffix((&url.URL{Host: r.Host}).Hostname(), ".")
-		is := func(name string) bool { return strings.EqualFold(name, host) }
+		is := func(name string) bool { return strings.EqualFold(strings.TrimSuffix(name, "."), host) }
 		_, err := netip.ParseAddr(host)
 		if err == nil || host == "" || is("localhost") || r.URL.Path == "/metrics" || strings.HasPrefix(r.URL.Path, "/master/") || slices.ContainsFunc(names(), is) {
 			next.ServeHTTP(w, r)
 			return
 		}
-		http.Error(w, "this page answers only to an IP address, localhost and the name of its node", http.StatusMisdirectedRequest)
+		http.Error(w, "this page answers only to an IP address, localhost and the name of its node (remedy: add other names to hosts in [api])", http.StatusMisdirectedRequest)
 	})
 }

@@ -283,6 +283,12 @@ var apiKeys = newSection("[api]",
 		name: "listen", kind: parsed[netip.AddrPort]{apiListenLegal, parseAPIListen}, sample: `"127.0.0.1:9512"`, in: in(func(a *config.API) *netip.AddrPort { return &a.Listen }),
 		help: "The address where HTTP serves the status page (/), metrics for Prometheus (/metrics) and the status as JSON (/status). Everyone who can reach it can read them, but not change anything. Default: none.",
 	},
+	key{
+		name: "hosts", kind: special(hostNameLegal), traits: brief | late, sample: `["lvs1.example.org"]`, with: `listen = "127.0.0.1:9512"`,
+		value: valueOf(func(a *config.API) any { return a.Hosts }),
+		form:  "a list of host names without a port",
+		help:  "Further names by which browsers reach the status page, for example through a proxy. If `listen` is on loopback, the page and its JSON otherwise answer only to IP addresses, `localhost` and the names of this node, so that no web site can read them through your browser. /metrics and /master/NAME answer to any name.",
+	},
 )
 
 // advertInterval is the time between adverts. Its range depends on the key version.

@@ -28,7 +28,8 @@ func (l *listeners) init(d *Director) {
 	l.socket = apiSocket{env: d.env, listen: d.Listen, run: d.files.run, backend: d.backend}
 	l.web = webServer{env: d.env, node: d.backend, end: func() {}, names: func() []string {
 		host, _ := os.Hostname() // without it, the name of the node remains
-		return []string{host, d.reloader.State().Config.Node}
+		c := d.reloader.State().Config
+		return append([]string{host, c.Node}, c.API.Hosts...)
 	}}
 	l.claims = claimListener{host: d.Host, env: d.env, received: make(chan arp.Claim, 64), on: make(map[string]bool)}
 }

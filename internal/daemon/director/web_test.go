@@ -126,3 +126,23 @@ func TestMetricsAreServedWhereTheConfigurationSays(t *testing.T) {
 	serve(netip.AddrPort{})
 	await("the end", func() bool { return !answers(third) })
 }
+
+func TestPageAnswersToConfiguredHosts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startWithFiles(t)
+		defer p.end()
+		n := p.nodes["lvs1"]
+		page := web.OnlyFor(n.director.listeners.web.names, web.Handler(n.director.backend))
+		for _, hosts := range []string{`"status.example.org"`, `"other.example.org"`} {
+			n.write(fileWith(51, 1) + "[api]\nhosts = [" + hosts + "]\n")
+			if result, err := n.director.backend.Reload(t.Context()); err != nil || len(result.Changes) == 0 {
+				t.Fatalf("%+v, %v, want a change", result, err)
+			}
+			w := httptest.NewRecorder()
+			page.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://status.example.org:9512/status", nil))
+			if (w.Code == http.StatusOK) != strings.Contains(hosts, "status") {
+				t.Errorf("with the hosts %s: status %d", hosts, w.Code)
+			}
+		}
+	})
+}
