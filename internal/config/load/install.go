@@ -47,12 +47,9 @@ func Unloaded(path string, known ...[]config.Text) error {
 	return err
 }
 
-// keptSuffix is added to the name of a file that Install replaces.
-const keptSuffix = ".old"
-
-// Install replaces the files of the configuration at path, and keeps the previous files as backups. If Install fails,
-// it restores all previous files.
-func Install(path string, files []config.Text) (err error) {
+// Install replaces the files of the configuration at path, and keeps the previous files as backups, which it adds to made. If Install
+// fails, it restores all previous files.
+func Install(path string, files []config.Text, made Backups) (err error) {
 	names, err := fileNames(path)
 	if err != nil {
 		return err
@@ -66,7 +63,7 @@ func Install(path string, files []config.Text) (err error) {
 		}
 	}()
 	for _, f := range files {
-		back, err := installText(f)
+		back, err := installText(f, made)
 		if err != nil {
 			return fmt.Errorf("writing %s: %w", f.Name, err)
 		}
@@ -74,7 +71,7 @@ func Install(path string, files []config.Text) (err error) {
 	}
 	for _, name := range names {
 		if !slices.ContainsFunc(files, func(f config.Text) bool { return f.Name == name }) {
-			if err := os.Rename(name, name+keptSuffix); err != nil {
+			if err := made.keep(name, os.Rename); err != nil {
 				return err
 			}
 			undo = append(undo, func() error { return os.Rename(name+keptSuffix, name) })
@@ -96,7 +93,7 @@ func closeForCredential(path, text string) error {
 
 // installText replaces one file as a whole, unless the content is unchanged. It preserves the file's owner, group and mode,
 // and any symbolic link to the file. Only a file that gets a password or token is closed to other users. It returns a function that undoes the replacement.
-func installText(t config.Text) (undo func() error, err error) {
+func installText(t config.Text, made Backups) (undo func() error, err error) {
 	at, err := filepath.EvalSymlinks(t.Name)
 	if errors.Is(err, fs.ErrNotExist) {
 		if err := os.MkdirAll(filepath.Dir(t.Name), 0o755); err != nil {
@@ -114,10 +111,7 @@ func installText(t config.Text) (undo func() error, err error) {
 	if err := closeForCredential(at, t.Text); err != nil {
 		return nil, err
 	}
-	if err := os.Remove(at + keptSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
-	}
-	if err := os.Link(at, at+keptSuffix); err != nil {
+	if err := made.keep(at, os.Link); err != nil {
 		return nil, err
 	}
 	return func() error { return os.Rename(at+keptSuffix, at) }, statefile.Update(at, []byte(t.Text))

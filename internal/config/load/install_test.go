@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
@@ -36,7 +37,7 @@ func TestInstalledFilesReplaceAllOthers(t *testing.T) {
 	}
 	files, err := Placed(dir, []config.Text{{Name: "/srv/haldir.toml", Text: "new"}, {Name: "/srv/conf.d/20-same.toml", Text: safetext.Decode("same\r")}, {Name: "/srv/conf.d/30-more.toml", Text: "more"}})
 	if err == nil {
-		err = Install(dir, files)
+		err = Install(dir, files, Backups{})
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -67,5 +68,22 @@ func TestInstalledFilesReplaceAllOthers(t *testing.T) {
 	}
 	if _, err := Placed(real, files); err == nil {
 		t.Error("a host that reads only one file accepts several")
+	}
+}
+
+func TestInstallOverwritesOnlyItsOwnBackups(t *testing.T) {
+	path, made := filepath.Join(t.TempDir(), mainFile), Backups{}
+	install := func(text string) { testenv.Must(t, Install(path, []config.Text{{Name: path, Text: text}}, made)) }
+	install("1")
+	testenv.Must(t, os.WriteFile(path+".old", []byte("by alice"), 0o600))
+	install("2")
+	install("3")
+	testenv.Must(t, os.WriteFile(path+".old", []byte("by bob"), 0o600))
+	install("4")
+	install("5")
+	for suffix, want := range map[string]string{"": "5", ".old": "4", ".old.1": "by alice", ".old.2": "by bob", ".old.3": ""} {
+		if got, _ := os.ReadFile(path + suffix); string(got) != want {
+			t.Errorf("%s has %q, want %q", mainFile+suffix, got, want)
+		}
 	}
 }

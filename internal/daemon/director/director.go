@@ -149,7 +149,8 @@ func New(o Options) *Director {
 	d.roles = newRoles(d.resources.Set)
 	d.handover = handover.New(handoverNode{d}, o.Host, d.files.state, d.env)
 	d.reloader = reload.New(reloadNode{d}, reload.Options{
-		Path: o.Path, Load: o.Load, LoadTexts: o.LoadTexts, Memory: o.Memory, Reloading: o.Reloading, Ready: o.Ready, RunFolder: d.files.run,
+		Path: o.Path, Load: o.Load, LoadTexts: o.LoadTexts, Memory: o.Memory, Reloading: o.Reloading, Ready: o.Ready,
+		RunFolder: d.files.run, StateFolder: d.files.state,
 	}, d.env)
 	d.backend = backend{d.handover, d}
 	d.listeners.init(d)

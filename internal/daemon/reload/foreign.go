@@ -14,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/problems"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
 
 // A change of the pair runs from the files of another node. They are installed here once the change is confirmed.
@@ -58,6 +59,21 @@ func (r *Reloader) Install(installed func(Installed)) {
 	r.betweenReloads(func() { r.install(installed) })
 }
 
+// installFiles replaces the files of this node. Only the holder of the turn calls it.
+func (r *Reloader) installFiles(files []config.Text) error {
+	if r.backupsFile == nil {
+		unsaved := problems.Kind{Log: "cannot save the list of backups", Level: slog.LevelWarn, Quiet: true}
+		r.backupsFile = statefile.NewFile[load.Backups](r.StateFolder, "backups.json", unsaved)
+		r.backups = r.backupsFile.Load("the next confirmed change keeps the backups of the files under other names")
+	}
+	made := load.Backups{}
+	maps.Copy(made, r.backups)
+	err := load.Install(r.Path, files, made)
+	r.backups = made
+	r.backupsFile.Set(made)
+	return err
+}
+
 // install does the work of Install. Only the holder of the turn calls it.
 func (r *Reloader) install(installed func(Installed)) {
 	s := r.State()
@@ -70,7 +86,7 @@ func (r *Reloader) install(installed func(Installed)) {
 	if s.From != s.Config.Node {
 		err := r.wouldLose(s.From, s.Config, s.previous)
 		if err == nil {
-			err = load.Install(r.Path, s.Config.Texts)
+			err = r.installFiles(s.Config.Texts)
 		}
 		if err != nil {
 			r.env.Problems.Set(uninstalled, fmt.Errorf("a restart returns to the previous configuration, because the files of %s cannot be installed: %w", s.From, err))

@@ -40,9 +40,12 @@ func fileOf(host int) []config.Text {
 func started(t *testing.T) *Reloader {
 	log, path, as := slog.New(slog.DiscardHandler), filepath.Join(t.TempDir(), "haldir.toml"), load.Options{Node: "b"}
 	env := node.Env{Background: t.Context(), Go: func(f func()) { f() }, Record: func(journal.Event) {}, Problems: problems.NewSet(log), Log: log}
+	state := statefile.StateFolder(t.TempDir(), env.Problems)
+	t.Cleanup(func() { testenv.Must(t, state.Wait(context.Background())) })
 	r := New(willing{}, Options{
 		Path: path, Reloading: func() {}, Ready: func() {}, RunFolder: statefile.RunFolder(t.TempDir(), env.Problems),
-		LoadTexts: func(texts []config.Text, _ config.HostValues) (*config.Config, error) { return load.Texts(texts, as) },
+		StateFolder: state,
+		LoadTexts:   func(texts []config.Text, _ config.HostValues) (*config.Config, error) { return load.Texts(texts, as) },
 		Load: func(_ *config.Config, files []config.Text) (*config.Config, error) {
 			if files == nil {
 				return load.Files(path, as)

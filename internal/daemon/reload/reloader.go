@@ -13,6 +13,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
@@ -42,12 +43,12 @@ type Preview struct {
 
 // Options configures a Reloader. director.Options describes the fields.
 type Options struct {
-	Path             string
-	Load             func(before *config.Config, files []config.Text) (*config.Config, error)
-	LoadTexts        func([]config.Text, config.HostValues) (*config.Config, error)
-	Memory           *os.File
-	Reloading, Ready func()
-	RunFolder        *statefile.Folder
+	Path                   string
+	Load                   func(before *config.Config, files []config.Text) (*config.Config, error)
+	LoadTexts              func([]config.Text, config.HostValues) (*config.Config, error)
+	Memory                 *os.File
+	Reloading, Ready       func()
+	RunFolder, StateFolder *statefile.Folder
 }
 
 // State is what runs, and what may replace it.
@@ -77,6 +78,10 @@ type Reloader struct {
 	stopping  atomic.Bool
 	rereading syncx.Turn
 	reread    string // the stamp of the files that were read last; guarded by rereading
+
+	// The backups of the files, from the first installation on; guarded by turn.
+	backups     load.Backups
+	backupsFile *statefile.File[load.Backups]
 
 	mu            sync.Mutex
 	state         State

@@ -1,0 +1,52 @@
+package load
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+)
+
+// keptSuffix is added to the name of a file that Install replaces.
+const keptSuffix = ".old"
+
+// Backups has a digest of each backup that Install has made, by its path. Install overwrites only these.
+type Backups map[string]string
+
+// keep makes the backup of a file with os.Link or os.Rename. Any other file with the name of that backup gets a number.
+func (made Backups) keep(path string, by func(from, to string) error) error {
+	backup := path + keptSuffix
+	var err error
+	if digest := digestOfFile(backup); digest != "" && digest == made[backup] {
+		err = os.Remove(backup)
+	} else if exists(backup) {
+		number := 1
+		for exists(fmt.Sprint(backup, ".", number)) {
+			number++
+		}
+		err = os.Rename(backup, fmt.Sprint(backup, ".", number))
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := by(path, backup); err != nil {
+		return err
+	}
+	made[backup] = digestOfFile(backup)
+	return nil
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+// digestOfFile returns "" if the file cannot be read.
+func digestOfFile(path string) string {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return ""
+	}
+	return fmt.Sprintf("%x", sha256.Sum256(data))
+}
