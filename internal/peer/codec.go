@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -60,7 +61,7 @@ func Encode(m Message) ([][]byte, error) {
 	datagrams := make([][]byte, len(p.pages))
 	for i, m := range p.pages {
 		m.Partial = m.Partial || p.full
-		data, err := json.Marshal(page{Version: Version, Page: i, Pages: len(p.pages), Message: m})
+		data, err := marshal(page{Version: Version, Page: i, Pages: len(p.pages), Message: m})
 		if err != nil {
 			return nil, fmt.Errorf("encoding a message to other directors: %w", err)
 		}
@@ -84,9 +85,18 @@ const slack = 64
 // begin adds a page.
 func (p *packer) begin() { p.pages, p.left = append(p.pages, p.head), p.room }
 
+// marshal is json.Marshal, but does not write six octets for each of <, > and &: a reason with many would leave no room for the routers.
+func marshal(v any) ([]byte, error) {
+	var data bytes.Buffer
+	encoder := json.NewEncoder(&data)
+	encoder.SetEscapeHTML(false)
+	err := encoder.Encode(v)
+	return bytes.TrimSuffix(data.Bytes(), []byte("\n")), err
+}
+
 // size returns the length of a value in JSON.
 func size(v any) int {
-	data, _ := json.Marshal(v) // Encode gets the same error from the page
+	data, _ := marshal(v) // Encode gets the same error from the page
 	return len(data)
 }
 

@@ -210,3 +210,17 @@ func TestRoutersThatAllDifferLeaveRoom(t *testing.T) {
 		t.Errorf("%d routers were received, partial = %v; want 100 or more, and true", len(heard.Routers), heard.Partial)
 	}
 }
+
+func TestLongestReasonLeavesRoomForTheRouters(t *testing.T) {
+	for _, character := range []string{"<", "&", `"`} {
+		m := sample(0)
+		m.Reason = strings.Repeat(character, MaxReason)
+		datagrams, err := Encode(m)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if p, err := decode(datagrams[0]); err != nil || p.Partial || len(p.Routers) != 1 || p.Reason != m.Reason {
+			t.Errorf("with a reason of %s: %+v, %v", character, p, err)
+		}
+	}
+}

@@ -88,6 +88,11 @@ func (p *Pair) exchangeWithAll(ctx context.Context) (results []api.Partnership, 
 		for _, name := range v.Nodes {
 			problems[name] = silent
 		}
+		for _, other := range v.Heard {
+			if len(v.Nodes) == 0 && p.configs.known.all()[other.Node].Address.IsValid() && status.Concerns(v.Config, v.Masters, other) {
+				problems[other.Node] = silent // no priority names it, but it has proven the key before
+			}
+		}
 		delete(problems, v.Config.Node)
 		others = slicesx.Filter(v.Heard, func(other peer.Peer) bool {
 			named := other.Node != v.Config.Node && (len(v.Nodes) == 0 || slices.Contains(v.Nodes, other.Node))

@@ -120,3 +120,14 @@ func TestDirectorThatNoPriorityNamesGetsNoOrders(t *testing.T) {
 		t.Errorf("%+v, want only lvs2", results)
 	}
 }
+
+func TestSilentPartnerIsNamedEvenIfNoPriorityNamesIt(t *testing.T) {
+	p, n := fakePair(t)
+	from, long := netip.MustParseAddr("192.0.2.2"), n.view.Now.Add(-time.Minute)
+	n.view.Nodes, n.view.Masters = nil, []netip.Addr{from}
+	n.view.Heard = []peer.Peer{{Message: peer.Message{Node: "lvs2"}, From: from, Last: long}, {Message: peer.Message{Node: "without a key"}, From: from, Last: long}}
+	p.node, p.configs = n, &configs{known: &acquaintances{byNode: map[string]acquaintance{"lvs2": {Address: from}}}}
+	if results, _ := p.exchangeWithAll(t.Context()); !slices.Equal(results, []api.Partnership{{Node: "lvs2", Problem: silent}}) {
+		t.Errorf("%+v, want only lvs2", results)
+	}
+}

@@ -153,7 +153,11 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 			if !o.Here {
 				where = "on " + d.Node + " but not here"
 			}
-			addf("the override %q of real server %s of service %q is set %s: a takeover changes it (remedy: set it on both, or give the pair a key)", o.What, o.Real, o.Service, where)
+			remedy := "set it on both, or give the pair a key"
+			if d.Sharing != nil {
+				remedy = "set or end it again, without --here"
+			}
+			addf("the override %q of real server %s of service %q is set %s: a takeover changes it (remedy: %s)", o.What, o.Real, o.Service, where, remedy)
 		}
 		for _, address := range v.unheard(d) {
 			addf("%s has not heard the announcements of %s: check whether the network between the directors filters them", d.Node, address)
