@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/config"
@@ -17,24 +18,74 @@ import (
 // Digest combines the digest of everything but the services with the digest of each service, in
 // the order of their names. Other releases compute the same value, so it must not change.
 func Digest(c *config.Config) string {
-	head := sumOf(canonicalHead(c))
 	h := sha256.New()
-	h.Write(head[:])
-	for _, s := range sortedBy(c.Services, func(s config.Service) string { return s.Name }) {
-		sum := sumOf(serviceKeys.canonical(&s))
+	var text []byte
+	add := func(canonical any) {
+		text = appendJSON(text[:0], canonical)
+		sum := sha256.Sum256(text)
 		h.Write(sum[:])
+	}
+	add(canonicalHead(c))
+	for _, s := range byName(c.Services, func(s config.Service) string { return s.Name }) {
+		add(serviceKeys.canonical(s))
 	}
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-// sumOf hashes a canonical value. It uses JSON, which sorts map keys as TOML does, but is much faster to encode.
-func sumOf(canonical any) [sha256.Size]byte {
-	text, err := json.Marshal(canonical)
+// appendJSON appends the text that json.Marshal makes of a canonical value. JSON sorts map keys as TOML does, but is much
+// faster to encode. A large table has a million of the simple values, and json.Marshal would take half of its reload.
+func appendJSON(text []byte, canonical any) []byte {
+	switch v := canonical.(type) {
+	case canonicalBlock:
+		return v.appendJSON(text)
+	case []canonicalBlock:
+		if len(v) > 0 {
+			separator := byte('[')
+			for _, block := range v {
+				text, separator = block.appendJSON(append(text, separator)), ','
+			}
+			return append(text, ']')
+		}
+	case nil:
+		return append(text, "null"...)
+	case bool:
+		return strconv.AppendBool(text, v)
+	case int64:
+		return strconv.AppendInt(text, v, 10)
+	case string:
+		if !strings.ContainsFunc(v, needsEscape) {
+			return append(append(append(text, '"'), v...), '"')
+		}
+	}
+	encoded, err := json.Marshal(canonical)
 	if err != nil {
 		panic("encoding the canonical configuration: " + err.Error()) // all of its types are encodable
 	}
-	return sha256.Sum256(text)
+	return append(text, encoded...)
 }
+
+// needsEscape reports whether JSON might not write a character as it is.
+func needsEscape(r rune) bool {
+	return r < ' ' || r > '~' || r == '"' || r == '\\' || r == '<' || r == '>' || r == '&'
+}
+
+func (s canonicalBlock) appendJSON(text []byte) []byte {
+	text = append(text, '{')
+	start := len(text)
+	for i, value := range s.values {
+		if s.keys[i].traits&late != 0 && empty(value) {
+			continue
+		}
+		if len(text) > start {
+			text = append(text, ',')
+		}
+		text = appendJSON(append(text, s.labels[i]...), value)
+	}
+	return append(text, '}')
+}
+
+// MarshalJSON is for blocks inside other values.
+func (s canonicalBlock) MarshalJSON() ([]byte, error) { return s.appendJSON(nil), nil }
 
 // canonicalConfig is the part of a configuration that all directors share, with all defaults and
 // sorted blocks and lists. It omits what may differ between nodes: [node], [api] and the result of a
@@ -64,12 +115,26 @@ func canonicalHead(c *config.Config) canonicalConfig {
 
 // canonicalBlocks returns the canonical form of blocks, in the order of their names.
 func canonicalBlocks[T any](s *section, blocks []T, name func(T) string) []canonicalBlock {
-	return slicesx.Map(sortedBy(blocks, name), func(block T) canonicalBlock { return s.canonical(&block) })
+	return slicesx.Map(byName(blocks, name), func(block *T) canonicalBlock { return s.canonical(block) })
+}
+
+// byName returns pointers to the values, sorted by their names. It computes each name once, and moves no values.
+func byName[T any](values []T, name func(T) string) []*T {
+	type named struct {
+		name  string
+		value *T
+	}
+	all := make([]named, len(values))
+	for i := range values {
+		all[i] = named{name(values[i]), &values[i]}
+	}
+	slices.SortFunc(all, func(a, b named) int { return strings.Compare(a.name, b.name) })
+	return slicesx.Map(all, func(n named) *T { return n.value })
 }
 
 // sortedBy returns a copy of values, sorted by the string that the function text returns for each element.
 func sortedBy[T any](values []T, text func(T) string) []T {
-	return slices.SortedFunc(slices.Values(values), func(a, b T) int { return strings.Compare(text(a), text(b)) })
+	return slicesx.Map(byName(values, text), func(v *T) T { return *v })
 }
 
 // withoutEmpty removes the keys with empty values from a canonical table, and returns it.

@@ -1,10 +1,8 @@
 package load
 
 import (
-	"encoding/json"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 
@@ -63,12 +61,15 @@ type section struct {
 	keys   []key
 	// names lists the names of all keys. The list required holds only the names of the required keys.
 	names, required []string
+	// labels holds the text that precedes the value of each key in the digest.
+	labels []string
 }
 
 func newSection(header string, keys ...key) *section {
 	name := func(k key) string { return k.name }
+	label := func(k key) string { return `"` + k.digestName() + `":` }
 	required := slicesx.Filter(keys, func(k key) bool { return k.traits&must != 0 })
-	return &section{header, keys, slicesx.Map(keys, name), slicesx.Map(required, name)}
+	return &section{header, keys, slicesx.Map(keys, name), slicesx.Map(required, name), slicesx.Map(keys, label)}
 }
 
 // find returns the key with the given name, or nil.
@@ -134,22 +135,6 @@ func (s *section) canonical(block any) canonicalBlock {
 		}
 	}
 	return out
-}
-
-// MarshalJSON is for the digest.
-func (s canonicalBlock) MarshalJSON() ([]byte, error) {
-	var fields []string
-	for i, k := range s.keys {
-		if k.traits&late != 0 && empty(s.values[i]) {
-			continue
-		}
-		value, err := json.Marshal(s.values[i])
-		if err != nil {
-			return nil, err
-		}
-		fields = append(fields, strconv.Quote(k.digestName())+":"+string(value))
-	}
-	return []byte("{" + strings.Join(fields, ",") + "}"), nil
 }
 
 func empty(value any) bool {

@@ -12,8 +12,6 @@ import (
 	"strings"
 
 	"github.com/pelletier/go-toml/v2/unstable"
-
-	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // Kind is the type of a TOML value.
@@ -66,8 +64,10 @@ const fewKeys = 16
 
 // Child returns the value of the given key in a table, or nil.
 func (n *Node) Child(name string) *Node {
-	if c, found := slicesx.Find(n.Children[:min(len(n.Children), fewKeys)], func(c *Node) bool { return c.Key == name }); found {
-		return c
+	for _, c := range n.Children[:min(len(n.Children), fewKeys)] {
+		if c.Key == name {
+			return c
+		}
 	}
 	return n.names[name]
 }
@@ -156,6 +156,25 @@ type treeBuilder struct {
 	text   string
 	root   *Node
 	schema Schema
+	spare  []Node // see newNode
+}
+
+// newNode returns a pointer to a copy of n. It allocates many nodes at once, because a large file has 300,000.
+func (g *treeBuilder) newNode(n Node) *Node {
+	if len(g.spare) == 0 {
+		g.spare = make([]Node, min(1+len(g.text)/16, 256))
+	}
+	node := &g.spare[0]
+	*node, g.spare = n, g.spare[1:]
+	return node
+}
+
+// keyOf returns the name of a key. A bare key is a part of the text, which needs no copy.
+func (g *treeBuilder) keyOf(key *unstable.Node) string {
+	if raw := g.text[key.Raw.Offset:][:key.Raw.Length]; raw == string(key.Data) {
+		return raw
+	}
+	return string(key.Data)
 }
 
 // Parse builds the tree of a text from the expressions of the parser.
@@ -198,11 +217,11 @@ func (g *treeBuilder) header(e *unstable.Node) (*Node, *Error) {
 	if err != nil {
 		return nil, err
 	}
-	name := string(keys.Node().Data)
+	name := g.keyOf(keys.Node())
 	old := table.Child(name)
 	switch {
 	case old == nil:
-		old = table.add(newTable(name, start, Explicit))
+		old = table.add(g.newTable(name, start, Explicit))
 		if list {
 			old.Kind = Array
 		}
@@ -214,12 +233,12 @@ func (g *treeBuilder) header(e *unstable.Node) (*Node, *Error) {
 	if !list {
 		return old, nil
 	}
-	return old.add(newTable("", start, Explicit)), nil
+	return old.add(g.newTable("", start, Explicit)), nil
 }
 
 // newTable returns a table that a header or a dotted key creates.
-func newTable(key string, at uint32, origin Origin) *Node {
-	return &Node{Key: key, KeyAt: at, Start: at, End: at, Kind: Table, Origin: origin}
+func (g *treeBuilder) newTable(key string, at uint32, origin Origin) *Node {
+	return g.newNode(Node{Key: key, KeyAt: at, Start: at, End: at, Kind: Table, Origin: origin})
 }
 
 // descend follows all parts of a dotted key except the last one. It leaves the iterator keys at that last part.
@@ -228,10 +247,10 @@ func (g *treeBuilder) descend(table *Node, keys *unstable.Iterator, at uint32) (
 		if depth == maxDepth {
 			return nil, g.deep(keys.Node().Raw.Offset)
 		}
-		name := string(keys.Node().Data)
+		name := g.keyOf(keys.Node())
 		c := table.Child(name)
 		if c == nil {
-			c = table.add(newTable(name, at, Implicit))
+			c = table.add(g.newTable(name, at, Implicit))
 		}
 		if c.Kind == Array && c.Origin == Explicit {
 			c = c.Children[len(c.Children)-1]
@@ -254,7 +273,7 @@ func (g *treeBuilder) pair(table *Node, e *unstable.Node, depth int) (uint32, *E
 		return 0, err
 	}
 	last := keys.Node()
-	name := string(last.Data)
+	name := g.keyOf(last)
 	if old := table.Child(name); old != nil {
 		return 0, g.twice(old, last.Raw.Offset)
 	}
@@ -274,7 +293,7 @@ func (g *treeBuilder) value(v *unstable.Node, start uint32, depth int) (*Node, *
 	if depth == maxDepth {
 		return nil, g.deep(start)
 	}
-	n := &Node{KeyAt: start, Start: start, End: start + v.Raw.Length}
+	n := g.newNode(Node{KeyAt: start, Start: start, End: start + v.Raw.Length})
 	switch v.Kind {
 	case unstable.String:
 		n.Kind, n.Text = String, string(v.Data)
