@@ -58,12 +58,15 @@ func (f Finding) Add(other Finding) Finding {
 	if f.Outage == "" {
 		f.Outage, f.Remedy = other.Outage, other.Remedy
 	}
-	if other.Proof != "" && (f.Proof == "" || other.At.Before(f.At)) {
+	if other.Proof != "" && f.needsProofOf(other.At) {
 		f.Proof, f.At = other.Proof, other.At
 	}
 	f.Doubt = cmp.Or(f.Doubt, other.Doubt)
 	return f
 }
+
+// needsProofOf reports whether evidence of this time is the oldest so far.
+func (f Finding) needsProofOf(at time.Time) bool { return f.Proof == "" || at.Before(f.At) }
 
 // Inputs holds everything that the findings depend on.
 type Inputs struct {
@@ -86,7 +89,7 @@ func (in Inputs) Findings() map[string]Finding {
 	}
 	for listen, s := range config.Listeners(in.Config.Services) {
 		if in.Roles[s.Router(listen)].Holds() {
-			all[s.VRRP] = all[s.VRRP].Add(in.listener(s.At(listen), listen))
+			all[s.VRRP] = in.addListener(all[s.VRRP], s.At(listen), listen)
 		}
 	}
 	return all
@@ -110,30 +113,39 @@ func (in Inputs) entrance(e Entrance) Finding {
 	return Finding{Outage: e.What, Remedy: e.Remedy}
 }
 
-// listener judges one listener of a service.
-func (in Inputs) listener(s config.Service, listen netip.AddrPort) Finding {
-	key, name := desired.ServiceKey(s, listen), s.Name
-	if s.FWMark == 0 {
-		name += " at " + listen.String()
+// addListener adds the finding for one listener of a service to those so far. It makes no text that Finding.Add would
+// drop, because it runs every second for each of thousands of listeners.
+func (in Inputs) addListener(f Finding, s config.Service, listen netip.AddrPort) Finding {
+	name := func() string {
+		if s.FWMark != 0 {
+			return s.Name
+		}
+		return s.Name + " at " + listen.String()
 	}
+	key := desired.ServiceKey(s, listen)
 	traffic, pool := in.Report.Services[key], in.Pools[key]
 	switch {
 	case pool.State == desired.PoolUnreached:
 		servers := slicesx.Map(s.Real, func(r config.Real) netip.Addr { return r.Address })
-		return Finding{Outage: "no real server of " + s.Name + " answers at " + listen.String(), Remedy: Remedy(s, Outcome{}, servers...)}
+		return f.Add(Finding{Outage: "no real server of " + s.Name + " answers at " + listen.String(), Remedy: Remedy(s, Outcome{}, servers...)})
 	case traffic.Failed > 0 && s.Protocol == "udp":
-		return Finding{Outage: "clients of " + name + " get no answers", Remedy: Remedy(s, traffic.Outcome, traffic.Suspects...)}
+		return f.Add(Finding{Outage: "clients of " + name() + " get no answers", Remedy: Remedy(s, traffic.Outcome, traffic.Suspects...)})
 	case traffic.Failed > 0:
-		return Finding{Outage: "connections to " + name + " do not complete", Remedy: Remedy(s, traffic.Outcome, traffic.Suspects...)}
+		return f.Add(Finding{Outage: "connections to " + name() + " do not complete", Remedy: Remedy(s, traffic.Outcome, traffic.Suspects...)})
 	}
-	tested := in.tested(&s, listen, pool)
-	switch at := later(tested, traffic.Completed); {
-	case at.IsZero() || in.Now.Sub(at) > Lifetime:
-		return Finding{Doubt: "whether clients of " + name + " get answers: " + in.doubt(s)}
-	case !traffic.Completed.IsZero() && in.Now.Sub(traffic.Completed) <= Lifetime: // clients prove more than a test
-		return Finding{Proof: "a client of " + name + " got an answer", At: traffic.Completed}
+	recent := func(at time.Time) bool { return !at.IsZero() && in.Now.Sub(at) <= Lifetime }
+	if recent(traffic.Completed) { // clients prove more than a test
+		if f.needsProofOf(traffic.Completed) {
+			f.Proof, f.At = "a client of "+name()+" got an answer", traffic.Completed
+		}
+	} else if tested := in.tested(&s, listen, pool); recent(tested) {
+		if f.needsProofOf(tested) {
+			f.Proof, f.At = "a real server of "+name()+" passed a test at that address", tested
+		}
+	} else if f.Doubt == "" {
+		f.Doubt = "whether clients of " + name() + " get answers: " + in.doubt(s)
 	}
-	return Finding{Proof: "a real server of " + name + " passed a test at that address", At: tested}
+	return f
 }
 
 // tested returns when a server in use last passed a test along the path of clients. No test takes their path with NAT,

@@ -54,7 +54,7 @@ type Outcome struct {
 // Service is what the clients of a listener got.
 type Service struct {
 	Outcome
-	Servers map[ipvsctl.DestKey]Outcome // those that get new connections
+	Servers map[ipvsctl.DestKey]Outcome // those that get new connections, unless nothing is known about them
 	// Suspects are the servers at which attempts fail, if the field Failed is not zero.
 	Suspects []netip.Addr
 }
@@ -69,17 +69,19 @@ type service struct {
 	Listener
 	servers map[ipvsctl.DestKey]*server
 	// deaf holds the clients that failed at a server which then served another client.
-	deaf    map[netip.Addr]bool
-	replied bool // a server has answered most datagrams
+	deaf     map[netip.Addr]bool
+	readings uint32 // how often the servers were counted
+	replied  bool   // a server has answered most datagrams
 }
 
 type server struct {
-	live      ipvsctl.LiveDest // at the last reading
+	counters  counters // at the last reading
 	completed time.Time
 	answered  time.Time // when packets last returned through NAT
 	cleared   time.Time // earlier attempts do not count
 	sampled   failures  // according to the sample
 	counted   failures  // according to the counters
+	reading   uint32    // the last one that had this server; see service.readings
 	repeated  bool      // counted includes repeated SYNs
 }
 
@@ -116,8 +118,8 @@ func (t *Traffic) NeedsSample(listeners []Listener, table ipvsctl.LiveTable) boo
 		live, _ := table.Find(l.Key)
 		return l.Protocol == ipvsctl.TCP && slices.ContainsFunc(live.Dests, func(d ipvsctl.LiveDest) bool {
 			if s := t.services[l.Key]; s != nil && s.servers[d.Key] != nil {
-				before := s.servers[d.Key].live
-				return d.Stats.Conns != before.Stats.Conns || d.ActiveConns != before.ActiveConns || d.InactiveConns > before.InactiveConns
+				before := s.servers[d.Key].counters
+				return d.Stats.Conns != before.conns || d.ActiveConns != before.active || d.InactiveConns > before.inactive
 			}
 			return d.Weight > 0
 		})
@@ -152,7 +154,7 @@ func (t *Traffic) Record(now time.Time, listeners []Listener, table ipvsctl.Live
 
 // outcome judges a listener. It fails if enough attempts fail, and no server is known to work.
 func (s *service) outcome(now time.Time) Service {
-	out := Service{Servers: make(map[ipvsctl.DestKey]Outcome, len(s.servers))}
+	var out Service
 	var all failures
 	works := false
 	for _, r := range s.servers {
@@ -172,6 +174,12 @@ func (s *service) outcome(now time.Time) Service {
 		}
 		if out.Failed > 0 && f.count > 0 {
 			out.Suspects, out.Answers = append(out.Suspects, key.Address), out.Answers || o.Answers
+		}
+		if o == (Outcome{}) {
+			continue
+		}
+		if out.Servers == nil {
+			out.Servers = make(map[ipvsctl.DestKey]Outcome, len(s.servers))
 		}
 		out.Servers[key] = o
 	}
