@@ -2,7 +2,6 @@
 package timeheap
 
 import (
-	"container/heap"
 	"slices"
 	"time"
 )
@@ -26,54 +25,62 @@ type Item interface{ slot() *Slot }
 // Queue holds items, each with its own Slot. The first element is due next, and the rest are in heap order.
 type Queue[T Item] []Element[T]
 
-// Element is an item in a Queue.
+// Element is an item in a Queue. It has copies of what a comparison needs, because fetching each item is slow in a long
+// queue.
 type Element[T Item] struct {
 	Item T
-	Due  time.Time // a copy, because fetching each item for a comparison is slow in a long queue
+	Due  time.Time
+	rank uint64
 	slot *Slot
+}
+
+func (e *Element[T]) before(other *Element[T]) bool {
+	c := e.Due.Compare(other.Due)
+	return c < 0 || c == 0 && e.rank < other.rank
 }
 
 // Set sets when an item is due, and adds it if it is missing.
 func (q *Queue[T]) Set(item T, at time.Time) {
-	o, s := (*order[T])(q), item.slot()
+	s := item.slot()
 	if !s.Queued() {
-		o.Push(item)
+		*q = append(*q, Element[T]{})
+		s.place = len(*q)
 	}
-	s.Due, (*o)[s.place-1].Due = at, at
-	heap.Fix(o, s.place-1)
+	s.Due = at
+	q.fill(s.place-1, Element[T]{item, at, s.Rank, s})
 }
 
 // Remove removes an item, if it is there.
 func (q *Queue[T]) Remove(item T) {
-	if s := item.slot(); s.Queued() {
-		heap.Remove((*order[T])(q), s.place-1)
+	s := item.slot()
+	if !s.Queued() {
+		return
+	}
+	hole, last := s.place-1, (*q)[len(*q)-1]
+	*q, s.place = slices.Delete(*q, len(*q)-1, len(*q)), 0
+	if hole < len(*q) {
+		q.fill(hole, last)
 	}
 }
 
-// order implements heap.Interface.
-type order[T Item] []Element[T]
-
-func (o order[T]) Len() int { return len(o) }
-
-func (o order[T]) Less(i, j int) bool {
-	c := o[i].Due.Compare(o[j].Due)
-	return c < 0 || c == 0 && o[i].slot.Rank < o[j].slot.Rank
+// fill moves the free index hole up or down until the element belongs there, and stores it. A backup does this for each
+// advert, so it avoids the swaps and the interface of container/heap.
+func (q Queue[T]) fill(hole int, e Element[T]) {
+	for parent := (hole - 1) / 2; hole > 0 && e.before(&q[parent]); parent = (hole - 1) / 2 {
+		q.put(hole, &q[parent])
+		hole = parent
+	}
+	for child := 2*hole + 1; child < len(q); child = 2*hole + 1 {
+		if child+1 < len(q) && q[child+1].before(&q[child]) {
+			child++
+		}
+		if !q[child].before(&e) {
+			break
+		}
+		q.put(hole, &q[child])
+		hole = child
+	}
+	q.put(hole, &e)
 }
 
-func (o order[T]) Swap(i, j int) {
-	o[i], o[j] = o[j], o[i]
-	o[i].slot.place, o[j].slot.place = i+1, j+1
-}
-
-func (o *order[T]) Push(x any) {
-	item := x.(T)
-	*o = append(*o, Element[T]{Item: item, slot: item.slot()})
-	item.slot().place = len(*o)
-}
-
-func (o *order[T]) Pop() any {
-	last := (*o)[len(*o)-1]
-	*o = slices.Delete(*o, len(*o)-1, len(*o))
-	last.slot.place = 0
-	return last.Item
-}
+func (q Queue[T]) put(i int, e *Element[T]) { q[i], e.slot.place = *e, i+1 }
