@@ -132,7 +132,7 @@ func TestInstalledPagesNeedNoOtherFiles(t *testing.T) {
 		}
 		for _, target := range linksOf(page, text) {
 			name, _, _ := strings.Cut(target, "#")
-			if top, _ := path.Match("*.md", name); !top && !under(name, "docs", "etc/haldir.toml") {
+			if top, _ := path.Match("*.md", name); !top && !under(name, "docs") {
 				t.Errorf("%s links to %s, which is not installed", page, name)
 			}
 		}
