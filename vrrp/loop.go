@@ -280,7 +280,7 @@ func (l *loop) flush() {
 		}
 		for i := range l.transitions {
 			t := &l.transitions[i]
-			l.log.Info("VRRP transition", "router", t.Router, "from", t.From.String(), "to", t.To.String(),
+			l.log.Debug("VRRP transition", "router", t.Router, "from", t.From.String(), "to", t.To.String(),
 				"reason", string(t.Reason), "master", t.Master)
 		}
 		l.transitions = nil // release the memory: there may be one for each router

@@ -29,6 +29,7 @@ func (c *daemonCommand) daemon() daemon.Daemon {
 func newRun(out output) *cobra.Command {
 	c := &daemonCommand{output: out}
 	var uptime time.Duration
+	var debug bool
 	cmd := &cobra.Command{
 		Use:   "run",
 		Short: "Run the daemon: VRRP, addresses, IPVS, health checks, API",
@@ -37,10 +38,20 @@ func newRun(out output) *cobra.Command {
 On SIGTERM it hands over first, then undoes its changes to the host and ends.
 On SIGHUP it reads the configuration again. If the configuration is invalid, or
 the host lacks something that it needs, the command ends with status 2 and
-changes nothing.`,
+changes nothing.
+
+The log goes to the standard error. Failures are warnings, outages are errors,
+and planned steps are information. --debug, or HALDIR_DEBUG=1 in the environment,
+adds details such as each VRRP transition and each change of a priority.`,
 		Example: "  haldir run\n  haldir run -c /etc/haldir/haldir.toml --node lvs2",
-		RunE:    func(cmd *cobra.Command, _ []string) error { return c.run(cmd.Context(), uptime) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if debug {
+				daemon.EnableDebug()
+			}
+			return c.run(cmd.Context(), uptime)
+		},
 	}
+	cmd.Flags().BoolVar(&debug, "debug", false, "add debug messages to the log")
 	cmd.Flags().DurationVar(&uptime, "uptime", supervisor.Uptime(), "time since this host booted")
 	_ = cmd.Flags().MarkHidden("uptime") // the flag exists
 	return withFlags(cmd, c.addConfig, c.addRunDir, c.addStateDir)

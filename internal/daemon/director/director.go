@@ -23,6 +23,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/handover"
+	"github.com/haldir-lb/haldir/internal/daemon/logbook"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/daemon/override"
 	"github.com/haldir-lb/haldir/internal/daemon/partner"
@@ -105,6 +106,7 @@ type Director struct {
 	Options
 	eventLoop
 	journal *journal.Journal
+	logbook *logbook.Book
 	files   files
 
 	// The inputs of the desired state and of the priorities.
@@ -142,6 +144,7 @@ type Director struct {
 // New returns a director that does nothing until Run.
 func New(o Options) *Director {
 	d := &Director{Options: o, journal: journal.New(journal.Path(o.StateDir)), health: newHealth(), links: newLinks(), tracking: newTracking(), drains: newDrains()}
+	d.logbook = logbook.New(o.Log)
 	d.eventLoop.init(d.record, o.Log)
 	d.files = newFiles(o.RunDir, o.StateDir, d.env.Problems)
 	d.resources.init(o, d.env)
@@ -222,8 +225,8 @@ func (d *Director) prepare(c *config.Config) {
 	d.configure(x, time.Now())
 	d.maintenance = d.handover.LoadMaintenance()
 	d.orders = override.NewBook(
-		f.overrides.Load("drains, weights and other orders for real servers are forgotten"),
-		f.records.Load("a director that was away may bring back revoked orders"), d.Log)
+		f.overrides.Load("the overrides of real servers are forgotten"),
+		f.records.Load("a node that was away may bring back revoked overrides"), d.Log)
 	d.pair = partner.New(partnerNode{d}, partner.Options{
 		Connect: d.Streams, Keys: d.Keys, Reloader: d.reloader, Maintenance: d.handover.Maintenance,
 		Shared: []partner.Shared{sharedNumbers{d}}, StateFolder: f.state,

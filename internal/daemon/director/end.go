@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api/journal"
@@ -28,6 +29,9 @@ const (
 	syncFlush = 2500 * time.Millisecond
 )
 
+// stopRequested is the reason for a stop that no failure has caused.
+const stopRequested = "requested"
+
 // stop is how far a planned end of the node has come.
 type stop struct {
 	begun    bool
@@ -46,7 +50,11 @@ func (d *Director) beginStop(reason string) {
 	if d.stop.begun {
 		return
 	}
-	d.Log.Info("stopping: handing over", "reason", reason)
+	level := slog.LevelWarn
+	if reason == stopRequested {
+		level = slog.LevelInfo
+	}
+	d.Log.Log(d.env.Background, level, "stopping", "node", d.index.Config.Node, "cause", reason)
 	d.record(journal.Event{Kind: journal.KindStop, Subject: d.index.Config.Node, To: "stopping", Reason: reason})
 	d.reloader.Stop()
 	d.cluster.FreezeKeys()

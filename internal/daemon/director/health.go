@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/checker"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/logbook"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/track"
@@ -80,7 +81,7 @@ func (h *health) recordNumber(v healthcheck.Verdict) bool {
 }
 
 // record records a verdict of the checker, and reports a change of its status. It returns whether the desired state depends on the change.
-func (h *health) record(v healthcheck.Verdict, env node.Env) bool {
+func (h *health) record(v healthcheck.Verdict, env node.Env, log *logbook.Book) bool {
 	if !h.probes.Has(v.ID) {
 		return false // sent before the configuration changed
 	}
@@ -98,8 +99,7 @@ func (h *health) record(v healthcheck.Verdict, env node.Env) bool {
 		env.Record(journal.Event{
 			At: v.Since, Kind: journal.KindHealth, Subject: v.ID, From: string(from), To: string(to), Reason: string(v.Reason), Detail: v.Detail,
 		})
-		env.Log.Info("health", "target", v.ID, "services", h.probes.Users[v.ID], "from", before.Status, "to", v.Status,
-			"reason", string(v.Reason), "detail", v.Detail)
+		log.Check(h.probes, v)
 	}
 	return true
 }
@@ -128,7 +128,7 @@ func (d *Director) handleCheckerMessages(first supervisor.Message) {
 // remain valid until its successor has checked.
 func (d *Director) handleCheckerMessage(m supervisor.Message) error {
 	record := func(v healthcheck.Verdict) {
-		if d.health.record(v, d.env) {
+		if d.health.record(v, d.env, d.logbook) {
 			d.touch()
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/logbook"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -46,7 +47,7 @@ func (d *Director) deriveState(now time.Time) {
 		d.drains.removed = draining
 	}
 	d.drains.watch(d.orders.Draining(d.index.Config))
-	reportPools(d.env, c.Services, h.desired.Pools, state.Pools)
+	reportPools(d.env, d.logbook, c.Services, h.desired.Pools, state.Pools)
 
 	h.generation++
 	h.desired, h.due, h.orders, h.stale, d.roles.stale = state, state.Next, d.orders.Revision(), false, false
@@ -111,7 +112,7 @@ func ownServices(effective *config.Config, probes *desired.Probes, removed []des
 }
 
 // reportPools logs each pool whose state has changed, and adds the change to the journal.
-func reportPools(env node.Env, services []config.Service, old, next map[ipvsctl.ServiceKey]desired.Pool) {
+func reportPools(env node.Env, log *logbook.Book, services []config.Service, old, next map[ipvsctl.ServiceKey]desired.Pool) {
 	quiet := func(s desired.PoolState) bool { return s == "" || s == desired.PoolUndecided }
 	for listen, s := range config.Listeners(services) {
 		key := desired.ServiceKey(*s, listen)
@@ -120,7 +121,7 @@ func reportPools(env node.Env, services []config.Service, old, next map[ipvsctl.
 			continue
 		}
 		up, all := desired.Hundredths(now.Up), desired.Hundredths(now.All)
-		env.Log.Info("pool", "service", s.Name, "listen", listen, "from", before.State, "to", now.State, "up", up, "of", all, "quorum", s.Pool.Quorum)
+		log.Pool(s, listen, now)
 		if quiet(now.State) || quiet(before.State) && now.State == desired.PoolOK {
 			continue
 		}

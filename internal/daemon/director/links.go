@@ -141,7 +141,7 @@ func (d *Director) recordLink(name string, up bool) {
 	if known && before == up || !hasRouter(d.index.Config, name) {
 		return
 	}
-	d.Log.Info("link", "interface", name, "up", up)
+	d.Log.Debug("link", "interface", name, "up", up)
 	d.links.news[name] = true
 	for i := range d.index.Routers {
 		if v := &d.index.Routers[i]; v.Interface == name && up {

@@ -63,7 +63,7 @@ func (d *Director) next(now time.Time) (next time.Time) {
 	if d.stale(now) {
 		return now
 	}
-	for _, at := range []time.Time{d.host.due, d.tracking.due, d.roles.due, d.stop.giveUp, d.resources.Next(), d.cluster.Next(), d.splitBrain.Next()} {
+	for _, at := range []time.Time{d.host.due, d.tracking.due, d.roles.due, d.stop.giveUp, d.resources.Next(), d.cluster.Next(), d.splitBrain.Next(), d.logbook.Next()} {
 		next = desired.Earlier(next, at)
 	}
 	return next
@@ -90,8 +90,11 @@ func (d *Director) tick(now time.Time) {
 	}
 	if d.Peers != nil && d.cluster.verdict.Due(v, d.host.generation) {
 		pair := d.pairOf(v)
-		present := verdict.Judge(pair.Facts())
-		if e, changed := d.cluster.verdict.Record(v, present); changed {
+		facts := pair.Facts()
+		present := verdict.Judge(facts)
+		e, changed := d.cluster.verdict.Record(v, present)
+		d.logbook.Verdict(v, facts, present, changed)
+		if changed {
 			d.record(e)
 			d.hooks.Redundancy(present)
 		}
@@ -109,7 +112,7 @@ func (d *Director) receive(ctx context.Context, orphaned <-chan struct{}, reload
 	l := &d.eventLoop
 	// The supervisor also holds the other ends of the links, so a link closes only after the supervisor has died.
 	abandoned := func() { d.beginStop("the supervisor is gone") }
-	forward(l, ctx.Done(), nil, func() { d.beginStop("requested") })
+	forward(l, ctx.Done(), nil, func() { d.beginStop(stopRequested) })
 	forward(l, orphaned, nil, abandoned)
 	forward(l, d.Supervisor.Receive(), d.handleSupervisorMessage, abandoned)
 	forward(l, d.Checker.Receive(), d.handleCheckerMessages, abandoned)

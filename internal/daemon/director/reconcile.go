@@ -15,7 +15,7 @@ func (d *Director) reconcile(now time.Time) {
 	if due || node.Reached(d.roles.due, now) {
 		d.roles.advance(now) // a role may have waited for its resources
 	}
-	due = due || node.Reached(d.cluster.Next(), now) || len(d.links.news) > 0 || d.tracking.stale
+	due = due || node.Reached(d.cluster.Next(), now) || len(d.links.news) > 0 || d.tracking.stale || node.Reached(d.logbook.Next(), now)
 	if d.cluster.Advance(now) {
 		d.touch()
 		d.pair.Wake()
@@ -40,6 +40,7 @@ func (d *Director) reconcile(now time.Time) {
 	d.syncChecker()
 	d.syncPeers(v)
 	d.syncHooks(v, derived)
+	d.logbook.Advance(v) // after the outputs, because the log may be slow
 	d.wakeWaiters()
 }
 

@@ -40,10 +40,11 @@ func (d *Director) derivePriorities(now time.Time) {
 	before := t.priorities
 	next = desired.Earlier(next, t.lacks.update(hostFacts{d.roles.view(), &d.links, d.host.applier.Outcome()}, now))
 	t.priorities = desired.EffectivePriorities(x.Config, x.Routers, states, before)
+	lacking := make(map[string]string)
 	for i := 0; i < len(x.Routers) && len(t.lacks) > 0; i++ {
 		if v := x.Routers[i]; v.Priority != 0 {
 			if what := t.lacks.of(x.MovingWith(v)); what != "" {
-				t.priorities[v.Name] = t.priorities[v.Name].WithLack(what)
+				t.priorities[v.Name], lacking[v.Name] = t.priorities[v.Name].WithLack(what), what
 			}
 		}
 	}
@@ -54,9 +55,10 @@ func (d *Director) derivePriorities(now time.Time) {
 			next = desired.Earlier(next, t.loaded.Add(firstCheckTimeout))
 		}
 		if last, known := before[name]; p != last && (known || p.Why != "") {
-			d.Log.Info("effective priority", "router", name, "priority", p.Priority, "eligible", p.Eligible, "why", p.Why)
+			d.Log.Debug("effective priority", "router", name, "priority", p.Priority, "eligible", p.Eligible, "why", p.Why)
 		}
 	}
+	d.logbook.Trackers(states, lacking)
 	t.due, t.stale = next, false
 }
 

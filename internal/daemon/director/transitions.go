@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/track"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -85,7 +86,8 @@ func (d *Director) recordTransition(t vrrp.Transition) {
 	if t.Reason != vrrp.ReasonRival {
 		d.hooks.Transition(t)
 		if t.From != t.To {
-			d.record(transitionEvent(t))
+			d.record(transitionEvent(t, d.tracking.priorities[t.Router]))
+			d.logbook.Transition(t, before, now)
 		}
 	} else if before.State != vrrp.Master {
 		// An older speaker reports only the latest message about a router, and the report of the takeover is lost. So
@@ -109,13 +111,16 @@ func (d *Director) recordTransition(t vrrp.Transition) {
 		}
 	}
 	d.splitBrain.Transition(t, d.roles.of[t.Router], d.roles.router(t.Router).Interval, now)
-	d.Log.Debug("vrrp", "router", t.Router, "from", t.From, "to", t.To, "reason", string(t.Reason), "master", t.Master)
 }
 
-func transitionEvent(t vrrp.Transition) journal.Event {
+// transitionEvent returns the event of a transition. If trackers have made this node give way, it names them.
+func transitionEvent(t vrrp.Transition, p track.EffectivePriority) journal.Event {
 	e := journal.Event{At: t.At, Kind: journal.KindTransition, Subject: t.Router, From: t.From.String(), To: t.To.String(), Reason: string(t.Reason)}
 	if t.Master.IsValid() && t.To != vrrp.Master {
 		e.Detail = "master " + t.Master.String()
+	}
+	if t.Reason == vrrp.ReasonHigherPriority || t.Reason == vrrp.ReasonTracker {
+		e.Detail = phrase.Join(e.Detail, phrase.IfSet("on this node %s", p.Why))
 	}
 	return e
 }

@@ -387,14 +387,14 @@ func starting(state, why string) string {
 		return ""
 	}
 	if why == "" {
-		return "is still starting"
+		return verdict.Starting
 	}
 	for reason := range strings.SplitSeq(why, ", ") {
 		if !strings.HasSuffix(reason, " not checked yet") {
 			return ""
 		}
 	}
-	return "is still starting (" + why + ")"
+	return verdict.Starting + " (" + why + ")"
 }
 
 // compareAddresses compares the nodes' addresses for a block. If a node's configuration lacks an address that another

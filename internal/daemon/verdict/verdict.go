@@ -31,6 +31,12 @@ var severity = []State{OK, Differs, Unknown, NotRedundant, TwoMasters, CutOff, N
 
 func (s State) rank() int { return slices.Index(severity, s) }
 
+// Worse reports whether s is worse than the other state.
+func (s State) Worse(other State) bool { return s.rank() > other.rank() }
+
+// Starting begins On.Passing while a node waits for the first results of its trackers.
+const Starting = "is still starting"
+
 // Facts holds everything that the verdict depends on.
 type Facts struct {
 	// Keyed is true if the nodes have a pair key, which lets one node reload both.

@@ -11,7 +11,7 @@ import (
 // stateMachines are the parts of the director that its loop advances.
 var stateMachines = []string{
 	"internal/daemon/splitbrain", "internal/daemon/resource", "internal/daemon/cluster", "internal/daemon/override",
-	"internal/daemon/notify/watcher.go", "internal/daemon/notify/states.go",
+	"internal/daemon/logbook", "internal/daemon/notify/watcher.go", "internal/daemon/notify/states.go",
 }
 
 func TestStateMachinesHaveNoGoroutineClockOrFile(t *testing.T) {

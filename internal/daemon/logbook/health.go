@@ -1,0 +1,167 @@
+package logbook
+
+import (
+	"fmt"
+	"log/slog"
+	"net/netip"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/track"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// Check records that a health check has a new status. It ignores the checks of trackers; see Trackers.
+func (b *Book) Check(p *desired.Probes, v healthcheck.Verdict) {
+	level, message := slog.LevelInfo, "health of a real server is unknown"
+	switch reach := p.Reached[v.ID]; {
+	case p.Tracked[v.ID]:
+		return
+	case reach && desired.Answers(v) == healthcheck.Down:
+		level, message = slog.LevelWarn, "real server does not answer at the virtual address"
+	case reach && v.Status == healthcheck.Up:
+		message = "real server answers at the virtual address"
+	case reach:
+		message = "unknown whether a real server answers at the virtual address"
+	case v.Status == healthcheck.Down:
+		level, message = slog.LevelWarn, "real server fails its health check"
+	case v.Status == healthcheck.Up:
+		message, v.Reason, v.Detail = "real server passes its health check", "", ""
+	}
+	b.checks = append(b.checks, line{sentence: say(level, message, attr{"check", v.ID}, attr{"cause", result(v)}), services: p.Users[v.ID]})
+}
+
+// result describes the last result of a check.
+func result(v healthcheck.Verdict) string { return phrase.Join(string(v.Reason), v.Detail) }
+
+func (b *Book) checkLines(v node.View) []line {
+	lines := b.checks
+	if b.checks = nil; len(lines) == 0 {
+		return nil
+	}
+	listens := make(map[string][]netip.AddrPort, len(v.Config.Services))
+	for i := range v.Config.Services {
+		listens[v.Config.Services[i].Name] = v.Config.Services[i].Listen
+	}
+	for i := range lines {
+		for _, service := range lines[i].services {
+			lines[i].addresses = append(lines[i].addresses, slicesx.Map(listens[service], netip.AddrPort.String)...)
+		}
+	}
+	return lines
+}
+
+// poolMessages has the message for each state of a pool that is a failure.
+var poolMessages = map[desired.PoolState]string{
+	desired.PoolBelow:     "too few real servers are up",
+	desired.PoolSorry:     "too few real servers are up; using the sorry server",
+	desired.PoolPanic:     "so many real servers fail their checks that all stay in the pool",
+	desired.PoolUnreached: "no real server answers at the virtual address",
+}
+
+// Pool records that the pool of a listener has a new state.
+func (b *Book) Pool(s *config.Service, listen netip.AddrPort, now desired.Pool) {
+	if now.State == desired.PoolUndecided || now.State == "" {
+		return
+	}
+	level, message := slog.LevelWarn, poolMessages[now.State]
+	if message == "" {
+		level, message = slog.LevelInfo, "enough real servers are up"
+	}
+	cause := fmt.Sprintf("weight %v of %v is up, the quorum is %d", desired.Hundredths(now.Up), desired.Hundredths(now.All), s.Pool.Quorum)
+	if now.State == desired.PoolUnreached {
+		cause = "the servers pass their health checks, but ignore packets for this address"
+	}
+	b.pools = append(b.pools, line{sentence: say(level, message, attr{"cause", cause}), services: []string{s.Name}, addresses: []string{listen.String()}})
+}
+
+// factorKey identifies a tracker of a router. The tracker is empty for what the host lacks.
+type factorKey struct{ router, tracker string }
+
+// factor is the logged state of a tracker.
+type factor struct {
+	status  track.Status
+	follows bool
+	number  int
+}
+
+// Trackers records the states from which the present priorities were derived. The map lacks has what the host lacks, by router.
+func (b *Book) Trackers(states desired.TrackerStates, lacks map[string]string) {
+	b.states, b.lacks = &states, lacks
+}
+
+// trackerLines reports the trackers that have changed, and renews the failures.
+func (b *Book) trackerLines(v node.View) (lines []line) {
+	if b.states == nil {
+		return nil
+	}
+	states, before := b.states, b.factors
+	b.states, b.factors, b.failures = nil, make(map[factorKey]factor, len(before)), make(map[string]string)
+	for i := range v.Routers {
+		router := &v.Routers[i]
+		if router.Priority == 0 {
+			continue
+		}
+		report := func(level slog.Level, message, tracker, cause string) {
+			s := say(level, message, attr{"tracker", tracker}, attr{"cause", cause}, attr{"effect", effect(v.Priorities[router.Name])})
+			lines = append(lines, s.about(v, router.Name))
+		}
+		for _, t := range v.Config.Trackers(*router) {
+			f, key := states.Factor(v.Config, *router, t), factorKey{router.Name, t.ID()}
+			last, now, cause := before[key], factor{f.Status, f.Follows, f.Number}, ""
+			if f.Status == track.Down && !f.Follows {
+				cause = downCause(t, states)
+				b.failures[router.Name] = phrase.Join(b.failures[router.Name], f.Name+" is down"+phrase.InParentheses(cause))
+			}
+			switch b.factors[key] = now; {
+			case now == last, f.Status == track.Unknown:
+			case f.Follows:
+				report(slog.LevelInfo, "this node is not the leader", f.Name, "")
+			case f.Status == track.Down:
+				report(slog.LevelWarn, "tracker is down", f.Name, cause)
+			case f.Reads:
+				report(slog.LevelInfo, "tracker has read a number", f.Name, fmt.Sprintf("the file contains %d", f.Number))
+			default:
+				report(slog.LevelInfo, "tracker is up", f.Name, "")
+			}
+		}
+		key := factorKey{router: router.Name}
+		_, lacked := before[key]
+		if what := b.lacks[router.Name]; what != "" {
+			b.factors[key], b.failures[router.Name] = factor{}, phrase.Join(b.failures[router.Name], what)
+			if !lacked {
+				report(slog.LevelWarn, "this node cannot serve", "", what)
+			}
+		} else if lacked {
+			report(slog.LevelInfo, "this node can serve again", "", "")
+		}
+	}
+	return lines
+}
+
+// downCause returns why a tracker is down.
+func downCause(t config.Tracker, states *desired.TrackerStates) string {
+	switch t.Kind {
+	case config.TrackInterface:
+		return "no carrier, or no such interface"
+	case config.TrackService:
+		return "too few real servers are up"
+	}
+	return result(states.Health[t.Target()])
+}
+
+// effect describes a priority.
+func effect(p track.EffectivePriority) string {
+	switch {
+	case p.Waiting:
+		return "waiting for other trackers"
+	case !p.Eligible:
+		return "cannot be master"
+	case p.LastResort:
+		return "master only if no other node can be"
+	}
+	return fmt.Sprintf("priority %d", p.Priority)
+}

@@ -1,0 +1,121 @@
+// Package logbook writes the lines of the log that operators alert on: changes of roles, trackers, real servers, pools and the verdict.
+// It decides their level and finds their cause, which often needs more than the change itself: a master resigns in the same way for a
+// planned stop and for a failed tracker.
+//
+// A failure is a warning, an outage is an error, and a planned step is information. Each line names the virtual address and the node.
+//
+// The Book is a state machine: it has no goroutine, clock or file. Its methods only record changes, and Advance writes the lines, so that
+// the log does not delay a takeover.
+package logbook
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// mostNames is how many addresses or routers a line lists.
+const mostNames = 8
+
+// Book holds the changes that are not logged yet, and what is needed to explain later ones.
+type Book struct {
+	log *slog.Logger
+
+	transitions []transition
+	leaving     map[string]vrrp.Reason // by router: why it has resigned
+	checks      []line                 // still without the addresses of their services
+	pools       []line
+	states      *desired.TrackerStates // nil unless the priorities are new
+	lacks       map[string]string      // by router: belongs to states
+	factors     map[factorKey]factor
+	failures    map[string]string // by router: its failed trackers and what the host lacks for it
+	verdict     loggedVerdict
+
+	due time.Time
+}
+
+// New returns an empty book.
+func New(log *slog.Logger) *Book {
+	return &Book{log: log, leaving: make(map[string]vrrp.Reason)}
+}
+
+// Next returns when Advance has to be called even if nothing changes. Zero means never.
+func (b *Book) Next() time.Time { return b.due }
+
+// Advance logs the recorded changes, causes before their effects. A takeover may wait for a message of the previous master.
+func (b *Book) Advance(v node.View) {
+	pools := b.pools
+	b.pools = nil
+	b.write(v, slices.Concat(b.checkLines(v), pools, b.trackerLines(v), b.transitionLines(v)))
+}
+
+// sentence is what a line reports, apart from the routers that it concerns.
+type sentence struct {
+	level   slog.Level
+	message string
+	attrs   [3]attr
+}
+
+// attr is an attribute of a line. It is left out if its value is empty.
+type attr struct{ key, value string }
+
+func say(level slog.Level, message string, attrs ...attr) sentence {
+	s := sentence{level: level, message: message}
+	copy(s.attrs[:], attrs)
+	return s
+}
+
+// line is a sentence about virtual routers or services.
+type line struct {
+	sentence
+	routers, services, addresses []string
+}
+
+// about returns a sentence as a line about a virtual router.
+func (s sentence) about(v node.View, router string) line {
+	return line{sentence: s, routers: []string{router}, addresses: slicesx.Map(v.InForce(router).VIPs(), netip.Addr.String)}
+}
+
+// write logs lines. Those with the same sentence become one, because a thousand routers may change for one cause.
+func (b *Book) write(v node.View, lines []line) {
+	var joined []line
+	places := make(map[sentence]int)
+	for _, l := range lines {
+		i, known := places[l.sentence]
+		if !known {
+			i, places[l.sentence] = len(joined), len(joined)
+			joined = append(joined, line{sentence: l.sentence})
+		}
+		j := &joined[i]
+		j.routers, j.services, j.addresses = append(j.routers, l.routers...), append(j.services, l.services...), append(j.addresses, l.addresses...)
+	}
+	for _, l := range joined {
+		var attrs []slog.Attr
+		subject := []attr{{"address", list(l.addresses)}, {"router", list(l.routers)}, {"service", list(l.services)}, {"node", v.Config.Node}}
+		for _, a := range append(subject, l.attrs[:]...) {
+			if a.value != "" {
+				attrs = append(attrs, slog.String(a.key, a.value))
+			}
+		}
+		b.log.LogAttrs(context.Background(), l.level, l.message, attrs...)
+	}
+}
+
+// list joins the first names without duplicates, and counts the others.
+func list(names []string) string {
+	slices.Sort(names)
+	names = slices.Compact(names)
+	if more := len(names) - mostNames; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:mostNames], ","), more)
+	}
+	return strings.Join(names, ",")
+}

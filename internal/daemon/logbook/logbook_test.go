@@ -1,0 +1,155 @@
+package logbook
+
+import (
+	"log/slog"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/track"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+var (
+	start = time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
+	lvs1  = netip.MustParseAddr("192.0.2.1")
+)
+
+// book is the book of lvs2.
+type book struct {
+	*Book
+	t    *testing.T
+	text strings.Builder
+	v    node.View
+}
+
+func newBook(t *testing.T) *book {
+	b := &book{t: t, v: node.View{
+		Index: node.NewIndex(configtest.Pair("lvs2")), Now: start,
+		Roles: map[string]desired.Role{"edge": {State: vrrp.Master}}, Priorities: map[string]track.EffectivePriority{"edge": {Priority: 100, Eligible: true}},
+	}}
+	b.Book = New(slog.New(slog.NewTextHandler(&b.text, nil)))
+	return b
+}
+
+// hear replaces the last message of lvs1.
+func (b *book) hear(r peer.Router, maintenance bool) {
+	r.Name = "edge"
+	m := peer.Message{Node: "lvs1", Config: b.v.Config.Digest(), Routers: []peer.Router{r}, Maintenance: maintenance}
+	b.v.Peers = []peer.Peer{{Message: m, From: lvs1, At: b.v.Now, Last: b.v.Now}}
+}
+
+// want fails unless exactly one new line has all parts. Without parts, there must be no new line.
+func (b *book) want(parts ...string) {
+	b.t.Helper()
+	b.Advance(b.v)
+	text := b.text.String()
+	b.text.Reset()
+	good := strings.Count(text, "\n") == min(1, len(parts))
+	for _, part := range parts {
+		good = good && strings.Contains(text, part)
+	}
+	if !good {
+		b.t.Errorf("after %v the log has %q, want %q", b.v.Now.Sub(start), text, parts)
+	}
+}
+
+func TestTakeoverWaitsForItsCause(t *testing.T) {
+	for name, test := range map[string]struct {
+		reason      vrrp.Reason
+		report      peer.Router // the zero value is silence
+		maintenance bool
+		want        []string
+	}{
+		"failover":    {vrrp.ReasonMasterResigned, peer.Router{State: "backup", Priority: 150}, false, []string{"INFO", "lvs1 handed over"}},
+		"stop":        {vrrp.ReasonMasterResigned, peer.Router{State: "init", Why: desired.Stopped}, false, []string{"INFO", "stopped on lvs1"}},
+		"maintenance": {vrrp.ReasonMasterResigned, peer.Router{State: "init", Why: "maintenance"}, true, []string{"INFO", "lvs1 is in maintenance"}},
+		"new leader":  {vrrp.ReasonMasterResigned, peer.Router{State: "init", Why: track.NotLeader}, false, []string{"INFO", "not the leader"}},
+		"tracker":     {vrrp.ReasonMasterResigned, peer.Router{State: "init", Why: "interface eth1 down"}, false, []string{"WARN", "on lvs1, interface eth1 down"}},
+		"weight":      {vrrp.ReasonPreempted, peer.Router{State: "backup", Priority: 90}, false, []string{"WARN", "from 150 to 90"}},
+		"cleanup":     {vrrp.ReasonMasterResigned, peer.Router{}, false, []string{"WARN", "without a planned stop"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newBook(t)
+			b.hear(peer.Router{State: "master", Priority: 150}, false)
+			b.Transition(vrrp.Transition{Router: "edge", From: vrrp.Backup, To: vrrp.Master, Reason: test.reason, At: start}, desired.Role{}, start)
+			b.want()
+			if b.v.Now = b.Next(); test.report.State != "" {
+				b.v.Now = start.Add(time.Millisecond)
+				b.hear(test.report, test.maintenance)
+			}
+			b.want(append(test.want, "address=192.0.2.100", "node=lvs2", "from=lvs1")...)
+			if !b.Next().IsZero() {
+				t.Error("the book still wants to be woken")
+			}
+		})
+	}
+}
+
+func TestGivingWayBlamesTheFailureOfThisNode(t *testing.T) {
+	b := newBook(t)
+	b.hear(peer.Router{State: "master"}, false)
+	yield := vrrp.Transition{Router: "edge", From: vrrp.Master, To: vrrp.Backup, Reason: vrrp.ReasonHigherPriority, Master: lvs1}
+	b.Transition(yield, desired.Role{}, start)
+	b.want("INFO", "handed over", "to=lvs1")
+	b.Trackers(desired.TrackerStates{}, map[string]string{"edge": "eth1 has no carrier"})
+	b.want("WARN", "cannot serve", "eth1 has no carrier")
+	b.Trackers(desired.TrackerStates{}, map[string]string{"edge": "eth1 has no carrier"})
+	b.Transition(yield, desired.Role{}, start)
+	b.want("WARN", "gave up", `to=lvs1 cause="eth1 has no carrier"`)
+}
+
+func TestFailedRealServerIsAWarning(t *testing.T) {
+	b := newBook(t)
+	probes, service := desired.NewProbes(b.v.Config), &b.v.Config.Services[0]
+	id := probes.Targets[0].ID
+	b.Check(probes, healthcheck.Verdict{ID: id, Status: healthcheck.Down, Reason: healthcheck.ReasonTimeout})
+	b.want("WARN", "address=192.0.2.100:80 service=web node=lvs2", id, "cause=timeout")
+	b.Check(probes, healthcheck.Verdict{ID: id, Status: healthcheck.Up})
+	b.want("INFO", id)
+	b.Pool(service, service.Listen[0], desired.Pool{State: desired.PoolBelow, All: 200})
+	b.want("WARN", "address=192.0.2.100:80", "weight 0 of 2 is up")
+}
+
+func TestVerdictIsAWarningOnceItHasNoExcuse(t *testing.T) {
+	b := newBook(t)
+	judge := func(after time.Duration, lasting bool, other verdict.Node, on verdict.On) {
+		b.v.Now = b.v.Now.Add(after)
+		other.Name, other.Heard, on.Node = "lvs1", b.v.Now, "lvs1"
+		f := verdict.Facts{
+			Now: b.v.Now, Silence: time.Second, Nodes: []verdict.Node{other, {Name: "lvs2", Here: true}},
+			Routers: []verdict.Router{{Name: "edge", Address: "192.0.2.100", On: []verdict.On{on, {Node: "lvs2", Master: true}}}},
+		}
+		b.Verdict(b.v, f, verdict.Judge(f), lasting)
+	}
+	able, failed := verdict.On{Can: true}, verdict.On{Why: "process haproxy down"}
+
+	judge(0, true, verdict.Node{OtherConfig: true}, able)
+	b.want("INFO", "state=differs")
+	judge(patience-time.Second, false, verdict.Node{OtherConfig: true}, able)
+	b.want()
+	judge(settleTime, false, verdict.Node{OtherConfig: true}, able)
+	b.want("WARN", "address=192.0.2.100", "state=differs")
+	judge(time.Hour, false, verdict.Node{OtherConfig: true}, able)
+	b.want()
+
+	judge(0, true, verdict.Node{Maintenance: true}, failed)
+	b.want("INFO", "maintenance")
+	judge(time.Hour, false, verdict.Node{Maintenance: true}, failed)
+	judge(time.Second, false, verdict.Node{}, failed)
+	b.want()
+	judge(settleTime, false, verdict.Node{}, failed)
+	b.want("WARN", "process haproxy down on lvs1")
+
+	judge(0, true, verdict.Node{}, verdict.On{Master: true})
+	b.want("ERROR", "two masters")
+	judge(0, true, verdict.Node{}, failed)
+	b.want("INFO", "not redundant")
+}

@@ -1,0 +1,253 @@
+package logbook
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/track"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// causeTimeout is how long a new master waits for the previous one to report why it gave up the role. After that time, a node that has
+// sent nothing counts as silent.
+const causeTimeout = peer.Silence + peer.Every/10
+
+// transition is a change of a router's state, with its role before the change.
+type transition struct {
+	vrrp.Transition
+	before desired.Role
+	seen   time.Time
+}
+
+// Transition records that a router has changed its state.
+func (b *Book) Transition(t vrrp.Transition, before desired.Role, now time.Time) {
+	b.transitions = append(b.transitions, transition{t, before, now})
+}
+
+// transitionLines explains the recorded transitions, and keeps those whose cause is not known yet.
+func (b *Book) transitionLines(v node.View) (lines []line) {
+	all, o := b.transitions, others{View: v}
+	b.transitions, b.due = nil, time.Time{}
+	for _, t := range all {
+		var s sentence
+		switch {
+		case t.To == vrrp.Leaving: // a handover is logged at its end
+			b.leaving[t.Router] = t.Reason
+			continue
+		case t.Reason.Resumes():
+			s = say(slog.LevelInfo, "continuing as "+t.To.String(), attr{"cause", string(t.Reason)})
+		case t.From.Holds():
+			s = b.gaveUp(&o, t)
+			delete(b.leaving, t.Router)
+		case t.To != vrrp.Master:
+			s = b.standsBy(v, t)
+		default:
+			deadline, known := t.seen.Add(causeTimeout), false
+			if s, known = o.becameMaster(t); !known && v.Now.Before(deadline) && !v.Stopping && v.Roles[t.Router].State == vrrp.Master {
+				b.transitions, b.due = append(b.transitions, t), desired.Earlier(b.due, deadline)
+				continue
+			}
+		}
+		lines = append(lines, s.about(v, t.Router))
+	}
+	return lines
+}
+
+// standsBy explains a transition between the states init and backup.
+func (b *Book) standsBy(v node.View, t transition) sentence {
+	if t.To == vrrp.Backup {
+		return say(slog.LevelInfo, "became backup", attr{"cause", string(t.Reason)})
+	}
+	cause, failed := b.ownCause(v, t.Router, t.Reason)
+	if failed && t.Reason != vrrp.ReasonTracker { // the tracker has its own warning
+		return say(slog.LevelWarn, "cannot take over", attr{"cause", cause})
+	}
+	return say(slog.LevelInfo, "left the election", attr{"cause", cause})
+}
+
+// gaveUp explains the end of a mastership, or of a handover.
+func (b *Book) gaveUp(o *others, t transition) sentence {
+	reason := t.Reason
+	if t.From == vrrp.Leaving {
+		reason = cmp.Or(b.leaving[t.Router], reason) // a previous director process may have seen the beginning
+	}
+	cause, failed := b.ownCause(o.View, t.Router, reason)
+	successor := attr{"to", o.name(t.Router, t.Master)}
+	switch {
+	case t.To == vrrp.Master && t.Reason == vrrp.ReasonHandoverTimeout:
+		return say(slog.LevelWarn, "handover failed; staying master", attr{"cause", "no other node took over"})
+	case t.To == vrrp.Master:
+		return say(slog.LevelInfo, "handover cancelled; staying master", attr{"cause", string(t.Reason)})
+	case failed:
+		return say(slog.LevelWarn, "gave up the master role", successor, attr{"cause", cause})
+	case !t.Master.IsValid():
+		return say(slog.LevelInfo, "resigned; no successor was heard", attr{"cause", cause})
+	}
+	return say(slog.LevelInfo, "handed over", successor, attr{"cause", cause})
+}
+
+// ownCause returns what is behind the reason for which a router of this node steps back, and whether that is a failure.
+func (b *Book) ownCause(v node.View, router string, reason vrrp.Reason) (cause string, failed bool) {
+	if reason == vrrp.ReasonGroupYielded {
+		router, reason = leaderOf(v, router, reason)
+	}
+	failure, priority := b.failures[router], v.Priorities[router]
+	switch reason {
+	case vrrp.ReasonLinkDown:
+		return v.InForce(router).Interface + " is down", true
+	case vrrp.ReasonNoSource:
+		return v.InForce(router).Interface + " has no address to send adverts from", true
+	case vrrp.ReasonStalled:
+		return "this node was stalled, and sent no adverts for longer than a backup waits", true
+	case vrrp.ReasonTracker:
+		return cmp.Or(failure, priority.Why, string(reason)), true
+	case vrrp.ReasonGroupFault:
+		return cmp.Or(failure, desired.Hindrance(v.Config, router, v.Roles, priority), string(reason)), true
+	case vrrp.ReasonHigherPriority, vrrp.ReasonHigherAddress:
+		return cmp.Or(failure, phrase.Join(string(reason), priority.Why)), failure != ""
+	case vrrp.ReasonHandover: // a master with units or with addresses of a cloud hands over instead of being preempted
+		return phrase.Join(string(reason), failure), failure != ""
+	case vrrp.ReasonShutdown:
+		return "haldir stops", false
+	}
+	return string(reason), false
+}
+
+// leaderOf returns the member of a sync group that has caused the transition of the others, and its reason.
+func leaderOf(v node.View, router string, reason vrrp.Reason) (string, vrrp.Reason) {
+	for _, name := range v.ByGroup[v.InForce(router).Group] {
+		if role := v.Roles[name]; role.State == v.Roles[router].State && role.Reason != reason {
+			return name, role.Reason
+		}
+	}
+	return router, reason
+}
+
+// others is a view with the routers that the other nodes report.
+type others struct {
+	node.View
+	routers map[string]map[string]peer.Router // by run and name; filled on demand
+}
+
+func (o *others) router(p *peer.Peer, name string) peer.Router {
+	if o.routers[p.Run] == nil {
+		var names []string
+		if p.Config == o.Config.Digest() {
+			names = slicesx.Map(o.Routers, func(r config.VRRP) string { return r.Name })
+		}
+		if o.routers == nil {
+			o.routers = make(map[string]map[string]peer.Router)
+		}
+		o.routers[p.Run] = p.States(names)
+	}
+	return o.routers[p.Run][name]
+}
+
+// find returns the newest message of the node that is or was master of a router, or nil. The source address of its adverts may be
+// unknown, or differ from that of its messages.
+func (o *others) find(router string, source netip.Addr) (found *peer.Peer) {
+	for _, matches := range []func(*peer.Peer) bool{
+		func(p *peer.Peer) bool { return p.From.Unmap().WithZone("") == source.WithZone("") },
+		func(p *peer.Peer) bool { r := o.router(p, router); return holds(r) || r.Led > 0 },
+		func(p *peer.Peer) bool { return len(o.Nodes) == 2 && slices.Contains(o.Nodes, p.Node) },
+	} {
+		for i := range o.Peers {
+			if p := &o.Peers[i]; matches(p) && (found == nil || p.Last.After(found.Last)) {
+				found = p
+			}
+		}
+		if found != nil {
+			break
+		}
+	}
+	return found
+}
+
+// name returns the name of the node that sends adverts from an address. It is the address if the node is unknown.
+func (o *others) name(router string, source netip.Addr) string {
+	if !source.IsValid() {
+		return ""
+	}
+	if p := o.find(router, source); p != nil {
+		return p.Node
+	}
+	return source.String()
+}
+
+func holds(r peer.Router) bool {
+	return r.State == vrrp.Master.String() || r.State == vrrp.Leaving.String()
+}
+
+// becameMaster explains why a backup became master. The result known is false if a message of the previous master may still tell more.
+func (o *others) becameMaster(t transition) (s sentence, known bool) {
+	router, reason, source := t.Router, t.Reason, t.Displaced
+	if reason == vrrp.ReasonGroupMaster {
+		router, reason = leaderOf(o.View, router, reason)
+		source = o.Roles[router].Displaced
+	}
+	if reason == vrrp.ReasonMasterDown && !source.IsValid() {
+		return say(slog.LevelInfo, "became master", attr{"cause", "no other master was heard"}), true
+	}
+	source = cmp.Or(source, t.before.Master)
+	from, cause, failed, known := o.name(router, source), string(reason), false, true
+	switch p := o.find(router, source); {
+	case reason == vrrp.ReasonMasterDown:
+		own := vrrp.RouterConfig{Version: o.InForce(router).Version, Priority: o.Priorities[router].Priority}
+		silence := own.MasterDownInterval(cmp.Or(t.before.Interval, t.MasterInterval))
+		cause, failed = fmt.Sprintf("%s sent no advert for %v", from, silence.Round(time.Millisecond)), true
+	case reason != vrrp.ReasonMasterResigned && reason != vrrp.ReasonPreempted:
+	case p == nil: // a node that has just started may not have heard the other one yet
+		known = false
+	case p.Silent(t.seen):
+	case holds(o.router(p, router)) && p.Silent(o.Now): // as after a crash, when haldir cleanup resigns
+		from, cause, failed = p.Node, p.Node+" stopped sending adverts and messages without a planned stop", true
+	default:
+		r := o.router(p, router)
+		from, known = p.Node, !holds(r) && (p.At.After(t.At) || r.Why == track.NotLeader) // a former leader waits for no successor
+		cause, failed = o.reportedCause(p, router, reason)
+	}
+	if failed {
+		return say(slog.LevelWarn, "took over", attr{"from", from}, attr{"cause", cause}), known
+	}
+	return say(slog.LevelInfo, "became master", attr{"from", from}, attr{"cause", cause}), known
+}
+
+// reportedCause returns why another node is no longer master according to its message, and whether that is a failure.
+func (o *others) reportedCause(p *peer.Peer, router string, reason vrrp.Reason) (cause string, failed bool) {
+	r, block := o.router(p, router), o.InForce(router)
+	var down []string
+	for _, t := range o.Config.Trackers(*block) {
+		if n, found := slicesx.Find(p.NotUp, func(n peer.NotUp) bool { return n.ID == t.Target() && n.Status == string(healthcheck.Down) }); found {
+			down = append(down, t.Name()+" is down"+phrase.InParentheses(n.Reason))
+		}
+	}
+	trackers, lower := phrase.Join(down...), r.Priority <= o.Priorities[router].Priority
+	switch configured := block.Priorities.For(p.Node); {
+	case p.Maintenance:
+		return p.Node + " is in maintenance" + phrase.InParentheses(p.Reason), false
+	case r.Why == desired.Stopped:
+		return "haldir was stopped on " + p.Node, false
+	case r.Why == track.NotLeader:
+		return p.Node + " is not the leader", false
+	case r.Why == string(vrrp.ReasonRemoved) || r.Name == "":
+		return p.Node + " has a different configuration", false
+	case r.Why != "" || trackers != "" && lower:
+		return fmt.Sprintf("on %s, %s", p.Node, cmp.Or(trackers, r.Why)), true
+	case lower && r.Priority < configured && p.Config == o.Config.Digest():
+		return fmt.Sprintf("trackers lowered the priority of %s from %d to %d", p.Node, configured, r.Priority), true
+	case reason == vrrp.ReasonPreempted:
+		return p.Node + " has a lower priority", false
+	}
+	return p.Node + " handed over", false
+}

@@ -1,0 +1,104 @@
+package logbook
+
+import (
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+const (
+	// patience is how long a verdict may last that is normal while an operator starts or reloads one node after the other.
+	patience = 5 * time.Minute
+	// settleTime is how long a verdict must outlast its excuse before it is logged again. A node that returns needs a moment.
+	settleTime = 10 * time.Second
+)
+
+// loggedVerdict is the last verdict in the log.
+type loggedVerdict struct {
+	state   verdict.State
+	since   time.Time
+	excused time.Time // when it last had an excuse; zero if no warning is owed
+}
+
+// Verdict must be called with each verdict that is computed. The argument lasting is true if it is new, and has lasted long enough to be
+// reported. A worse verdict is logged as a warning or an error, unless it has an excuse. Then it is logged again if it outlasts the excuse.
+func (b *Book) Verdict(v node.View, f verdict.Facts, present verdict.Verdict, lasting bool) {
+	last, level := &b.verdict, slog.LevelInfo
+	switch {
+	case lasting:
+		// A verdict that has only improved is no news to those who were warned.
+		alarming := present.State != verdict.OK && (last.state == "" || present.State.Worse(last.state) || !last.excused.IsZero())
+		*last = loggedVerdict{state: present.State, since: v.Now}
+		if excuse := excused(f, present, 0); alarming && !excuse || outage(present.State) && !excuse {
+			level = levelOf(present.State)
+		} else if excuse {
+			last.excused = v.Now
+		}
+	case present.State != last.state || last.excused.IsZero():
+		return
+	case excused(f, present, v.Now.Sub(last.since)):
+		last.excused = v.Now
+		return
+	case v.Now.Sub(last.excused) < settleTime:
+		return
+	default:
+		level, last.excused = levelOf(present.State), time.Time{}
+	}
+	l := line{sentence: say(level, "verdict", attr{"state", string(present.State)}, attr{"text", present.Text}, attr{"remedy", present.Remedy})}
+	for _, r := range concerned(v, f, present.State) {
+		l.routers, l.addresses = append(l.routers, r.Name), append(l.addresses, r.Address)
+	}
+	b.write(v, []line{l})
+}
+
+// outage reports whether clients may fail in a state.
+func outage(s verdict.State) bool { return s.Worse(verdict.NotRedundant) }
+
+func levelOf(s verdict.State) slog.Level {
+	if outage(s) {
+		return slog.LevelError
+	}
+	return slog.LevelWarn
+}
+
+// excused reports whether a verdict of the given age is what a planned step leads to.
+func excused(f verdict.Facts, present verdict.Verdict, age time.Duration) bool {
+	starting := func(r verdict.Router) bool {
+		return slices.ContainsFunc(r.On, func(on verdict.On) bool { return strings.HasPrefix(on.Passing, verdict.Starting) })
+	}
+	switch present.State {
+	case verdict.Differs, verdict.Unknown:
+		return age < patience
+	case verdict.NotServed:
+		return age < patience && len(present.By) == 0 && slices.ContainsFunc(f.Routers, starting)
+	case verdict.NotRedundant:
+		standby := slicesx.Filter(f.Nodes, func(n verdict.Node) bool { return !slices.Contains(present.By, n.Name) })
+		planned := len(standby) > 0 && !slices.ContainsFunc(standby, func(n verdict.Node) bool { return !n.Stopped && !n.Maintenance })
+		return planned || age < patience && slices.ContainsFunc(f.Routers, starting)
+	}
+	return false
+}
+
+// concerned returns the routers that a verdict is about.
+func concerned(v node.View, f verdict.Facts, state verdict.State) []verdict.Router {
+	unserved := make(map[string]bool) // by router
+	alone := f
+	alone.Nodes = slices.Clone(f.Nodes)
+	for i, n := range f.Nodes {
+		for j := range v.Config.Services {
+			if s := &v.Config.Services[j]; slices.Contains(n.Unserved, s.Name) {
+				unserved[s.VRRP] = true
+			}
+		}
+		alone.Nodes[i].Unserved = nil
+	}
+	return slicesx.Filter(f.Routers, func(r verdict.Router) bool {
+		alone.Routers = []verdict.Router{r}
+		return unserved[r.Name] || verdict.Judge(alone).State == state
+	})
+}
