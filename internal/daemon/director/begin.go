@@ -68,7 +68,7 @@ func (d *Director) begin(ctx context.Context) error {
 	d.Log.Info("director process started", "node", c.Node, "version", d.Release, "replacement", replacement, "routers", len(c.VRRP), "services", len(c.Services))
 	d.record(journal.Event{Kind: journal.KindStart, Subject: c.Node, To: howBegun(replacement), Detail: "haldir " + d.Release})
 	_ = d.reloader.Remember() // the status shows the error
-	d.orders.Reconfigure(c, true)
+	d.orders.Reconfigure(d.view(time.Now()), true)
 	if c.UsesHMAC() {
 		saved := d.files.keys.Load("if the pair key is being replaced, the previous key is lost")
 		keys, err := readAdvertKeys(c, d.AdvertKeys)

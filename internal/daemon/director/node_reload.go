@@ -57,7 +57,7 @@ func (n reloadNode) Activate(ctx context.Context, next reload.Candidate) (droppe
 		d.cluster.ReadKeys(next.Keys, nil, now)
 		d.drains.removed = slices.Concat(d.drains.removed, d.health.probes.Removed(d.host.desired.Table, old, d.roles.effective(), d.roles.of, now))
 		if next.Differs() {
-			dropped = d.orders.Reconfigure(x.Config, next.Back)
+			dropped = d.orders.Reconfigure(d.view(now), next.Back)
 		}
 		if len(next.Live) > 0 {
 			_, changed := config.Different(before, x.Config)

@@ -15,6 +15,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -70,7 +71,7 @@ func (b *Book) set(next desired.Overrides) {
 // Apply follows the order of an operator. It returns an event if that changed anything.
 func (b *Book) Apply(v node.View, order api.Order, by string) ([]journal.Event, error) {
 	order.Stamp = b.all().NextStamp(v.Now)
-	next, changed, err := b.active.Obey(v.Config, order, by, v.Now)
+	next, changed, err := b.withoutLoneDrain(v, order).Obey(v.Config, order, by, v.Now)
 	if err == nil && !changed && !order.Here {
 		b.set(slices.Concat(b.active, desired.Revocation(v.Config, order, by, v.Now))) // another node may have the override
 	}
@@ -79,6 +80,22 @@ func (b *Book) Apply(v node.View, order api.Order, by string) ([]journal.Event, 
 	}
 	b.set(next)
 	return []journal.Event{b.Note(order, by)}, nil
+}
+
+// withoutLoneDrain returns the active overrides, but without the drain that an order for the pair repeats, if no other node is known to
+// have it. So that drain begins anew even if it has ended here, and is newer than an undrain on the other node.
+func (b *Book) withoutLoneDrain(v node.View, order api.Order) desired.Overrides {
+	s, real, err := desired.FindReal(v.Config, order.Service, order.Real)
+	if err != nil || order.Action != api.OverrideDrain || order.Here || len(b.keys) == 0 {
+		return b.active
+	}
+	drain := peer.Order{Service: s.Name, Real: real.String(), What: api.OverrideDrain}
+	if slices.ContainsFunc(v.Alive(), func(p peer.Peer) bool { return slices.Contains(p.Orders, drain) }) {
+		return b.active
+	}
+	return slicesx.Filter(b.active, func(o desired.Override) bool {
+		return peer.Order{Service: o.Service, Real: o.Real, What: o.What} != drain
+	})
 }
 
 // Note logs an order that was followed, and returns its event.
@@ -114,29 +131,6 @@ func eventOf(order api.Order, by string) journal.Event {
 		e.Detail = fmt.Sprintf("weight %d", order.Weight)
 	}
 	return e
-}
-
-// Reconfigure removes the overrides of services and real servers that a new configuration does not have, and returns a line of text for
-// each. If back is set, that configuration may be the previous one, and gets the overrides back that the last change has removed.
-func (b *Book) Reconfigure(c *config.Config, back bool) (lines []string) {
-	var waiting desired.Overrides
-	if back {
-		restored, _ := b.dropped.DropUnconfigured(c)
-		waiting = without(b.dropped, restored)
-		next, _ := b.all().Merge(restored)
-		b.active, b.records = next.Split()
-	}
-	kept, lines := b.active.DropUnconfigured(c)
-	for _, line := range lines {
-		b.log.Info("override dropped", "what", line)
-	}
-	b.active, b.dropped = kept, slices.Concat(waiting, without(b.active, kept))
-	b.revision++
-	return lines
-}
-
-func without(all, some desired.Overrides) desired.Overrides {
-	return slicesx.Filter(all, func(o desired.Override) bool { return !slices.Contains(some, o) })
 }
 
 // Draining returns the services whose connections EndDrains needs.

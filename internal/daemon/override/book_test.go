@@ -6,8 +6,11 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
@@ -16,6 +19,15 @@ var quiet = slog.New(slog.DiscardHandler)
 
 func viewAt(second int64) node.View {
 	return node.View{Index: node.NewIndex(configtest.Pair("lvs1")), Now: time.Unix(1e9+second, 0)}
+}
+
+var withoutServers = node.View{Index: node.NewIndex(&config.Config{}), Now: viewAt(2).Now}
+
+// beside returns a view in which the other node runs, and has some overrides.
+func beside(second int64, theirs desired.Overrides) node.View {
+	v := viewAt(second)
+	v.Peers = []peer.Peer{{Message: peer.Message{Node: "lvs2", Orders: theirs.PeerOrders()}, Last: v.Now}}
+	return v
 }
 
 // ordered returns a new book after one order.
@@ -49,12 +61,12 @@ func TestOrderOfAnotherNodeChangesTheRevision(t *testing.T) {
 func TestOnlyARollbackRestoresADroppedOrder(t *testing.T) {
 	for back, want := range map[bool]int{true: 1, false: 0} {
 		b := ordered(t, "disable", 1)
-		if lines := b.Reconfigure(&config.Config{}, false); len(lines) != 1 || len(b.Active()) != 0 {
+		if lines := b.Reconfigure(withoutServers, false); len(lines) != 1 || len(b.Active()) != 0 {
 			t.Fatalf("without the server: %q, %v", lines, b.Active())
 		}
 		b = NewBook(b.Active(), b.Records(), quiet) // a crash
-		b.Reconfigure(&config.Config{}, true)
-		if b.Reconfigure(configtest.Pair("lvs1"), back); len(b.Active()) != want || len(b.Records()) != 0 {
+		b.Reconfigure(withoutServers, true)
+		if b.Reconfigure(viewAt(2), back); len(b.Active()) != want || len(b.Records()) != 1-want {
 			t.Errorf("back is %v: %v and the records %v, want %d overrides", back, b.Active(), b.Records(), want)
 		}
 	}
@@ -69,5 +81,47 @@ func TestWaitingMaintenanceEndsWithItsKey(t *testing.T) {
 	}
 	if events := b.SetKeys(v, []string{"new"}); len(events) != 1 || b.MaintenanceOf("lvs2").Waits() {
 		t.Errorf("without its key: %v, %v", events, b.Records())
+	}
+}
+
+func TestOverrideOfAServerThatIsRemovedAndAddedAgain(t *testing.T) {
+	for name, test := range map[string]struct {
+		added node.View
+		want  int
+	}{"ends for a node that is away": {viewAt(3), 0}, "holds if a running node has kept it": {beside(3, nil), 1}} {
+		here, there := ordered(t, "disable", 1), ordered(t, "disable", 1)
+		exchange := func(v node.View) {
+			there.Merge(viewAt(4), api.Exchange{At: v.Now, Orders: here.Shared()})
+			here.Merge(v, api.Exchange{At: v.Now, Orders: there.Shared()})
+		}
+		here.Reconfigure(withoutServers, false)
+		here.Reconfigure(withoutServers, false) // another change
+		here = NewBook(here.Active(), here.Records(), quiet)
+		if exchange(withoutServers); len(there.Active()) != 1 {
+			t.Errorf("%s: it has ended on the node that still has the server", name)
+		}
+		here.Reconfigure(test.added, false)
+		if exchange(viewAt(4)); len(here.Active()) != test.want || len(there.Active()) != test.want {
+			t.Errorf("%s: %v and %v, want %d overrides on each node", name, here.Active(), there.Active(), test.want)
+		}
+	}
+}
+
+func TestRepeatedDrainIsNewerThanAnUndrainOnTheOtherNode(t *testing.T) {
+	here, there := ordered(t, "drain", 1), ordered(t, "undrain", 4000)
+	here.SetKeys(viewAt(1), []string{"key"})
+	here.EndDrains(viewAt(3600), desired.KernelReading{})
+	repeat := func(v node.View) []journal.Event {
+		events, err := here.Apply(v, api.Order{Action: "drain", Service: "web", Real: "192.0.2.12"}, "alice")
+		testenv.Must(t, err)
+		return events
+	}
+	if events := repeat(beside(3700, here.Active())); len(events) != 0 {
+		t.Errorf("a drain that both nodes have has begun anew: %v", events)
+	}
+	v := viewAt(5000)
+	repeat(v)
+	if there.Merge(v, api.Exchange{At: v.Now, Orders: here.Shared()}); len(there.Active()) != 1 || !there.Active()[0].Ended.IsZero() {
+		t.Errorf("the other node has %v, want a drain that waits for its connections", there.Active())
 	}
 }

@@ -1,0 +1,64 @@
+package override
+
+import (
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// Reconfigure removes the overrides of services and real servers that the new configuration in the view does not have, and returns a
+// line of text for each. If back is set, that configuration may be the previous one, and gets the overrides back that the last change
+// has removed.
+func (b *Book) Reconfigure(v node.View, back bool) (lines []string) {
+	var waiting desired.Overrides
+	if back {
+		restored, _ := b.dropped.DropUnconfigured(v.Config)
+		waiting = without(b.dropped, restored)
+		next, _ := b.all().Merge(restored)
+		b.active, b.records = next.Split()
+	} else {
+		b.retire(b.dropped.Shared(), v.Now)
+	}
+	b.resolveRetired(v, !back && len(v.Alive()) == 0)
+	kept, lines := b.active.DropUnconfigured(v.Config)
+	for _, line := range lines {
+		b.log.Info("override dropped", "what", line)
+	}
+	b.active, b.dropped = kept, slices.Concat(waiting, without(b.active, kept))
+	b.revision++
+	return lines
+}
+
+// retire records overrides that have ended with their real server, and that no rollback can restore any more. Their revocations are not
+// shared yet, because another node may still have that server.
+func (b *Book) retire(ended desired.Overrides, now time.Time) {
+	records, _ := b.records.Merge(slicesx.Map(ended, func(o desired.Override) desired.Override {
+		o.Revoked, o.Here, o.Ended, o.Stamp = true, true, now.Round(0), o.Stamp+1
+		return o
+	}))
+	_, b.records = records.Split()
+}
+
+func retired(o desired.Override) bool { return o.Revoked && o.Here && !o.Ended.IsZero() }
+
+// resolveRetired decides about the retired overrides whose real server is configured again. A node that is away would bring them back, so
+// the revocations are shared if share is set. Otherwise they are forgotten: a running node has an override only if it has kept the
+// server, and then the override still holds.
+func (b *Book) resolveRetired(v node.View, share bool) {
+	again, _ := desired.Overrides(slicesx.Filter(b.records, retired)).DropUnconfigured(v.Config)
+	b.records = without(b.records, again)
+	if !share {
+		return
+	}
+	for _, o := range again {
+		o.Here, o.Ended = false, time.Time{}
+		b.records = append(b.records, o)
+	}
+}
+
+func without(all, some desired.Overrides) desired.Overrides {
+	return slicesx.Filter(all, func(o desired.Override) bool { return !slices.Contains(some, o) })
+}
