@@ -22,16 +22,16 @@ const required = "HALDIR_TEST_REQUIRE=root,keepalived,frr,guest,firewall,nginx,h
 const bound = 30 * time.Minute
 
 // atOnce is how many programs the go command runs at the same time. It exceeds the number of processors, because
-// short tests wait more than they compute.
+// the tests wait more than they compute.
 var atOnce = strconv.Itoa(2 * runtime.NumCPU())
 
 // here runs tests on this machine's kernel.
 type here struct{ short bool }
 
 func (h here) run(ctx context.Context, r *runner, tests []name) (*testjson.Execution, error) {
-	args, cgo := []string{"test", "-json", "-vet=off", "-timeout=" + bound.String()}, "CGO_ENABLED=0"
+	args, cgo := []string{"test", "-json", "-vet=off", "-p=" + atOnce, "-timeout=" + bound.String()}, "CGO_ENABLED=0"
 	if h.short {
-		args = append(args, "-short", "-p="+atOnce)
+		args = append(args, "-short")
 	} else {
 		// Everything has to be compiled again for the race detector, which needs cgo.
 		args, cgo = append(args, "-race"), "CGO_ENABLED=1"
@@ -41,7 +41,7 @@ func (h here) run(ctx context.Context, r *runner, tests []name) (*testjson.Execu
 	case len(r.packages) > 0:
 		args = append(args, r.packages...)
 	default:
-		args = append(args, "./lab", "./cmd/haldir", "./internal/daemon/director", "./...") // the longest first
+		args = append(args, "./cmd/haldir", "./lab", "./lab/examples", "./internal/daemon/director", "./...") // the longest first
 	}
 	for _, t := range tests { // a failure to repeat
 		args = append(args, "-count=1", "-run="+pattern(t), t.pkg)

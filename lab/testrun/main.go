@@ -4,6 +4,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"flag"
@@ -85,9 +86,31 @@ func (r *runner) guests(ctx context.Context, kernels []string, lacking []name) e
 	if _, err := r.tested(ctx, inGuest{kernels[0], !r.all}, lacking); err != nil {
 		return err
 	}
-	for _, kernel := range kernels[1:] {
+	return r.otherKernels(ctx, kernels[1:], r.onEveryKernel(lacking))
+}
+
+// otherKernels runs short tests in a guest for each kernel. The guests run side by side, because each keeps only one
+// processor busy. Their output is printed afterwards, one kernel at a time.
+func (r *runner) otherKernels(ctx context.Context, kernels []string, tests []name) error {
+	runs := make([]struct {
+		output    bytes.Buffer
+		execution *testjson.Execution
+		err       error
+	}, len(kernels))
+	var running sync.WaitGroup
+	for i, kernel := range kernels {
+		run := &runs[i]
+		running.Go(func() { run.execution, run.err = inGuest{kernel, true}.run(ctx, &runner{out: &run.output}, tests) })
+	}
+	running.Wait()
+	for i, kernel := range kernels {
+		run := &runs[i]
 		r.heading("The short ones of these tests, and the tests of addresses, on Linux " + kernel)
-		if _, err := r.tested(ctx, inGuest{kernel, true}, r.onEveryKernel(lacking)); err != nil {
+		r.printf("%s", &run.output)
+		if run.err != nil {
+			return run.err
+		}
+		if err := r.record(ctx, inGuest{kernel, true}, tests, run.execution); err != nil {
 			return err
 		}
 	}
@@ -118,13 +141,17 @@ type place interface {
 	run(ctx context.Context, r *runner, tests []name) (*testjson.Execution, error)
 }
 
-// tested runs tests and records the results. It repeats each failure once, alone. It returns the
-// tests that skipped because something is missing.
+// tested runs tests and records the results. It returns the tests that skipped because something is missing.
 func (r *runner) tested(ctx context.Context, at place, tests []name) (lacking []name, err error) {
 	e, err := at.run(ctx, r, tests)
 	if err != nil {
 		return nil, err
 	}
+	return skippedTests(e), r.record(ctx, at, tests, e)
+}
+
+// record notes the results of tests that have run. It repeats each failure once, alone.
+func (r *runner) record(ctx context.Context, at place, tests []name, e *testjson.Execution) error {
 	found := read(e)
 	for _, n := range found.of(failed) {
 		if ctx.Err() != nil {
@@ -137,10 +164,10 @@ func (r *runner) tested(ctx context.Context, at place, tests []name) (lacking []
 		r.heading("Once more, alone: " + n.String())
 		again, err := at.run(ctx, r, n.among(tests))
 		if err != nil {
-			return nil, errors.Join(err, ctx.Err())
+			return errors.Join(err, ctx.Err())
 		}
 		found.repeated(n, read(again))
 	}
 	r.found.merge(found)
-	return skippedTests(e), ctx.Err()
+	return ctx.Err()
 }
