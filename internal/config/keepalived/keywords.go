@@ -126,7 +126,7 @@ var keywords = map[string]map[string]string{
 const (
 	todo = "do: "
 
-	noNeed      = "nothing changes without it"
+	noNeed      = "haldir needs no such setting"
 	noMail      = "haldir sends no mail: send it from a program in [vrrp.notify]"
 	noBFD       = "haldir does not support BFD: to detect a broken path, use a tracker with the key gateway"
 	noFIFO      = "haldir has no FIFO: set a program with the key any in [vrrp.notify] instead"

@@ -123,7 +123,7 @@ func (t *translator) marked(s *statement, mark string, v *service) {
 	v.set(s.Place, "fwmark", mark)
 	v.out = "write into listen the addresses and ports to which your firewall gives mark " + mark
 	v.add(s.Place, "listen", `"ADDRESS:PORT"`)
-	t.notes.do(s.Place, "fwmark "+mark, "is a comment in the result, because this file does not show which addresses and ports have the mark: write them into listen, as shown by iptables-save or nft list ruleset. haldir sets the mark itself")
+	t.notes.do(s.Place, "fwmark "+mark, "is a comment in the result, because this file does not show which addresses and ports have the mark: write them into listen, as shown by iptables-save or nft list ruleset. haldir sets the mark itself, so remove your rule at the switch")
 }
 
 // listener adds an address, or a range of them, with its port.
