@@ -21,7 +21,12 @@ const unfolded = 8
 // Overview shows the verdict, the role of each node for each address, and the real servers of each service.
 func Overview(s api.Status, p Paint) string {
 	named := slices.ContainsFunc(s.Routers, func(r api.RouterStatus) bool { return config.Block(r.Name) != config.Block(s.Routers[0].Name) })
-	return sections(verdictText(s, p), nodeTable(s, named, p), conditionTables(s, named, p), serviceTables(s, p), footer(s, p))
+	// Evidence that clients are served needs no attention, unlike a doubt.
+	proof := ""
+	if strings.HasPrefix(s.Pair.Evidence, "Evidence: ") {
+		proof, s.Pair.Evidence = p.faint(s.Pair.Evidence)+"\n", ""
+	}
+	return sections(verdictText(s, p), nodeTable(s, named, p), conditionTables(s, named, p), serviceTables(s, p), proof+footer(s, p))
 }
 
 // nodeTable shows each node of each virtual router. If named is false, the names of the routers are left out.

@@ -35,7 +35,7 @@ func TestOverviewLayouts(t *testing.T) {
 		r.Health, r.Reason, r.HealthSince, r.Weight, r.Active = "down", "connection refused", s.At.Add(-5*time.Minute), nil, 0
 	}
 	for name, change := range map[string]func(*api.Status){
-		"well": func(*api.Status) {},
+		"well": func(s *api.Status) { s.Pair.Evidence = "Evidence: a client of web at 192.0.2.100:80 got an answer 2s ago." },
 		"drained": func(s *api.Status) {
 			r := &s.Services[0].Real[0]
 			r.Weight, r.Active = nil, 0

@@ -111,7 +111,7 @@ func wrap(line string, width, indent int) string {
 	column := 0
 	for _, piece := range pieces(line) {
 		word := strings.TrimLeft(piece, " ")
-		if column > indent && column+widthOf(piece) > width && word != "" {
+		if column > 0 && column+widthOf(piece) > width && word != "" {
 			column = indent
 			if indent+widthOf(word) > width {
 				column = min(indent, 2)
@@ -153,6 +153,9 @@ func commandLength(words []string) int {
 	rule, quoted := word(0) == "ufw", false // the rules of ufw read like prose
 	for i := 1; i < len(words); i++ {
 		w := word(i)
+		if w == "#" && !quoted { // a shell would run the rest of a broken comment
+			return len(words)
+		}
 		argument := rule || w == "on" && word(i-1) == "maintenance"
 		if !quoted && (w == "" || strings.HasPrefix(words[i], "  ") || w[0] == '(' || !argument && slices.Contains(prose, w)) {
 			return i

@@ -13,6 +13,7 @@ func TestFitLayout(t *testing.T) {
 haldir: cannot save the state (remedy: free some space (see df), or use another directory): no space left on device
   192.0.2.11:80  drained  0  root for alice, 2h ago: the disk makes noises, and a new one comes on Monday
       --real string   show the checks of one real server (address with or without port) and their recent results
+Two masters: lvs1 and lvs2 are master. Remedy: nft insert rule inet filter input meta l4proto 112 accept # and add this rule to the file of your firewall
 an unfinished (remedy: stays where it is
 `, 80)))
 }

@@ -45,7 +45,7 @@ func (v *Pair) needs(block config.VRRP, ifname string) bool {
 
 // evidence returns the value of api.PairStatus.Evidence.
 func (v *Pair) evidence(judged verdict.Verdict, facts verdict.Facts) string {
-	if !judged.Served {
+	if !judged.Served || judged.State == verdict.TwoMasters {
 		return ""
 	}
 	var all evidence.Finding

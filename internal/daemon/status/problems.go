@@ -173,13 +173,13 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 	if second := r.SplitBrain; second != nil {
 		what := "split brain: %s is also master"
 		if v.isForeign(v.OtherMasters[r.Name]) {
-			what = "%s is not a director, but has the virtual address too"
+			what = "the host %s has the virtual address too"
 		}
 		who := second.With
 		if server := v.OtherMasters[r.Name].Server; server.IsValid() {
 			who += " (real server " + server.String() + ")"
 		}
-		addf("virtual router %q: "+what+", according to %s (since %s)", r.Name, who, second.Evidence, second.Since.Format(time.RFC3339))
+		addf("virtual router %q: "+what+", according to %s (since %s)", r.Name, who, second.Evidence, second.Since.Format(time.DateTime))
 	}
 	holds := r.State == vrrp.Master.String() || r.State == vrrp.Leaving.String()
 	for _, u := range r.Units {

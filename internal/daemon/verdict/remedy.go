@@ -41,6 +41,8 @@ func (f Facts) remedy(state State, r Router) string {
 		return compare + "accept VRRP in this firewall; haldir status on that node has the command"
 	case state == TwoMasters && f.abandoned(r) != "":
 		return fmt.Sprintf("start haldir on %s, or run haldir cleanup there; if haldir runs there, run haldir doctor on both nodes", f.abandoned(r))
+	case state == TwoMasters && f.stray(r) != "":
+		return fmt.Sprintf("the address was probably added by hand on %s; haldir status there shows how to remove it", f.stray(r))
 	case state == TwoMasters:
 		return compare + "run haldir doctor on both nodes: it finds what drops adverts, and other stations with the address"
 	case state == Differs && f.Keyed && f.Unconfirmed:
@@ -127,6 +129,17 @@ func (f Facts) poolRemedy() string {
 func (f Facts) abandoned(r Router) string {
 	for _, on := range r.On {
 		if n, known := f.node(on.Node); on.Quiet && known && f.silent(n) {
+			return on.Node
+		}
+	}
+	return ""
+}
+
+// stray returns the node whose host answers for the addresses of a router, although it reports that it is not master. It
+// is empty if there is none.
+func (f Facts) stray(r Router) string {
+	for _, on := range r.On {
+		if n, known := f.node(on.Node); on.Quiet && known && !f.silent(n) {
 			return on.Node
 		}
 	}

@@ -53,6 +53,7 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 			silent(f)
 			f.Routers[0].On[1].Master, f.Routers[0].On[1].Quiet = true, true
 		}, "start haldir on lvs2, or run haldir cleanup there"},
+		"address added by hand on the backup": {func(f *Facts) { f.Routers[0].On[1].Master, f.Routers[0].On[1].Quiet = true, true }, "the address was probably added by hand on lvs2"},
 		"missing interface": {func(f *Facts) {
 			silent(f)
 			for i := range f.Routers {
