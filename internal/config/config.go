@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/util/secret"
@@ -52,11 +53,14 @@ type Config struct {
 	// These functions cache their results. They are nil until Freeze.
 	digest func() string
 	nodes  func() []string
+	// compared holds the last result of Different with c as the next configuration. It is nil until Freeze.
+	compared *atomic.Pointer[difference]
 }
 
-// Freeze declares that c will not change again, so that Digest and Nodes compute their results only once.
+// Freeze declares that c will not change again, so that Digest, Nodes and Different compute their results only once.
 func (c *Config) Freeze() {
 	c.digest, c.nodes = sync.OnceValue(c.makeDigest), sync.OnceValue(c.findNodes)
+	c.compared = new(atomic.Pointer[difference])
 }
 
 // Digest returns the SHA-256, in hexadecimal, of the canonical configuration. Directors use it to compare their

@@ -49,8 +49,19 @@ listen = ["192.0.2.150:%d"]
 		"replaced":       {one + three, "s2", "s3"},
 		"order, changed": {service(2, 2) + one, "s2", "s2"},
 	} {
-		if was, now := config.Different(old, read(c.after)); names(was) != c.was || names(now) != c.now {
-			t.Errorf("%s: %q and %q, want %q and %q", name, names(was), names(now), c.was, c.now)
+		next := read(c.after)
+		for range 2 { // the second result is remembered
+			if was, now := config.Different(old, next); names(was) != c.was || names(now) != c.now {
+				t.Errorf("%s: %q and %q, want %q and %q", name, names(was), names(now), c.was, c.now)
+			}
+		}
+		copied := *next
+		copied.Services = old.Services
+		if was, now := config.Different(old, &copied); len(was)+len(now) > 0 {
+			t.Errorf("%s: a copy with the old services differs in %q and %q", name, names(was), names(now))
+		}
+		if was, now := config.Different(read(c.after), next); len(was)+len(now) > 0 {
+			t.Errorf("%s: differs from itself in %q and %q", name, names(was), names(now))
 		}
 	}
 }

@@ -135,9 +135,11 @@ func Listeners(services []Service) iter.Seq2[netip.AddrPort, *Service] {
 
 // Serves returns a function that reports whether a real server can serve the listener.
 func (s Service) Serves(listen netip.AddrPort) func(Real) bool {
-	own := func(r Real) bool { return !r.Local() && r.Address.Is4() == listen.Addr().Is4() }
-	if s.Forward == "tun" && !slices.ContainsFunc(s.Real, own) {
-		return func(Real) bool { return true }
-	}
-	return func(r Real) bool { return r.Local() || own(r) }
+	all := s.tunnelsAcross(listen)
+	return func(r Real) bool { return all || r.Local() || r.Address.Is4() == listen.Addr().Is4() }
+}
+
+// tunnelsAcross reports whether a tunnel carries a listener's packets to servers of the other family.
+func (s *Service) tunnelsAcross(listen netip.AddrPort) bool {
+	return s.Forward == "tun" && !slices.ContainsFunc(s.Real, func(r Real) bool { return !r.Local() && r.Address.Is4() == listen.Addr().Is4() })
 }

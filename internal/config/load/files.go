@@ -107,17 +107,18 @@ func (s *source) read(from string) error {
 		return err
 	}
 	defer f.Close()
+	var text strings.Builder
 	if info, err := f.Stat(); err == nil {
 		s.mode = info.Mode()
+		text.Grow(int(min(info.Size(), maxFileSize)))
 	}
-	text, err := io.ReadAll(io.LimitReader(f, maxFileSize+1))
-	if err != nil {
+	if _, err := io.Copy(&text, io.LimitReader(f, maxFileSize+1)); err != nil {
 		return err
 	}
-	if len(text) > maxFileSize {
+	if text.Len() > maxFileSize {
 		return fmt.Errorf("%s is larger than %d MiB", s.name, maxFileSize>>20)
 	}
-	s.Text = safetext.Decode(string(text))
+	s.Text = safetext.Decode(text.String())
 	return nil
 }
 

@@ -174,7 +174,10 @@ func written(k kind, from any) any {
 	switch from := from.(type) {
 	case *bool:
 		if two, ok := k.(either); ok {
-			return map[bool]string{true: two[1]}[*from]
+			if *from {
+				return two[1]
+			}
+			return ""
 		}
 		return *from
 	case *string:
@@ -184,7 +187,12 @@ func written(k kind, from any) any {
 	case *time.Duration:
 		return safetext.Duration(*from)
 	case *uint8, *uint16, *uint32, *int:
-		n := reflect.ValueOf(from).Elem().Convert(reflect.TypeFor[int64]()).Int()
+		var n int64
+		if v := reflect.ValueOf(from).Elem(); v.CanInt() {
+			n = v.Int()
+		} else {
+			n = int64(v.Uint())
+		}
 		if k == kind(share{}) {
 			return fmt.Sprintf("%d%%", n)
 		}

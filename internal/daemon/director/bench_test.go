@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -48,15 +47,13 @@ func BenchmarkReload(b *testing.B) {
 				}
 			}
 			write(10)
-			load := func(*config.Config, []config.Text) (*config.Config, error) {
-				return load.Files(path, load.Options{Node: "lvs1"})
-			}
-			first, err := load(nil, nil)
+			first, err := load.Files(path, load.Options{Node: "lvs1"})
 			if err != nil {
 				b.Fatal(err)
 			}
 			n := newNode(b, first, vrrptest.NewLAN().Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1")), applytest.NewHost())
 			defer n.end()
+			n.path = path
 			n.start()
 			for {
 				table, err := n.host.Table(b.Context())
@@ -65,7 +62,6 @@ func BenchmarkReload(b *testing.B) {
 				}
 				time.Sleep(10 * time.Millisecond)
 			}
-			n.director.Load = load
 			if _, err := n.director.backend.Reload(b.Context()); err != nil {
 				b.Fatal(err)
 			}
