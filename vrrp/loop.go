@@ -55,9 +55,11 @@ type loop struct {
 	actions     []Action // shared by all machines
 	sweep       bool     // a router reached Init or ended a handover in this turn
 	lateness    Lateness
-	foresee     func(Transition)                 // may be nil
-	foreseen    time.Time                        // when the last foreseen takeover was due
-	able        func() bool                      // see Speaker.Follow; may be nil
+	foresee     func(Transition) // may be nil
+	foreseen    time.Time        // when the last foreseen takeover was due
+	able        func() bool      // see Speaker.Follow; may be nil
+	beat        func()           // see Speaker.Heartbeat; may be nil
+	beatEvery   time.Duration
 	blocked     bool                             // able returned false the last time
 	onBlocked   func(router string, now Blocked) // may be nil
 	place       func(name string) *atomic.Uint64 // see Speaker.Remember
@@ -106,14 +108,26 @@ func (l *loop) run(ctx context.Context) {
 			l.advance(now)
 		}
 		l.flush()
-		if len(l.timers) == 0 {
-			continue
-		}
-		if next := l.next(time.Now()); !next.Equal(armed) {
+		if next := l.endTurn(time.Now()); !next.IsZero() && !next.Equal(armed) {
 			armed = next
 			l.timer.Set(armed)
 		}
 	}
+}
+
+// endTurn sends the heartbeat, and returns when the next turn is due. Zero means never.
+func (l *loop) endTurn(now time.Time) (next time.Time) {
+	if len(l.timers) > 0 {
+		next = l.next(now)
+	}
+	if l.beat == nil {
+		return next
+	}
+	l.beat()
+	if beat := now.Add(l.beatEvery); next.IsZero() || beat.Before(next) {
+		return beat
+	}
+	return next
 }
 
 // beginTurn returns the time of a turn. Before anything else happens in the turn, it accounts

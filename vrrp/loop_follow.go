@@ -12,6 +12,12 @@ func (s *Speaker) Follow(able func() bool) {
 // Call makes Run call fn, and returns at once.
 func (s *Speaker) Call(fn func()) { s.post(func(time.Time, *loop) { fn() }) }
 
+// Heartbeat makes Run call fn whenever it has handled something, and at the latest after the time every. So the calls
+// show that Run works, and most of them need no wake-up of their own. fn must not block.
+func (s *Speaker) Heartbeat(every time.Duration, fn func()) {
+	s.post(func(_ time.Time, l *loop) { l.beatEvery, l.beat = every, fn })
+}
+
 // takeoverBlocked reports whether backups must not take over, and logs each time that the answer changes.
 func (l *loop) takeoverBlocked() bool {
 	blocked := l.able != nil && !l.able()

@@ -38,3 +38,27 @@ func TestFollowBlocksTakeover(t *testing.T) {
 		}
 	})
 }
+
+// Heartbeats continue while nothing happens, and adverts carry them without a turn of their own.
+func TestHeartbeatsShareTheTurnsOfAdverts(t *testing.T) {
+	inBubble(t, func(w *world) {
+		var beats atomic.Int64
+		n := w.node("n", alpha)
+		count := func(every time.Duration) int64 {
+			n.Heartbeat(every, func() { beats.Add(1) })
+			time.Sleep(time.Millisecond)
+			before := beats.Load()
+			time.Sleep(10 * time.Second)
+			return beats.Load() - before
+		}
+		if got := count(time.Second); got != 10 {
+			t.Errorf("%d heartbeats in 10 s without routers, want 10", got)
+		}
+		n.Set([]vrrp.RouterConfig{config(200)}, nil)
+		time.Sleep(4 * time.Second)
+		if got := count(1500 * time.Millisecond); got < 10 || got > 11 { // the link's keeper may cause one turn
+			t.Errorf("%d heartbeats during 10 adverts, want one for each", got)
+		}
+		w.took()
+	})
+}

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/supervisor"
@@ -26,7 +27,7 @@ const orphanGrace = 5 * time.Second
 // moment ago, and the switch might not forward yet. The pulse records the heartbeats of the speaker, and shows whether
 // the director is able to apply a takeover.
 func Run(ctx context.Context, director supervisor.Link, network vrrp.Network, booted bool, orphaned <-chan struct{}, pulse *supervisor.Pulse, log *slog.Logger) error {
-	s := &server{director: director, log: log, every: slowestBeat}
+	s := &server{director: director, log: log, pulse: pulse}
 	s.speaker = vrrp.NewSpeaker(network, s.transition, log)
 	s.speaker.Blocked(func(router string, now vrrp.Blocked) { s.send(KindBlocked, router, Blocked{router, now}) })
 	if booted {
@@ -39,7 +40,7 @@ func Run(ctx context.Context, director supervisor.Link, network vrrp.Network, bo
 	ended := make(chan error, 1)
 	go func() { ended <- s.speaker.Run(loop) }()
 	leave := func() error {
-		pulse.Beat(supervisor.Speaker, leaveBound)
+		s.speaker.Heartbeat(leaveBound, func() { pulse.Beat(supervisor.Speaker, leaveBound) })
 		err := s.shutdown()
 		stopLoop()
 		return errors.Join(err, <-ended)
@@ -47,11 +48,7 @@ func Run(ctx context.Context, director supervisor.Link, network vrrp.Network, bo
 
 	s.send(supervisor.KindHello, "", supervisor.NewHello())
 	var grace <-chan time.Time
-	beat := time.NewTimer(0)
-	defer beat.Stop()
-	if pulse == nil {
-		beat.Stop()
-	}
+	s.beat(slowestBeat)
 	for {
 		// After its final handover this process cannot serve a new director. It exits, and the
 		// supervisor starts another one.
@@ -63,10 +60,6 @@ func Run(ctx context.Context, director supervisor.Link, network vrrp.Network, bo
 		case <-useless:
 			stopLoop()
 			return errors.Join(errNewDirector, <-ended)
-		case <-beat.C:
-			every := s.every
-			beat.Reset(every)
-			s.speaker.Call(func() { pulse.Beat(supervisor.Speaker, every*5/2) })
 		case <-ctx.Done():
 			return leave()
 		case err := <-ended:
@@ -82,9 +75,11 @@ func Run(ctx context.Context, director supervisor.Link, network vrrp.Network, bo
 				log.Error("supervisor and director are gone: handing over")
 				return errors.Join(fmt.Errorf("receiving from the director: %w", supervisor.ErrClosed), leave())
 			}
+			s.handling.Store(new(time.Now()))
 			if err := s.handle(loop, m); err != nil {
 				log.Warn("invalid message from the director", "kind", m.Kind, "error", err)
 			}
+			s.handling.Store(nil)
 		}
 	}
 }
@@ -117,9 +112,27 @@ type server struct {
 	newDirector bool          // another director has started since that request
 	director    supervisor.Link
 	configured  bool
-	remembers   bool          // sequence numbers are kept in a file
-	every       time.Duration // between two heartbeats
+	remembers   bool // sequence numbers are kept in a file
+	pulse       *supervisor.Pulse
+	handling    atomic.Pointer[time.Time] // since when a message is being handled; nil if none is
 	log         *slog.Logger
+}
+
+// beat makes the loop that sends the adverts send the heartbeats too. A heartbeat counts from the start of the
+// message that is being handled, so that a hang there is detected as well.
+func (s *server) beat(every time.Duration) {
+	if s.pulse == nil {
+		return
+	}
+	s.speaker.Heartbeat(every, func() {
+		within := every * 5 / 2
+		if since := s.handling.Load(); since != nil {
+			within -= time.Since(*since)
+		}
+		if within > 0 {
+			s.pulse.Beat(supervisor.Speaker, within)
+		}
+	})
 }
 
 func (s *server) handle(ctx context.Context, m supervisor.Message) error {
@@ -134,7 +147,8 @@ func (s *server) handle(ctx context.Context, m supervisor.Message) error {
 				s.speaker.Link(name, false)
 			}
 			s.speaker.Set(c.Routers, c.Resume)
-			s.configured, s.every = true, beatEvery(c.Routers)
+			s.configured = true
+			s.beat(beatEvery(c.Routers))
 		})
 	case KindLink:
 		return supervisor.Handle(m, func(l Link) { s.speaker.Link(l.Interface, l.Up) })
