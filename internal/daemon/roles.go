@@ -29,6 +29,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/systemd"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/alarm"
+	"github.com/haldir-lb/haldir/internal/util/memory"
 	"github.com/haldir-lb/haldir/internal/util/script"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 	"github.com/haldir-lb/haldir/vrrp/vrrpsock"
@@ -36,6 +38,7 @@ import (
 
 // RunSpeaker runs the speaker process. The parameter booted is set if the host has just booted.
 func (d Daemon) RunSpeaker(ctx context.Context, in *supervisor.Inherited, booted bool) error {
+	go memory.Trim(ctx, alarm.Kernel())
 	return speaker.Run(ctx, in.Links[supervisor.Director], vrrpsock.Network{Deposit: in.Deposit}, booted, in.Orphaned, in.Pulse, NewLogger(d.Stderr, "speaker"))
 }
 
@@ -47,6 +50,7 @@ func (d Daemon) RunChecker(ctx context.Context, in *supervisor.Inherited) error 
 		<-in.Orphaned
 		cancel()
 	}()
+	go memory.Trim(ctx, alarm.Kernel())
 	return checker.Run(ctx, in.Links[supervisor.Director], in.Pulse, NewLogger(d.Stderr, "checker"))
 }
 
@@ -108,6 +112,7 @@ func (d Daemon) RunDirector(ctx context.Context, in *supervisor.Inherited, next 
 		Log:             log,
 	})
 	host.Announcer.Sure = process.Sure
+	go memory.Trim(ctx, alarm.Kernel())
 	return process.Run(ctx, in.Orphaned, reload)
 }
 

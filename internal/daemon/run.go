@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"time"
 
 	sd "github.com/coreos/go-systemd/v22/daemon"
@@ -17,6 +18,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/drill/history"
 	"github.com/haldir-lb/haldir/internal/linux/privilege"
 	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/alarm"
+	"github.com/haldir-lb/haldir/internal/util/memory"
 )
 
 // justBooted is how long after a boot haldir assumes that the host's links might have only just come up. The kernel
@@ -26,6 +29,7 @@ const justBooted = time.Minute
 // Supervise runs the supervisor until the node stops. The parameter uptime is the time since the host booted. If the node
 // does not start, the error is a RefusedError, or supervisor.ErrRefused after the director has printed the reason.
 func (d Daemon) Supervise(ctx context.Context, uptime time.Duration) error {
+	runtime.GOMAXPROCS(1) // the supervisor computes nothing, and a second thread would wake up for each of its checks
 	booted := uptime < justBooted && !supervisor.Upgraded()
 	log, next := NewLogger(d.Stderr, "supervisor"), installed()
 	undo, err := d.makeRunDir()
@@ -37,6 +41,8 @@ func (d Daemon) Supervise(ctx context.Context, uptime time.Duration) error {
 	}
 	signals := supervisor.Listen()
 	defer signals.Close()
+
+	go memory.Trim(ctx, alarm.Kernel())
 
 	watchdog, err := sd.SdWatchdogEnabled(false) // zero without systemd's watchdog
 	if err != nil {

@@ -67,7 +67,7 @@ func TestClockIsReadInLoopsOnly(t *testing.T) {
 	shells := []string{
 		"lab", "internal/supervisor", "internal/daemon/director", "internal/daemon/apply", "internal/daemon/speaker", "internal/daemon/checker", "internal/api", "internal/daemon/notify",
 		"internal/linux/netif", "internal/api/journal", "internal/util/statefile", "ipvsctl/ipvsnl", "vrrp/vrrpsock", "vrrp/vrrptest", "realserver",
-		"internal/drill/probe", "internal/util/syncx", "internal/util/alarm", "internal/testutil/testenv",
+		"internal/drill/probe", "internal/util/syncx", "internal/util/alarm", "internal/util/memory", "internal/testutil/testenv",
 		"internal/daemon/handover", "internal/daemon/reload", "internal/daemon/partner",
 	}
 	pure := map[string]bool{

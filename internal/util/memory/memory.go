@@ -1,0 +1,64 @@
+// Package memory returns unused memory to the kernel. By itself, the Go runtime keeps up to twice the live heap, and at
+// least 4 MB. That suits a program that allocates all the time, but not a daemon that is idle for months after a load.
+package memory
+
+import (
+	"context"
+	"runtime/debug"
+	"runtime/metrics"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/util/alarm"
+)
+
+const (
+	// lookEvery is the time between two readings of the heap.
+	lookEvery = 3 * time.Second
+	// leastSpare is the least amount of memory that is worth a collection.
+	leastSpare = 1 << 20
+)
+
+// heap is a reading of the heap, in bytes.
+type heap struct {
+	held      uint64 // objects, dead or alive, and free memory that the kernel has not got back
+	live      uint64 // at the last collection
+	allocated uint64 // since the start
+}
+
+func readHeap() heap {
+	s := []metrics.Sample{
+		{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/heap/free:bytes"},
+		{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"},
+	}
+	metrics.Read(s)
+	return heap{held: s[0].Value.Uint64() + s[1].Value.Uint64(), live: s[2].Value.Uint64(), allocated: s[3].Value.Uint64()}
+}
+
+// worthTrimming reports whether the heap has grown by a quarter since it was trimmed, and the work that made it grow
+// has ended. A busy process would need the memory again at once.
+func worthTrimming(trimmed, before, now heap) bool {
+	kept := trimmed.held - min(trimmed.held, trimmed.live) // the runtime could not return this, for example parts of large pages
+	spare := now.held - min(now.held, min(now.live, trimmed.live)+kept)
+	return spare >= max(leastSpare, trimmed.live/4) && now.allocated-before.allocated <= spare/8
+}
+
+// Trim returns unused memory after each burst of work, until ctx ends. It then stops the timer.
+func Trim(ctx context.Context, timer alarm.Timer) {
+	defer timer.Stop()
+	var trimmed, before heap
+	for {
+		timer.Set(time.Now().Add(lookEvery))
+		select {
+		case <-ctx.Done():
+			return
+		case <-timer.C():
+		}
+		now := readHeap()
+		if worthTrimming(trimmed, before, now) {
+			debug.FreeOSMemory()
+			now = readHeap()
+			trimmed = now
+		}
+		before = now
+	}
+}
