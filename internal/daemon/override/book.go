@@ -90,7 +90,7 @@ func (b *Book) withoutLoneDrain(v node.View, order api.Order) desired.Overrides 
 		return b.active
 	}
 	drain := peer.Order{Service: s.Name, Real: real.String(), What: api.OverrideDrain}
-	if slices.ContainsFunc(v.Alive(), func(p peer.Peer) bool { return slices.Contains(p.Orders, drain) }) {
+	if heldElsewhere(v, drain) {
 		return b.active
 	}
 	return slicesx.Filter(b.active, func(o desired.Override) bool {

@@ -88,7 +88,11 @@ func TestOverrideOfAServerThatIsRemovedAndAddedAgain(t *testing.T) {
 	for name, test := range map[string]struct {
 		added node.View
 		want  int
-	}{"ends for a node that is away": {viewAt(3), 0}, "holds if a running node has kept it": {beside(3, nil), 1}} {
+	}{
+		"ends for a node that is away":        {viewAt(3), 0},
+		"ends for an old state folder":        {beside(3, nil), 0},
+		"holds if a running node has kept it": {beside(3, ordered(t, "disable", 1).Active()), 1},
+	} {
 		here, there := ordered(t, "disable", 1), ordered(t, "disable", 1)
 		exchange := func(v node.View) {
 			there.Merge(viewAt(4), api.Exchange{At: v.Now, Orders: here.Shared()})

@@ -6,6 +6,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -22,7 +23,7 @@ func (b *Book) Reconfigure(v node.View, back bool) (lines []string) {
 	} else {
 		b.retire(b.dropped.Shared(), v.Now)
 	}
-	b.resolveRetired(v, !back && len(v.Alive()) == 0)
+	b.resolveRetired(v, back)
 	kept, lines := b.active.DropUnconfigured(v.Config)
 	for _, line := range lines {
 		b.log.Info("override dropped", "what", line)
@@ -44,19 +45,23 @@ func (b *Book) retire(ended desired.Overrides, now time.Time) {
 
 func retired(o desired.Override) bool { return o.Revoked && o.Here && !o.Ended.IsZero() }
 
-// resolveRetired decides about the retired overrides whose real server is configured again. A node that is away would bring them back, so
-// the revocations are shared if share is set. Otherwise they are forgotten: a running node has an override only if it has kept the
-// server, and then the override still holds.
-func (b *Book) resolveRetired(v node.View, share bool) {
+// resolveRetired decides about the retired overrides whose real server is configured again. A node that is away, or an old state
+// folder, would bring them back, so the revocations are shared. They are forgotten after a rollback, and if a running node has the
+// override: that node has kept the server, so the override still holds.
+func (b *Book) resolveRetired(v node.View, back bool) {
 	again, _ := desired.Overrides(slicesx.Filter(b.records, retired)).DropUnconfigured(v.Config)
 	b.records = without(b.records, again)
-	if !share {
-		return
-	}
 	for _, o := range again {
-		o.Here, o.Ended = false, time.Time{}
-		b.records = append(b.records, o)
+		if !back && !heldElsewhere(v, desired.Overrides{o}.PeerOrders()[0]) {
+			o.Here, o.Ended = false, time.Time{}
+			b.records = append(b.records, o)
+		}
 	}
+}
+
+// heldElsewhere reports whether a running node has an override.
+func heldElsewhere(v node.View, o peer.Order) bool {
+	return slices.ContainsFunc(v.Alive(), func(p peer.Peer) bool { return slices.Contains(p.Orders, o) })
 }
 
 func without(all, some desired.Overrides) desired.Overrides {
