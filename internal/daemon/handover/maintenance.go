@@ -161,13 +161,32 @@ const (
 func (p *Procedures) awaitElection(ctx context.Context, force bool) (Snapshot, error) {
 	for {
 		s, err := p.running(ctx)
-		if err != nil || force || !s.electing() {
+		if err != nil || force {
 			return s, err
+		}
+		if !s.electing() {
+			if joined, err := p.joinedSince(ctx, &s); err != nil || !joined {
+				return s, err
+			}
 		}
 		if err := syncx.Sleep(ctx, electionInterval); err != nil {
 			return s, fmt.Errorf("waiting for the end of the election: %w", err)
 		}
 	}
+}
+
+// joinedSince reports whether the speaker has a virtual router in the election that is still outside it in a snapshot. That is so just
+// after a tracker has come up.
+func (p *Procedures) joinedSince(ctx context.Context, s *Snapshot) (bool, error) {
+	free := func(router string) bool { return s.Roles[router].State == vrrp.Init && s.Barred(router) == "" }
+	if !slices.ContainsFunc(s.Own, func(r vrrp.RouterConfig) bool { return free(r.Name) }) {
+		return false, nil
+	}
+	state, err := p.node.SpeakerState(ctx)
+	if err != nil {
+		return false, fmt.Errorf("nothing was changed: %w", err)
+	}
+	return slices.ContainsFunc(state.Routers, func(r vrrp.RouterStatus) bool { return r.State != vrrp.Init && free(r.Name) }), nil
 }
 
 // electing reports whether this node might still win an ongoing election of a virtual router.

@@ -1,0 +1,45 @@
+package handover
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/speaker"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// laggingNode is a node whose director learns the state of its speaker only after a while.
+type laggingNode struct {
+	Node
+	state vrrp.State
+	known time.Time
+}
+
+func (n laggingNode) Snapshot(context.Context) (Snapshot, error) {
+	v := node.View{Index: node.NewIndex(configtest.Pair("lvs1")), Now: time.Now()}
+	if v.Now.After(n.known) {
+		v.Roles = map[string]desired.Role{"edge": {State: n.state}}
+	}
+	return Snapshot{View: v}, nil
+}
+
+func (n laggingNode) SpeakerState(context.Context) (speaker.State, error) {
+	return speaker.State{Routers: []vrrp.RouterStatus{{RouterConfig: vrrp.RouterConfig{Name: "edge"}, State: n.state}}}, nil
+}
+
+// The router stays in Init if its link is down.
+func TestMaintenanceWaitsForARouterWhoseTrackerHasJustComeUp(t *testing.T) {
+	for _, state := range []vrrp.State{vrrp.Master, vrrp.Init} {
+		synctest.Test(t, func(t *testing.T) {
+			p := &Procedures{node: laggingNode{state: state, known: time.Now().Add(time.Second)}}
+			if s, err := p.awaitElection(t.Context(), false); err != nil || s.Roles["edge"].State != state {
+				t.Errorf("it decides with the state %v (%v), want %v", s.Roles["edge"].State, err, state)
+			}
+		})
+	}
+}
