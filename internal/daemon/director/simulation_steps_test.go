@@ -10,6 +10,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // step draws one command or fault.
@@ -29,18 +30,27 @@ func (s *simulation) step() {
 		s.finishChecks(n)
 	}
 	if n.backup == "" && s.chance(25) {
-		s.tell(n, "copy the state folder")
-		n.backup = s.copyOf(n.state)
+		s.backUp(n)
 	}
 	if n.key.Load() != n.other.key.Load() && s.chance(30) {
 		s.changeKey(n)
 	}
-	steps := []func(*simulatedNode){
-		s.reloadHere, s.reloadHere, s.reloadPair, s.reloadPair, s.reloadPair, s.stepHMAC, s.editOften, s.confirm, s.rollBack, s.rollBack,
-		s.order, s.order, s.order, s.maintenance, s.maintenance, s.removeOnTrial, s.removeAndAdd, s.changeKey,
-		s.powerOff, s.powerOff, s.stop, s.crash, s.reinstall, s.disturb, s.disturb, s.wait,
+	s.steps[s.random.IntN(len(s.steps))](n)
+}
+
+// drawSteps returns the steps from which a sequence draws. Most sequences keep to one subject, because a fault needs several steps
+// about the same thing.
+func (s *simulation) drawSteps() []func(*simulatedNode) {
+	subjects := [][]func(*simulatedNode){
+		{s.reloadHere, s.reloadHere, s.reloadPair, s.reloadPair, s.rollBack, s.powerOff},
+		{s.reloadHere, s.reloadPair, s.reloadPair, s.confirm, s.rollBack, s.editOften, s.wait, s.powerOff, s.crash, s.reinstall, s.disturb},
+		{s.reloadHere, s.reloadPair, s.order, s.order, s.maintenance, s.rest, s.reinstall, s.reinstall},
+		{s.order, s.order, s.order, s.removeOnTrial, s.removeAndAdd, s.rollBack, s.stop, s.reinstall, s.disturb},
+		{s.maintenance, s.maintenance, s.maintenance, s.powerOff, s.stop, s.crash, s.reinstall, s.disturb},
+		{s.stepHMAC, s.stepHMAC, s.stepHMAC, s.changeKey, s.changeKey, s.rollBack, s.powerOff, s.reinstall, s.disturb},
 	}
-	steps[s.random.IntN(len(steps))](n)
+	subjects = append(subjects, slices.Concat(subjects...))
+	return subjects[s.random.IntN(len(subjects))]
 }
 
 func (s *simulation) wait(n *simulatedNode) {
@@ -66,7 +76,7 @@ func (s *simulation) fresh(n *simulatedNode) version {
 }
 
 func (s *simulation) editOften(n *simulatedNode) {
-	if s.chance(65) {
+	if s.chance(50) {
 		s.edit(n, s.fresh(n))
 	}
 }
@@ -100,7 +110,7 @@ func (s *simulation) reloadHere(n *simulatedNode) {
 
 func (s *simulation) reloadPair(n *simulatedNode) {
 	s.editOften(n)
-	s.send(n, s.chance(70))
+	s.send(n, s.chance(65))
 }
 
 // send applies the file of a node on the pair, and reports whether that was done.
@@ -282,6 +292,20 @@ func (s *simulation) stop(n *simulatedNode) {
 	s.pass(time.Second)
 }
 
+// rest stops both nodes for a month, which costs nothing in fake time. Their state folders and the copies are that old afterwards.
+func (s *simulation) rest(n *simulatedNode) {
+	s.backUp(n)
+	running := slicesx.Filter(s.both[:], func(n *simulatedNode) bool { return n.up })
+	for _, n := range running {
+		s.stop(n)
+	}
+	s.tell(n, "a month passes")
+	s.pass(31 * 24 * time.Hour)
+	for _, n := range running {
+		s.boot(n)
+	}
+}
+
 // boot starts a node. Its tracker needs a second for the first check, or much longer.
 func (s *simulation) boot(n *simulatedNode) {
 	n.slow = s.chance(20)
@@ -316,11 +340,10 @@ func (s *simulation) crash(n *simulatedNode) {
 	s.pass(2 * time.Second)
 }
 
-// copyOf returns a new folder with the files of another one.
-func (s *simulation) copyOf(folder string) string {
-	next := s.TempDir()
-	testenv.Must(s, os.CopyFS(next, os.DirFS(folder)))
-	return next
+func (s *simulation) backUp(n *simulatedNode) {
+	s.tell(n, "copy the state folder")
+	n.backup = s.TempDir()
+	testenv.Must(s, os.CopyFS(n.backup, os.DirFS(n.state)))
 }
 
 // reinstall gives a node an empty or old state folder, while its partner knows all that it knew. It may also give it another file.

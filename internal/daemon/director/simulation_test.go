@@ -42,7 +42,8 @@ var manySequences = 500
 //  6. A node enters maintenance only if another one can serve.
 //  7. No file of an operator is overwritten unasked.
 //
-// The name of a subtest is its seed; -seed NAME -sequences 1 repeats it.
+// The name of a subtest is its seed; -seed NAME -sequences 1 repeats it. The seed does not fix the order of goroutines that are ready at
+// the same moment, so a failure that depends on it needs -count too.
 func TestSimulatedPairs(t *testing.T) {
 	count := *sequences
 	if count == 0 {
@@ -125,6 +126,7 @@ type simulation struct {
 	random   *rand.Rand
 	network  *simulatedNetwork
 	both     [2]*simulatedNode
+	steps    []func(*simulatedNode)
 	story    []string
 	versions map[string]version // all that were written, by their text
 	intended version            // confirmed for the pair, and not taken back
@@ -158,6 +160,7 @@ func startSimulation(t *testing.T, seed uint64) *simulation {
 		n.write(first.text())
 	})
 	s.both[0].other, s.both[1].other = s.both[1], s.both[0]
+	s.steps = s.drawSteps()
 	s.tell(s.both[0], "both nodes start with %v", first)
 	s.pass(0)
 	s.pass(election)
