@@ -79,6 +79,19 @@ func TestOverrideWarnsIfItHoldsOnOneNode(t *testing.T) {
 	}
 }
 
+func TestOverrideFailsIfItMissesANodeThatRuns(t *testing.T) {
+	for problem, want := range map[string]int{api.PartnerSilent: exitDone, "it does not answer": exitProblem} {
+		server := realServer(0, 0, api.Override{What: api.OverrideDrain, Ended: time.Now()})
+		server.Others = []api.Partnership{{Node: "lvs2", Problem: problem}}
+		for _, command := range []string{"drain", "disable", "enable"} {
+			status, stdout, _, _ := ordering(t, nil, []api.Server{server}, command, "web", "192.0.2.11")
+			if status != want || !strings.Contains(stdout, "lvs2 will follow when it can be reached: "+problem) {
+				t.Errorf("%s, if %s: exit status %d, want %d; %q", command, problem, status, want, stdout)
+			}
+		}
+	}
+}
+
 func TestOrderCommands(t *testing.T) {
 	answer := realServer(1, 2)
 	for line, want := range map[string]api.Order{

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -97,7 +98,13 @@ func (c *orderCommand) order(ctx context.Context, order api.Order) error {
 	if err != nil {
 		return err
 	}
-	return c.print(server, render.Server(server)+"\n", true)
+	return c.print(server, render.Server(server)+"\n", reachedAllThatRun(server.Others))
+}
+
+// reachedAllThatRun reports whether a command has reached every other node that runs. A node that is off follows when it returns, but
+// one that runs acts without the command in the meantime.
+func reachedAllThatRun(others []api.Partnership) bool {
+	return !slices.ContainsFunc(others, func(o api.Partnership) bool { return o.Problem != "" && o.Problem != api.PartnerSilent })
 }
 
 func newDrain(out output) *cobra.Command {
@@ -115,7 +122,8 @@ holds on both nodes, and this command waits on either. Otherwise drain the serve
 on the other node too, or a takeover brings it back.
 
 Exit status 0: the server was removed, and no connection was cut. 1: connections
-were cut at the deadline, another user ended the drain, or the master cannot be asked.`,
+were cut at the deadline, another user ended the drain, or the other node runs but
+cannot be reached.`,
 		Example: "  haldir drain web 192.0.2.11 --reason 'new kernel'\n  haldir drain web 192.0.2.11 --timeout 1h --no-wait",
 	}
 	cmd.Flags().DurationVar(&timeout, "timeout", 0, "cut the remaining connections after this time (default: the drain time of the service; negative: never)")
@@ -153,7 +161,7 @@ func (c *orderCommand) drain(ctx context.Context, order api.Order) error {
 		if !server.Master && !elsewhere || !d.Ended.IsZero() {
 			showProgress(c.stderr, "")
 			server.Others = others
-			return c.print(server, render.Drained(server, *d), d.Left == 0)
+			return c.print(server, render.Drained(server, *d), d.Left == 0 && reachedAllThatRun(others))
 		}
 		most = max(most, server.Active+server.Inactive)
 		if elsewhere {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -136,9 +135,7 @@ is waiting to be confirmed.`,
 			if result.Follows != "" {
 				text = "confirmed: this node now changes to the configuration of " + result.Follows
 			}
-			// A node that is off follows when it returns. One that runs might undo the change first.
-			missed := slices.ContainsFunc(result.Others, func(o api.Partnership) bool { return o.Problem != "" && o.Problem != api.PartnerSilent })
-			return c.print(result, text+"\n", len(result.Unstored) == 0 && !missed)
+			return c.print(result, text+"\n", len(result.Unstored) == 0 && reachedAllThatRun(result.Others))
 		},
 	}, c.addSocket, c.addJSON)
 }
