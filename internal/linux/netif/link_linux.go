@@ -33,6 +33,9 @@ func linksBy(ctx context.Context, handle *netlink.Handle) ([]Link, error) {
 
 // virtual reports whether haldir added a link.
 func virtual(l netlink.Link) bool {
+	if dummy, ok := l.(*netlink.Dummy); ok {
+		return dummy.Group == virtualGroup
+	}
 	m, ok := l.(*netlink.Macvlan)
 	return ok && m.Group == virtualGroup && m.Mode == netlink.MACVLAN_MODE_BRIDGE
 }

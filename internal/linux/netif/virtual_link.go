@@ -21,7 +21,7 @@ const maxLinkName = 15
 
 // VirtualLink is an interface on top of another one, with the MAC address of a virtual router
 // (RFC 9568, section 7.3). It receives frames for that address, and answers ARP for its IP
-// addresses, only while it is up.
+// addresses, only while it is up. Without a parent it is a dummy, which only holds addresses.
 type VirtualLink struct {
 	Name   string
 	Parent string // the interface below it
@@ -50,8 +50,13 @@ func NewVirtualLink(parent string, vrid uint8, six bool) VirtualLink {
 
 // String returns "vr4.51.eth0 (00:00:5e:00:01:33 on eth0)".
 func (l VirtualLink) String() string {
+	if l.dummy() {
+		return l.Name + " (dummy)"
+	}
 	return fmt.Sprintf("%s (%s on %s)", l.Name, net.HardwareAddr(l.MAC[:]), l.Parent)
 }
+
+func (l VirtualLink) dummy() bool { return l.Parent == "" }
 
 // Director changes the virtual interfaces, routes and rules of a director.
 type Director struct {
@@ -83,6 +88,7 @@ func (r *VirtualLinkResult) note(op, past string, l VirtualLink, err error) {
 type virtualKernel interface {
 	links(ctx context.Context) ([]Link, error)
 	add(parent Link, l VirtualLink) error
+	addDummy(name string) error
 	remove(index int) error
 	setUp(index int, up bool) error
 	// await returns when the kernel accepts packets for the IPv6 addresses of links that came
@@ -129,6 +135,11 @@ func (v Director) PrepareLinks(ctx context.Context, desired []VirtualLink) (Virt
 		}
 		l, found := find(links, d.Name)
 		switch {
+		case d.dummy() && (!found || l.Virtual && !d.matches(l, links)):
+			result.note("adding", "added", d, v.addDummy(d.Name))
+			continue
+		case d.dummy(): // it serves even if another program has added it
+			continue
 		case found && d.matches(l, links):
 			if l.Up && d.Up {
 				v.setMuted(d, l, &result)
@@ -210,6 +221,9 @@ func (v Director) RaiseLinks(ctx context.Context, desired []VirtualLink) (Virtua
 
 // matches reports whether the existing link l is the desired link d, regardless of whether it is up.
 func (d VirtualLink) matches(l Link, links []Link) bool {
+	if d.dummy() {
+		return l.Virtual && l.Name == d.Name && l.Type == "dummy"
+	}
 	parent, found := find(links, d.Parent)
 	return l.Virtual && l.Name == d.Name && slices.Equal(l.MAC, d.MAC[:]) && found && l.Parent == parent.Index
 }
@@ -220,6 +234,9 @@ func find(links []Link, name string) (Link, bool) {
 
 // virtualOf describes one of our links that is not desired.
 func virtualOf(l Link, links []Link) VirtualLink {
+	if l.Type == "dummy" {
+		return VirtualLink{Name: l.Name}
+	}
 	out := VirtualLink{Name: l.Name, Parent: cmp.Or(namesOf(links)[l.Parent], fmt.Sprintf("interface %d", l.Parent))}
 	copy(out.MAC[:], l.MAC)
 	return out

@@ -57,6 +57,16 @@ func (kernelLinks) add(parent Link, l VirtualLink) error {
 	return fmt.Errorf("disabling its automatic link-local address: %w", err)
 }
 
+func (kernelLinks) addDummy(name string) error {
+	attrs := netlink.NewLinkAttrs()
+	attrs.Name, attrs.Group = name, virtualGroup
+	err := netlink.LinkAdd(&netlink.Dummy{LinkAttrs: attrs})
+	if errors.Is(err, unix.EOPNOTSUPP) {
+		return &UnsupportedError{Feature: "dummy interfaces", Remedy: "load the kernel module dummy (modprobe dummy), or set interface to an existing one", Err: err}
+	}
+	return err
+}
+
 func device(index int) netlink.Link {
 	return &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: index}}
 }

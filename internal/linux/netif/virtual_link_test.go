@@ -55,6 +55,11 @@ func (f *fakeLinks) at(index int) *Link {
 	return &f.list[slices.IndexFunc(f.list, func(l Link) bool { return l.Index == index })]
 }
 func (f *fakeLinks) links(context.Context) ([]Link, error) { return slices.Clone(f.list), nil }
+func (f *fakeLinks) addDummy(name string) error {
+	f.say("add %s", name)
+	f.list = append(f.list, Link{Name: name, Index: 10 + len(f.list), Type: "dummy", Virtual: true})
+	return nil
+}
 func (f *fakeLinks) add(parent Link, l VirtualLink) error {
 	f.say("add %s", l.Name)
 	f.list = append(f.list, Link{Name: l.Name, Index: 10 + len(f.list), Parent: parent.Index, MAC: l.MAC[:], Type: "macvlan", Virtual: true})
@@ -192,5 +197,22 @@ func TestVirtualLinkParameters(t *testing.T) {
 		if got := f.sysctls[path]; got != want {
 			t.Errorf("%s = %q, want %q", path, got, want)
 		}
+	}
+}
+
+func TestDummyIsAddedAndRemovedUnlessItIsForeign(t *testing.T) {
+	f, dummy := newFakeLinks(), VirtualLink{Name: "haldir0", Up: true}
+	if did := f.bring(t, dummy); !slices.Equal(did, []string{"add haldir0", "haldir0 up: true"}) {
+		t.Errorf("the start did %q", did)
+	}
+	if did := f.bring(t, dummy); len(did) > 0 {
+		t.Errorf("a repetition did %q", did)
+	}
+	if did := f.bring(t); !slices.Equal(did, []string{"remove haldir0"}) {
+		t.Errorf("the stop did %q", did)
+	}
+	f.list = append(f.list, Link{Name: "haldir0", Index: 20, Type: "dummy"})
+	if did := append(f.bring(t, dummy), f.bring(t)...); len(did) > 0 {
+		t.Errorf("the dummy of another program was changed: %q", did)
 	}
 }

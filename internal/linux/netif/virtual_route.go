@@ -26,6 +26,7 @@ const (
 	Blackhole   RouteKind = "blackhole"
 	Unreachable RouteKind = "unreachable"
 	Prohibit    RouteKind = "prohibit"
+	Local       RouteKind = "local" // see LocalRoute
 )
 
 // VirtualRoute is a route that moves with a virtual router. It is comparable.
@@ -38,6 +39,15 @@ type VirtualRoute struct {
 	Table       int          // at least 1
 	Metric      int          // the lower one wins; for IPv6, zero means 1024
 	OnLink      bool         // the gateway is on the link, even if no address matches
+}
+
+// localTable is the number of the routing table "local".
+const localTable = 255
+
+// LocalRoute returns a route with which this host accepts packets for an address and answers from it, even while no
+// interface has the address. Routing daemons ignore its table. Its metric lets it exist next to the kernel's own route.
+func LocalRoute(a netip.Addr) VirtualRoute {
+	return VirtualRoute{Kind: Local, Destination: netip.PrefixFrom(a, a.BitLen()), Interface: "lo", Table: localTable, Metric: 1024}
 }
 
 // String describes r as the ip command does.

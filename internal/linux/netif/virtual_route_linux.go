@@ -17,10 +17,10 @@ import (
 type routingOf struct{}
 
 var kindNumbers = map[RouteKind]int{
-	Unicast: unix.RTN_UNICAST, Blackhole: unix.RTN_BLACKHOLE, Unreachable: unix.RTN_UNREACHABLE, Prohibit: unix.RTN_PROHIBIT,
+	Unicast: unix.RTN_UNICAST, Blackhole: unix.RTN_BLACKHOLE, Unreachable: unix.RTN_UNREACHABLE, Prohibit: unix.RTN_PROHIBIT, Local: unix.RTN_LOCAL,
 }
 
-// readRouting lists the rules, and the routes of all tables except the "local" table. It leaves out routes and rules
+// readRouting lists the rules, and the routes. Of the "local" table it lists only ours. It leaves out routes and rules
 // that VirtualRoute and VirtualRule cannot describe, because they are not ours.
 func (routingOf) readRouting(ctx context.Context) ([]heldRoute, []heldRule, error) {
 	names, err := linkNames(ctx)
@@ -59,7 +59,7 @@ func (routingOf) readRouting(ctx context.Context) ([]heldRoute, []heldRule, erro
 
 // heldRouteOf converts a route, or returns false if it cannot be ours.
 func heldRouteOf(r netlink.Route, names map[int]string) (heldRoute, bool) {
-	if r.Table == unix.RT_TABLE_LOCAL || len(r.MultiPath) > 0 || r.Tos != 0 {
+	if r.Table == localTable && int(r.Protocol) != RouteProtocol || len(r.MultiPath) > 0 || r.Tos != 0 {
 		return heldRoute{}, false
 	}
 	h := heldRoute{ours: int(r.Protocol) == RouteProtocol}
@@ -75,7 +75,7 @@ func heldRouteOf(r netlink.Route, names map[int]string) (heldRoute, bool) {
 	h.Destination, h.Gateway, h.Source = dst, addrOf(r.Gw), addrOf(r.Src)
 	h.Table, h.Metric = r.Table, r.Priority
 	h.OnLink = r.Flags&int(netlink.FLAG_ONLINK) != 0
-	if h.Kind == Unicast {
+	if h.Kind == Unicast || h.Kind == Local {
 		h.Interface = names[r.LinkIndex]
 	}
 	return h, true
@@ -117,6 +117,9 @@ func kernelRoute(r VirtualRoute) (*netlink.Route, error) {
 	}
 	if r.Destination.Addr().Is4() && !r.Gateway.IsValid() && r.Kind == Unicast {
 		route.Scope = netlink.SCOPE_LINK
+	}
+	if r.Kind == Local {
+		route.Scope = netlink.SCOPE_HOST
 	}
 	if r.OnLink {
 		route.Flags = int(netlink.FLAG_ONLINK)
