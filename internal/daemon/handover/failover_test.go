@@ -31,6 +31,7 @@ type fakeMaster struct {
 	next     desired.Role // after Resign
 	heard    *vrrp.Heard
 	present  []netif.PresentAddress
+	links    []netif.Link
 	claimant string
 
 	resigned, leaving bool
@@ -73,6 +74,8 @@ func (f *fakeMaster) Addresses(context.Context) ([]netif.PresentAddress, error) 
 	return f.present, nil
 }
 
+func (f *fakeMaster) Links(context.Context) ([]netif.Link, error) { return f.links, nil }
+
 func (f *fakeMaster) Claimants(_ context.Context, _ string, of []netip.Addr, _ time.Duration) (map[netip.Addr]string, error) {
 	return map[netip.Addr]string{of[0]: f.claimant}, nil
 }
@@ -101,6 +104,9 @@ func TestDecisionsOfAFailover(t *testing.T) {
 			f.present = []netif.PresentAddress{{Address: configtest.VIP, Ours: true}}
 		}},
 		{name: "no host answers", resigns: true, prepare: func(f *fakeMaster) { f.claimant = "" }, why: "no host answers for 192.0.2.100"},
+		{name: "the address is routed", resigns: true, prepare: func(f *fakeMaster) {
+			f.claimant, f.links = "", []netif.Link{{Name: "eth0", NoARP: true}}
+		}},
 		{name: "no advert", resigns: true, prepare: func(f *fakeMaster) { f.heard = nil }, why: "no advert of a successor"},
 		{name: "the speaker hangs", resigns: true, prepare: func(f *fakeMaster) { f.next.State = vrrp.Leaving }, err: context.DeadlineExceeded},
 	} {

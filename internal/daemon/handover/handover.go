@@ -163,10 +163,16 @@ func whyNotHandedOver(v config.VRRP, r desired.Role, present []netif.PresentAddr
 	return ""
 }
 
-// whyUnanswered returns a problem if no other host answers for the addresses of a router.
+// whyUnanswered returns a problem if no other host answers for the addresses of a router. It does not ask on an interface without ARP,
+// such as a dummy, because clients reach those addresses by routes.
 func (p *Procedures) whyUnanswered(ctx context.Context, v config.VRRP) string {
+	links, _ := p.host.Links(ctx) // without them, it asks on all interfaces
 	for _, prefix := range v.Addresses {
-		who, err := p.host.Claimants(ctx, v.InterfaceOf(prefix.Addr()), []netip.Addr{prefix.Addr()}, splitbrain.MaxQueryTimeout)
+		ifname := v.InterfaceOf(prefix.Addr())
+		if slices.ContainsFunc(links, func(l netif.Link) bool { return l.Name == ifname && l.NoARP }) {
+			continue
+		}
+		who, err := p.host.Claimants(ctx, ifname, []netip.Addr{prefix.Addr()}, splitbrain.MaxQueryTimeout)
 		if err == nil && who[prefix.Addr()] == "" {
 			return fmt.Sprintf("the other director is master, but no host answers for %s", prefix.Addr())
 		}

@@ -49,6 +49,7 @@ type Node interface {
 // Host reads the result of a handover from the kernel and the network. apply.Host describes the methods.
 type Host interface {
 	Addresses(ctx context.Context) ([]netif.PresentAddress, error)
+	Links(ctx context.Context) ([]netif.Link, error)
 	Claimants(ctx context.Context, ifname string, addresses []netip.Addr, wait time.Duration) (map[netip.Addr]string, error)
 }
 
