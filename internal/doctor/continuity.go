@@ -17,6 +17,7 @@ var continuityKinds = []Kind{
 	{"sync-daemon", Fault, "the directors do not synchronise their connections, which break at a failover"},
 	{"sync-settings", Warning, "connections are synchronised late, or in a format that the other director does not read, so some break at a failover"},
 	{"backup-only", Fault, "IPVS balances nothing while the backup sync daemon runs: clients of the master get no answer, or one from the master itself"},
+	{"icmp-unscheduled", Fault, "an error such as \"packet too big\" is lost on a director that does not know its connection, so downloads hang"},
 	{"sloppy-off", Fault, "after a takeover this director drops packets of existing connections, although it would choose the same real server"},
 }
 
@@ -90,6 +91,11 @@ func (p continuityRules) backupOnly() {
 // sloppy checks that the kernel schedules packets of connections that it does not know,
 // which stateless services need.
 func (p continuityRules) sloppy() {
+	stateless, exists := slicesx.Find(p.served, func(s config.Service) bool { return s.Stateless })
+	if v, ok := p.Host.Number("net/ipv4/vs/schedule_icmp"); ok && v == 0 && exists {
+		p.found("icmp-unscheduled", "net.ipv4.vs.schedule_icmp = 0", "sysctl -w net.ipv4.vs.schedule_icmp=1",
+			"service %s is stateless, but the kernel forwards ICMP errors only for connections that it knows", stateless.Name)
+	}
 	for _, protocol := range []string{"tcp", "sctp"} {
 		i := slices.IndexFunc(p.served, func(s config.Service) bool { return s.Stateless && s.Protocol == protocol })
 		path := "net.ipv4.vs.sloppy_" + protocol

@@ -35,5 +35,7 @@ func told(id uint8) func(*testing.T, string) *ward {
 func stateless(t *testing.T, mode string) *ward {
 	w := balancer(t, mode)
 	w.cfg = load(t, "d1", strings.Replace(text(mode), "forward =", "scheduler = \"mh\"\nstateless = true\nforward =", 1))
+	w.sysctl("net/ipv4/vs/sloppy_tcp", "1")
+	w.sysctl("net/ipv4/vs/schedule_icmp", "1")
 	return w
 }

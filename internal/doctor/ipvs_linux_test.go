@@ -215,7 +215,11 @@ var ipvsFaults = []fault{
 		"a master that may not balance while it listens", told(51), "dr", set("net/ipv4/vs/backup_only", "1"),
 		[]string{"backup-only"}, "this director balances nothing while its backup sync daemon runs", "net.ipv4.vs.backup_only = 1",
 	},
-	{"a stateless service", stateless, "dr", set("net/ipv4/vs/sloppy_tcp", "1"), nil, "", ""},
+	{"a stateless service", stateless, "dr", func(*ward) {}, nil, "", ""},
+	{
+		"a stateless service, and errors are not scheduled", stateless, "dr", set("net/ipv4/vs/schedule_icmp", "0"),
+		[]string{"icmp-unscheduled"}, "service web is stateless, but the kernel forwards ICMP errors only for connections that it knows", "net.ipv4.vs.schedule_icmp = 0",
+	},
 	{
 		"a stateless service, and first packets alone are scheduled", stateless, "dr", set("net/ipv4/vs/sloppy_tcp", "0"),
 		[]string{"sloppy-off"}, "service web is stateless, but the kernel schedules only the first packet of a connection", "net.ipv4.vs.sloppy_tcp = 0",

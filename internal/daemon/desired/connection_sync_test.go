@@ -31,13 +31,13 @@ func TestConnectionSysctls(t *testing.T) {
 	}
 	c.Sync.Queue = 100
 	c.Services[0].Stateless = true
-	want = append(want, vs("sync_qlen_max", "100"), vs("sloppy_tcp", "1"))
+	want = append(want, vs("sync_qlen_max", "100"), vs("sloppy_tcp", "1"), vs("schedule_icmp", "1"))
 	if got := connectionSysctls(c); !reflect.DeepEqual(got, want) {
 		t.Errorf("sync and stateless need %v, want %v", got, want)
 	}
 	c.Sync = nil
 	c.Services[0].Protocol = "sctp"
-	if got, want := Sysctls(c), vs("sloppy_sctp", "1"); got[len(got)-1] != want {
+	if got, want := Sysctls(c), vs("sloppy_sctp", "1"); got[len(got)-2] != want {
 		t.Errorf("stateless sctp needs %v, want %v", got, want)
 	}
 }

@@ -129,5 +129,9 @@ func connectionSysctls(cfg *config.Config) []netif.Sysctl {
 			set("sloppy_"+protocol, "1")
 		}
 	}
+	// An ICMP error, such as "packet too big", may reach a director that has not seen its connection.
+	if slices.ContainsFunc(cfg.Services, func(s config.Service) bool { return s.Stateless }) {
+		set("schedule_icmp", "1")
+	}
 	return out
 }

@@ -150,7 +150,7 @@ var sysctlKeys = map[string][]string{
 var sysctlPaths = []string{
 	"net/ipv4/ip_forward",
 	"net/ipv4/vs/conntrack", "net/ipv4/vs/conn_reuse_mode", "net/ipv4/vs/expire_nodest_conn",
-	"net/ipv4/vs/expire_quiescent_template", "net/ipv4/vs/pmtu_disc", "net/ipv4/vs/sloppy_tcp", "net/ipv4/vs/sloppy_sctp",
+	"net/ipv4/vs/expire_quiescent_template", "net/ipv4/vs/pmtu_disc", "net/ipv4/vs/sloppy_tcp", "net/ipv4/vs/sloppy_sctp", "net/ipv4/vs/schedule_icmp",
 	"net/ipv4/vs/sync_version", "net/ipv4/vs/sync_threshold", "net/ipv4/vs/sync_refresh_period",
 	"net/ipv4/vs/sync_retries", "net/ipv4/vs/sync_qlen_max", "net/ipv4/vs/sync_persist_mode", "net/ipv4/vs/backup_only",
 	"net/netfilter/nf_conntrack_count", "net/netfilter/nf_conntrack_max",
