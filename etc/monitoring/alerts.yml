@@ -30,6 +30,23 @@ groups:
           summary: "{{ $labels.pair }}: two nodes are master of {{ $labels.router }}"
           description: Check the network between the nodes. haldir doctor finds firewalls that drop VRRP.
 
+      - alert: HaldirAnycastNotOffered
+        expr: sum by (job, pair, address) (haldir_anycast_offered) == 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.pair }}: no node offers {{ $labels.address }} to the routers"
+          description: The first line of haldir status on each node has the reason.
+
+      # Replace 2 by the number of nodes that your load needs, and one more.
+      - alert: HaldirAnycastTooFew
+        expr: 0 < sum by (job, pair, address) (haldir_anycast_offered) < 2
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.pair }}: too few nodes offer {{ $labels.address }} to the routers: {{ $value }}"
+          description: The first line of haldir status on each node has the reason.
+
       - alert: HaldirNodeDown
         expr: up{job=~".*haldir.*"} == 0
         for: 2m
@@ -47,7 +64,7 @@ groups:
           description: The first line of haldir status has the reason and the first step.
 
       - alert: HaldirRedundancyUnknown
-        expr: haldir_info unless on (job, instance) haldir_redundant
+        expr: haldir_info unless on (job, instance) haldir_redundant unless on (job, instance) (haldir_anycast_offered unless on (job, instance) haldir_vrrp_state)
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -55,7 +72,9 @@ groups:
           description: The other node has sent no message. It may not run haldir, or a firewall drops UDP port 9513.
 
       - alert: HaldirProblem
-        expr: haldir_problems > 0 and haldir_served == 1 and haldir_redundant == 1
+        expr: |
+          haldir_problems > 0 and haldir_served == 1 and haldir_redundant == 1
+            or haldir_problems > 0 and on (job, instance) haldir_anycast_offered unless haldir_served
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"net/netip"
 	"strings"
 	"time"
 )
@@ -84,6 +85,10 @@ type MaintenanceResult struct {
 	Later string `json:"later,omitempty"`
 	// WasOff is set if there was no maintenance to end.
 	WasOff bool `json:"was_off,omitempty"`
+	// Anycast lists the anycast addresses of the node. In maintenance they are withdrawn, and their linger is over.
+	Anycast []netip.Addr `json:"anycast,omitempty"`
+	// NoRouters is set if the node has only anycast addresses, and no virtual router.
+	NoRouters bool `json:"no_routers,omitempty"`
 }
 
 // MaintenanceCommand returns the command that switches the maintenance of a node on or off.

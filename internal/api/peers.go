@@ -40,6 +40,7 @@ type PairStatus struct {
 	// State is "ok", "differs", "unknown", "not redundant", "two masters", "cut off" or "not served". "differs" means
 	// that the other node has a different configuration. "unknown" means that it is not known whether another node can
 	// take over.
+	// A node with only [[anycast]] blocks speaks of itself: "ok", "not served" after a failure, and otherwise "withdrawn".
 	State string `json:"state"`
 	// Text is the first element of Lines.
 	Text  string   `json:"text"`

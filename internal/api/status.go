@@ -57,6 +57,8 @@ type Status struct {
 	Routers   []RouterStatus  `json:"routers"`   // the virtual routers, one for each address family
 	// Interfaces are the interfaces of the virtual routers.
 	Interfaces []InterfaceStatus `json:"vrrp_interfaces,omitempty"`
+	// Anycast has the [[anycast]] blocks.
+	Anycast []AnycastStatus `json:"anycast,omitempty"`
 	// Groups are the sync groups.
 	Groups   []GroupStatus   `json:"sync_groups,omitempty"`
 	Services []ServiceStatus `json:"services"` // one for each listener of a service
@@ -265,7 +267,7 @@ type AddressStatus struct {
 // ServiceStatus is one configured listener of a service, and its state in the kernel.
 type ServiceStatus struct {
 	Name      string `json:"name"`      // the name of the service
-	Router    string `json:"router"`    // the virtual router of its address
+	Router    string `json:"router"`    // the virtual router or the [[anycast]] block of its address
 	Listen    string `json:"listen"`    // the address and port, or the firewall mark
 	Protocol  string `json:"protocol"`  // tcp, udp or sctp
 	Forward   string `json:"forward"`   // dr, tun or nat
@@ -514,7 +516,7 @@ type TrackerStatus struct {
 	Warning bool `json:"warning,omitempty"`
 	// Weight is the configured weight, or 0 without one.
 	Weight int `json:"weight,omitempty"`
-	// Effect is the current effect of the tracker: "not eligible", "last resort", a priority change such as "-60", or
+	// Effect is the current effect of the tracker: "not eligible", "withdrawn", "last resort", a priority change such as "-60", or
 	// empty. "last resort" means that the node serves only if no better node can.
 	Effect string `json:"effect,omitempty"`
 	// NeverUp is set if the tracker is down and was never up on this node since it was configured.

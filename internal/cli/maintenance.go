@@ -31,6 +31,8 @@ refused if no other node can take over, unless you use --force, which stops the
 service. Maintenance lasts across restarts and reboots, until "off" or until the
 time given by --for is over. Then this node takes part in elections again.
 
+Anycast addresses are withdrawn without --force, and "on" returns after their linger.
+
 If the pair has a key (see haldir pair key), NODE can be the other node. It decides as
 if you had run the command there. If it is away, it follows when it returns. Until then
 haldir status shows the order, and the opposite command replaces it.
@@ -72,17 +74,23 @@ func (c *maintenanceCommand) run(ctx context.Context, request api.MaintenanceReq
 	case result.Refused != "":
 		return fmt.Errorf("not in maintenance: %s (--force ignores that, and stops the service)", result.Refused)
 	case !result.Done:
-		return errors.New("maintenance was switched, but some virtual routers have not followed yet: see haldir status")
+		return errors.New("maintenance was switched, but some virtual routers or addresses have not followed yet: see haldir status")
 	case request.On:
 		until := api.MaintenanceCommand(false, request.Node)
 		if m := result.Maintenance; m != nil && !m.Until.IsZero() {
 			until = m.Until.Local().Format("15:04 on 2 January") + ", or " + until
 		}
-		fmt.Fprintf(c.stdout, "in maintenance: %s will not become master until %s\n", node, until)
+		effect := "will not become master"
+		if result.NoRouters {
+			effect = "offers no address"
+		}
+		fmt.Fprintf(c.stdout, "%sin maintenance: %s %s until %s\n", render.AnycastMaintenance(result.Anycast, node, true), node, effect, until)
 	case result.WasOff:
 		fmt.Fprintln(c.stdout, "this node was not in maintenance")
+	case result.NoRouters:
+		fmt.Fprint(c.stdout, "maintenance ended: ", render.AnycastMaintenance(result.Anycast, node, false))
 	default:
-		fmt.Fprintf(c.stdout, "maintenance ended: %s takes part in elections again\n", node)
+		fmt.Fprintf(c.stdout, "maintenance ended: %s takes part in elections again\n%s", node, render.AnycastMaintenance(result.Anycast, node, false))
 	}
 	return nil
 }

@@ -215,7 +215,7 @@ func (c *statusCommand) monitor(ctx context.Context) error {
 		b.WriteString(render.Verdict(status))
 		switch state := verdict.State(status.Pair.State); {
 		case state == verdict.CutOff:
-		case !status.Pair.Served:
+		case !status.Pair.Served && state != verdict.Withdrawn:
 			code = pluginCritical
 		case state == verdict.OK && len(status.Problems)+len(status.Unknown) == 0:
 			code = pluginOK
@@ -280,6 +280,7 @@ func only(s api.Status, names []string) (api.Status, []string) {
 		return false
 	}
 	s.Routers = slicesx.Filter(s.Routers, func(r api.RouterStatus) bool { return wanted(r.Name) })
+	s.Anycast = slicesx.Filter(s.Anycast, func(a api.AnycastStatus) bool { return wanted(a.Name) })
 	s.Services = slicesx.Filter(s.Services, func(v api.ServiceStatus) bool { return wanted(v.Name) })
 	s.Directors = slicesx.Filter(s.Directors, func(d api.DirectorStatus) bool { return wanted(d.Node) })
 	s.Groups = slicesx.Filter(s.Groups, func(g api.GroupStatus) bool { return wanted(g.Name) })

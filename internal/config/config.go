@@ -24,6 +24,7 @@ type Config struct {
 	Node        string
 	NamedByHost bool
 	VRRP        []VRRP          // in the order of the files
+	Anycast     []Anycast       // in the order of the files
 	SyncGroups  []SyncGroup     // in the order of the files
 	Services    []Service       // in the order of the files
 	Sync        *ConnectionSync // nil without connection synchronisation
@@ -45,7 +46,7 @@ type Config struct {
 	Warnings Diagnostics
 	// Secrets maps placeholders to the secrets that were read from files. It omits secrets that could not be read.
 	Secrets secret.Values
-	// Heads holds the position of each [[vrrp]] block, for AboutVRRP.
+	// Heads holds the position of each element of Blocks, for AboutVRRP.
 	Heads []Diagnostic
 	// Digester computes the digest, which depends on the keys of the files. The loader sets it to load.Digest.
 	Digester func(*Config) string `json:"-"`
@@ -80,10 +81,10 @@ func (c *Config) makeDigest() string {
 	return c.Digester(c)
 }
 
-// AboutVRRP returns a finding about a [[vrrp]] block as a whole.
+// AboutVRRP returns a finding about a [[vrrp]] or [[anycast]] block as a whole.
 func (c *Config) AboutVRRP(block, message, legal string) Diagnostic {
 	var d Diagnostic
-	if i := slices.IndexFunc(c.VRRP, func(v VRRP) bool { return v.Name == block }); i >= 0 && i < len(c.Heads) {
+	if i := slices.IndexFunc(c.Blocks(), func(v VRRP) bool { return v.Name == block }); i >= 0 && i < len(c.Heads) {
 		d = c.Heads[i]
 	}
 	d.Message, d.Legal = message, legal
@@ -217,9 +218,10 @@ func (p Priorities) Nodes() []string {
 // Service is one [[service]] block. Its listeners share scheduler and real servers.
 type Service struct {
 	Name string
-	VRRP string // name of the [[vrrp]] block with the addresses of Listen
+	VRRP string // name of the [[vrrp]] or [[anycast]] block with the addresses of Listen
 	// Single is set if the [[vrrp]] block has a virtual router for only one family, but Listen includes addresses of
-	// the other family. It is then the name of that virtual router, and otherwise empty.
+	// the other family. It is then the name of that virtual router. For an [[anycast]] block it is the name of the block.
+	// Otherwise it is empty.
 	Single string
 	// Protocol is "tcp", "udp" or "sctp".
 	Protocol string
@@ -344,16 +346,16 @@ func (c *Config) findNodes() []string {
 
 // Directs reports whether this node is one of the directors.
 func (c *Config) Directs() bool {
-	return slices.ContainsFunc(c.VRRP, func(v VRRP) bool { return v.Priority != 0 })
+	return slices.ContainsFunc(c.Blocks(), func(v VRRP) bool { return v.Priority != 0 })
 }
 
-// Uses reports whether a virtual router or [connection_sync] uses an interface.
+// Uses reports whether a block or [connection_sync] uses an interface.
 func (c *Config) Uses(ifname string) bool {
-	return slices.ContainsFunc(c.VRRP, func(v VRRP) bool { return slices.Contains(v.Interfaces(), ifname) }) || c.Sync != nil && c.Sync.Interface == ifname
+	return slices.ContainsFunc(c.Blocks(), func(v VRRP) bool { return slices.Contains(v.Interfaces(), ifname) }) || c.Sync != nil && c.Sync.Interface == ifname
 }
 
-// VIPs returns the addresses of all virtual routers in the order of the files.
-func (c *Config) VIPs() []netip.Addr { return slices.Concat(slicesx.Map(c.VRRP, VRRP.VIPs)...) }
+// VIPs returns the addresses of all Blocks.
+func (c *Config) VIPs() []netip.Addr { return slices.Concat(slicesx.Map(c.Blocks(), VRRP.VIPs)...) }
 
 // Timeouts are how long the kernel keeps idle connections: whole seconds up to 31 days. Zero keeps the
 // kernel's value.

@@ -45,7 +45,7 @@ type Entrance struct {
 
 // EntranceProtocols returns the protocols whose sockets Entrances has to know. The result needed is false if there is no entrance.
 func EntranceProtocols(c *config.Config) (protocols []string, needed bool) {
-	for _, v := range c.VRRP {
+	for _, v := range c.Blocks() {
 		for _, s := range trackedServers(c, v) {
 			protocols = slicesx.Include(protocols, s.protocol)
 		}
@@ -81,7 +81,7 @@ func Entrances(in Input) (all []Entrance) {
 			}
 		}
 	}
-	for _, v := range p.routers {
+	for _, v := range p.blocks() {
 		for _, s := range trackedServers(p.Config, v) {
 			e := p.entrance(v, s, refusals).Entrance
 			if e.State == Doubtful {
@@ -163,7 +163,7 @@ const sshPort = 22
 // sync group share their trackers.
 func (p *examination) clientAddresses(v config.VRRP) (all []netip.Addr) {
 	group := p.Config.GroupOf(v.Name)
-	for _, other := range p.routers {
+	for _, other := range p.blocks() {
 		if other.Name == v.Name || group != nil && slices.Contains(group.Members, other.Name) {
 			all = append(all, other.VIPs()...)
 		}
@@ -199,7 +199,7 @@ func (f *tester) tracked(v config.VRRP) {
 	for _, s := range trackedServers(f.Config, v) {
 		tracked, others := f.offered(v, s)
 		for _, r := range slices.Concat(tracked, others) {
-			holder, _ := slicesx.Find(f.routers, func(v config.VRRP) bool { return slices.Contains(v.VIPs(), r.to.Addr()) })
+			holder, _ := slicesx.Find(f.blocks(), func(v config.VRRP) bool { return slices.Contains(v.VIPs(), r.to.Addr()) })
 			ifname, to := holder.InterfaceOf(r.to.Addr()), r.to
 			t := test{what: "requests for " + r.to.String(), packet: received(ifname), anySource: true, request: r}
 			if len(f.Host.Has(to.Addr())) == 0 {
@@ -253,7 +253,7 @@ func (p *examination) entrance(v config.VRRP, s trackedServer, refusals map[requ
 // trackedEntrances reports the tracked servers that clients do not reach.
 func (p *examination) trackedEntrances() {
 	refusals := sync.OnceValue(p.refusals)
-	for _, v := range p.routers {
+	for _, v := range p.blocks() {
 		for _, s := range trackedServers(p.Config, v) {
 			if e := p.entrance(v, s, refusals()); e.id != "" && p.first(e.id, e.What) {
 				p.found(e.id, e.evidence, e.Remedy, "%s, but tracker %s checks that port", e.What, s.name)

@@ -51,6 +51,7 @@ func Examine(in Input) []Finding {
 	p.ports()
 	p.realServerAddresses()
 	p.directorAddresses()
+	p.anycast()
 	p.duplicates()
 	answers.hiding()
 	answers.flux()

@@ -73,7 +73,7 @@ func (f *tester) entrances() {
 	for _, s := range f.served {
 		f.balanced(s)
 	}
-	for _, v := range f.routers {
+	for _, v := range f.blocks() {
 		f.tracked(v)
 	}
 }
@@ -181,7 +181,7 @@ func (p *examination) neighbour(ifname string, like netip.Addr) netip.Addr {
 // connections adds tests with packets that synchronise connections.
 func (f *tester) connections() {
 	s := f.Config.Sync
-	if s == nil || len(f.routers) == 0 {
+	if s == nil || len(f.blocks()) == 0 {
 		return
 	}
 	like, to := netip.IPv4Unspecified(), netip.AddrPortFrom(s.Group, s.Port)

@@ -31,6 +31,8 @@ type examination struct {
 	routers []config.VRRP
 	// absent are the virtual routers that this host should be a director of, but whose interface does not exist.
 	absent []config.VRRP
+	// offers are the [[anycast]] blocks of this host; see findOffers.
+	offers []config.VRRP
 	// duties are the services that this host is a real server of.
 	duties []duty
 	// served are the services that this host is a director of.
@@ -82,8 +84,9 @@ func newExamination(in Input) *examination {
 			p.absent = append(p.absent, v)
 		}
 	}
+	p.offers = p.findOffers()
 	p.served = slicesx.Filter(in.Config.Services, func(s config.Service) bool {
-		return slices.ContainsFunc(p.routers, func(v config.VRRP) bool { return v.Name == s.VRRP })
+		return slices.ContainsFunc(p.blocks(), func(v config.VRRP) bool { return v.Name == s.VRRP })
 	})
 	return p
 }
@@ -97,7 +100,7 @@ func (p *examination) hides(vip netip.Addr) bool {
 // Roles describes the roles of this host in the configuration.
 func Roles(in Input) []string {
 	p := newExamination(in)
-	roles := slicesx.Map(slices.Concat(p.routers, p.absent), func(v config.VRRP) string { return "director of " + v.Name })
+	roles := slicesx.Map(slices.Concat(p.blocks(), p.absent), func(v config.VRRP) string { return "director of " + v.Name })
 	for _, d := range p.duties {
 		roles = slicesx.Include(roles, "real server of "+d.service.Name)
 	}
@@ -107,7 +110,7 @@ func Roles(in Input) []string {
 // active reports whether this host balances services. Until it does, the settings that haldir applies at startup might be
 // missing.
 func (p *examination) active() bool {
-	return len(p.routers) > 0 && (p.Status != nil || len(p.Host.Table) > 0)
+	return len(p.blocks()) > 0 && (p.Status != nil || len(p.Host.Table) > 0)
 }
 
 // interfaces returns the interfaces for virtual addresses, each once.
@@ -154,9 +157,9 @@ func (d duty) endpoints() []netip.AddrPort {
 // answers reports whether the kernel answers ARP on an interface for its addresses.
 func answers(l netif.Link) bool { return !l.Loopback && !l.NoARP }
 
-// directs returns the virtual router that the address belongs to, if this host is a director of that router.
+// directs returns the block that the address belongs to, if this host is a director of that block.
 func (p *examination) directs(vip netip.Addr) (config.VRRP, bool) {
-	return slicesx.Find(p.routers, func(v config.VRRP) bool {
+	return slicesx.Find(p.blocks(), func(v config.VRRP) bool {
 		return slices.ContainsFunc(v.Addresses, func(a netip.Prefix) bool { return a.Addr() == vip })
 	})
 }

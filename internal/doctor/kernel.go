@@ -108,7 +108,7 @@ const fullPercent = 80
 func (p kernelRules) conntrack() {
 	count, ok := p.Host.Number("net/netfilter/nf_conntrack_count")
 	limit, okLimit := p.Host.Number("net/netfilter/nf_conntrack_max")
-	tracks := p.forwards(ipvsctl.NAT, true) || p.forwards(ipvsctl.NAT, false) || len(p.duties) > 0 || len(p.routers) > 0
+	tracks := p.forwards(ipvsctl.NAT, true) || p.forwards(ipvsctl.NAT, false) || len(p.duties) > 0 || len(p.blocks()) > 0
 	if !ok || !okLimit || limit <= 0 || !tracks || count < limit*fullPercent/100 {
 		return
 	}

@@ -77,7 +77,7 @@ func (p machineRules) managers() {
 
 // rivals looks for other programs that manage virtual addresses or the IPVS table.
 func (p machineRules) rivals() {
-	if len(p.routers) == 0 || len(p.Host.Rivals) == 0 {
+	if len(p.blocks()) == 0 || len(p.Host.Rivals) == 0 {
 		return
 	}
 	p.found("other-director", "running in this network namespace: "+strings.Join(p.Host.Rivals, ", "),

@@ -66,7 +66,7 @@ func (p *examination) reversePath() {
 func (p *examination) entrances() []string {
 	var names []string
 	for _, s := range p.served {
-		router, _ := slicesx.Find(p.routers, func(v config.VRRP) bool { return v.Name == s.VRRP })
+		router, _ := slicesx.Find(p.blocks(), func(v config.VRRP) bool { return v.Name == s.VRRP })
 		for _, vip := range slicesx.Filter(s.Addresses(), netip.Addr.Is4) {
 			names = slicesx.Include(names, router.InterfaceOf(vip))
 		}

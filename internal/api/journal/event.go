@@ -20,6 +20,7 @@ const (
 	KindStart      Kind = "start"       // the director process started, perhaps after a crash
 	KindStop       Kind = "stop"        // the node was stopped
 	KindTransition Kind = "transition"  // a virtual router changed its state
+	KindAnycast    Kind = "anycast"     // this node offered or withdrew the addresses of an [[anycast]] block
 	KindHealth     Kind = "health"      // a real server changed its health
 	KindReload     Kind = "reload"      // a configuration was applied, refused or confirmed
 	KindProcess    Kind = "process"     // a process died and was restarted
@@ -37,7 +38,7 @@ const (
 )
 
 // Kinds lists all kinds.
-var Kinds = []Kind{KindStart, KindStop, KindTransition, KindHealth, KindReload, KindProcess, KindSplitBrain, KindAddress, KindRouting, KindDrift, KindIPVS, KindPool, KindOperator, KindPair, KindFirewall, KindNotify, KindDrill}
+var Kinds = []Kind{KindStart, KindStop, KindTransition, KindAnycast, KindHealth, KindReload, KindProcess, KindSplitBrain, KindAddress, KindRouting, KindDrift, KindIPVS, KindPool, KindOperator, KindPair, KindFirewall, KindNotify, KindDrill}
 
 // Event is one thing that happened.
 type Event struct {

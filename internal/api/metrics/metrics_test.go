@@ -43,6 +43,9 @@ func full() *api.Status {
 			},
 			{Name: "lost", State: "unknown"},
 		},
+		Anycast: []api.AnycastStatus{{
+			Name: "routed", Addresses: []api.AddressStatus{{Address: "203.0.113.10/32", Present: &yes}}, Trackers: []api.TrackerStatus{{Name: "process bird", State: "up"}},
+		}},
 		Interfaces: []api.InterfaceStatus{{Interface: "eth0", Family: "IPv4", Dropped: map[string]uint64{"checksum": 5, "unknown VRID": 1}}},
 		Services: []api.ServiceStatus{{
 			Name: "web", Listen: "192.0.2.100:80", Protocol: "tcp", Loaded: &yes, Stats: stats,

@@ -12,7 +12,7 @@ var (
 	release = node.labelled(func(s *api.Status) []string { return []string{s.Node, s.Release} }, "node", "release")
 	digest  = node.labelled(func(s *api.Status) []string { return []string{s.Config.Digest} }, "digest")
 
-	connected = node.where(func(s *api.Status) bool { return s.Pair.State != "" && s.Pair.State != "cut off" })
+	connected = node.where(func(s *api.Status) bool { return s.Pair.State != "" && s.Pair.State != "cut off" && !s.OnlyAnycast() })
 	judged    = connected.where(func(s *api.Status) bool { return s.Pair.State != "unknown" })
 	drills    = optional(node, func(s *api.Status) *api.DrillStatus { return s.Drill })
 	table     = optional(node, func(s *api.Status) *api.ConnectionTableStatus { return s.ConnectionTable })
@@ -27,7 +27,7 @@ var (
 var nodeFamilies = []family{
 	release.gauge("haldir_info", "Always 1.", one),
 	node.gauge("haldir_problems", "Number of problems that haldir status shows.", func(s *api.Status) float64 { return float64(len(s.Problems)) }),
-	connected.gauge("haldir_served", "1 while every virtual address is held by a director whose trackers of servers are up, and every service has enough real servers; absent if this node is cut off.", func(s *api.Status) float64 { return boolean(s.Pair.Served) }),
+	connected.gauge("haldir_served", "1 while every virtual address is held by a director whose trackers of servers are up, and every service has enough real servers; absent if this node is cut off or has only anycast addresses.", func(s *api.Status) float64 { return boolean(s.Pair.Served) }),
 	judged.gauge("haldir_redundant", "1 if another director can take over, 0 if none can; absent if that is unknown.", redundant),
 	node.gauge("haldir_unknown", "Number of parts of the status that could not be read.", func(s *api.Status) float64 { return float64(len(s.Unknown)) }),
 	node.gauge("haldir_maintenance", "1 while an operator keeps this node from becoming master.", func(s *api.Status) float64 { return boolean(s.Maintenance != nil) }),

@@ -49,7 +49,7 @@ var escape = strings.NewReplacer(`\`, `\\`, "\n", `\n`, `"`, `\"`)
 // emit writes one sample, with a suffix for the name and the label values in their order.
 type emit func(suffix string, value float64, labels ...string)
 
-// family is one metric. node.go, vrrp.go and service.go list them.
+// family is one metric. node.go, vrrp.go, anycast.go and service.go list them.
 type family struct {
 	name    string
 	kind    string // gauge, counter or histogram
@@ -59,7 +59,7 @@ type family struct {
 }
 
 // families lists all metrics in the order of the output.
-var families = slices.Concat(nodeFamilies, vrrpFamilies, serviceFamilies)
+var families = slices.Concat(nodeFamilies, vrrpFamilies, anycastFamilies, serviceFamilies)
 
 func truth(b *bool) float64 { return boolean(*b) }
 

@@ -32,6 +32,10 @@ func troubled(now time.Time) api.Status {
 		Node: "lvs1", At: now, Release: "1.0", Services: []api.ServiceStatus{service},
 		Pair:     api.PairStatus{State: "ok", Served: true, Text: "OK: lvs1 serves.", Lines: []string{"OK: lvs1 serves."}},
 		Problems: []string{"a server is down (remedy: start it)"},
+		Anycast: []api.AnycastStatus{{
+			Name: "routed", State: "withdrawn", Since: now, Reason: "process bird is down", Lingers: api.Of(3 * time.Second),
+			Addresses: []api.AddressStatus{{Address: "203.0.113.10/32", Interface: "haldir0"}},
+		}},
 		Routers: []api.RouterStatus{{
 			Name: hostile, Trackers: []api.TrackerStatus{{Name: "proxy", State: "up"}},
 			Nodes: []api.NodeRole{{Node: "lvs1", State: "master"}, {Node: "lvs2", State: "unknown", Silent: api.Of(40 * time.Second)}},
@@ -50,6 +54,7 @@ func TestPageInABrowser(t *testing.T) {
 	}{
 		"alive": {1 << 40, []string{
 			`<header class="warn"`, "Warning: lvs1 serves.", "Next step:</b> start it", "master", "proxy", "silent for 40", "alice",
+			"<h3>203.0.113.10</h3>", "routed on haldir0", ">withdrawn</b>", "process bird is down, still answers for 3 s",
 			"198 of 200 in use", "198 servers that are well", "10.0.0.150:80</span>", "connection refused", "draining", "by bob", "haldir undrain web 10.0.0.160:80",
 			"<b>400</b>", "<b>12.3 k</b>", "<b>2.5 MB</b>", `983,10 1000,10"`, // the last two points of a graph, a second apart
 		}},

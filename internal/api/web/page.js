@@ -122,7 +122,7 @@ function amount(n, unit = "") {
 // severity returns the colour that the exit status of haldir status --check stands for.
 function severity({ pair, problems, unknown }) {
   if (pair.state === "cut off") return "unknown";
-  if (!pair.served) return "bad";
+  if (!pair.served && pair.state !== "withdrawn") return "bad";
   return pair.state === "ok" && !problems?.length && !unknown?.length ? "good" : "warn";
 }
 
@@ -207,6 +207,21 @@ function routerCard(router) {
   return make("article",
     make("div.title", make("h3", together(...addresses) || router.name), make("span.note", `${router.name}, VRID ${router.vrid} on ${router.interface}`)),
     head(["Node", "Role"], ["Priority", "For"]), (router.nodes ?? []).map((node) => nodeRow(router, node)), (router.trackers ?? []).map(trackerRow));
+}
+
+// Anycast.
+
+const anycastIsWell = (block) => block.state === "offered" && !block.reason;
+
+function anycastCard(block) {
+  const missing = block.state === "offered" ? block.addresses.filter((a) => a.present === false).map((a) => a.address) : [];
+  const notes = together(block.reason, missing.length && `lacks ${missing.join(", ")}`, block.lingers_ms && `still answers for ${duration(block.lingers_ms)}`);
+  return make("article",
+    make("div.title", make("h3", together(...block.addresses.map((a) => a.address.split("/")[0]))), make("span.note", `${block.name} on ${block.addresses[0].interface}`)),
+    head(["Node", "State"], ["", "For"]),
+    make("div.row.node", make("span", status.node, make("span.note", " this node")), mark(anycastIsWell(block) && !notes ? "good" : "warn", block.state),
+      figure("", "", ""), figure(duration(elapsed(block.since)), "for ", ""), notes && make("span.why", notes)),
+    (block.trackers ?? []).map(trackerRow));
 }
 
 // Services.
@@ -354,7 +369,8 @@ function render() {
   const section = (title, items, isWell, card) => items?.length > 0 && make("section", make("h2", title), list(title, items, isWell, title.toLowerCase(), card));
   put("about", make("p", make("b", `haldir on ${status.node}`), make("span", `version ${status.release}`), make("span", `read at ${clock(status.at)}`)));
   put("report", make(silent ? "main.old" : "main",
-    make("div", section("Virtual routers", status.routers, routerIsWell, routerCard), section("Services", status.services, serviceIsWell, serviceCard)), renderEvents()));
+    make("div", section("Virtual routers", status.routers, routerIsWell, routerCard), section("Anycast addresses", status.anycast, anycastIsWell, anycastCard),
+      section("Services", status.services, serviceIsWell, serviceCard)), renderEvents()));
 }
 
 poll();

@@ -51,11 +51,11 @@ func PrintWarnings(w io.Writer, warnings config.Diagnostics) {
 // Check formats a valid configuration: its elections, or what it means for a host that is not a node. The parameter
 // serves lists the services of which this host is a real server.
 func Check(cfg *config.Config, elections []simulate.Outcome, serves []config.Service) string {
-	head := fmt.Sprintf("The configuration is valid: %s, %s.\n", phrase.Count(len(cfg.VRRP), "virtual router"), phrase.Count(len(cfg.Services), "service"))
+	head := fmt.Sprintf("The configuration is valid: %s, %s.\n", countBlocks(cfg), phrase.Count(len(cfg.Services), "service"))
 	if !cfg.Directs() {
 		head += fmt.Sprintf("This host, %q, is not a node: priority names only %s. haldir run does not start here with this file.\n", cfg.Node, strings.Join(cfg.Nodes(), ", "))
 	}
-	if !cfg.Directs() && len(serves) > 0 {
+	if (!cfg.Directs() || len(cfg.VRRP) == 0) && len(serves) > 0 {
 		return sections(head, describeDuties(serves))
 	}
 	texts := []string{head}
@@ -63,7 +63,8 @@ func Check(cfg *config.Config, elections []simulate.Outcome, serves []config.Ser
 		block, _ := slicesx.Find(cfg.VRRP, func(v config.VRRP) bool { return v.Name == config.Block(o.VRRP) })
 		texts = append(texts, describeElection(o, cfg.Trackers(block)))
 	}
-	if s, exists := slicesx.Find(cfg.Services, func(s config.Service) bool { return !s.NAT() && len(s.RemoteServers()) > 0 }); exists {
+	texts = append(texts, slicesx.Map(cfg.Anycast, func(a config.Anycast) string { return describeAnycast(cfg, a) })...)
+	if s, exists := slicesx.Find(cfg.Services, func(s config.Service) bool { return !s.NAT() && len(s.RemoteServers()) > 0 && !cfg.IsAnycast(s.VRRP) }); exists {
 		texts = append(texts, fmt.Sprintf("Test service %q from a client: with %s, a request from the master itself gets no answer.\n", s.Name, s.Forward))
 	}
 	return sections(texts...)

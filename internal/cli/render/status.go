@@ -20,10 +20,17 @@ func Status(s api.Status, p Paint) string {
 	fmt.Fprintf(&b, "%s  %s\n", p.head(s.Node), p.faint(fmt.Sprintf("haldir %s, %s, configuration %.8s of %s",
 		s.Release, s.At.Format(time.RFC3339), s.Config.Digest, s.Config.Loaded.Format(time.RFC3339))))
 	if m := s.Maintenance; m != nil {
-		fmt.Fprintf(&b, "%s %s: this node will not become master\n", p.middle("MAINTENANCE"), describeMaintenance(*m, s.At))
+		effect := "will not become master"
+		if s.OnlyAnycast() {
+			effect = "offers no address"
+		}
+		fmt.Fprintf(&b, "%s %s: this node %s\n", p.middle("MAINTENANCE"), describeMaintenance(*m, s.At), effect)
 	}
 	for _, r := range s.Routers {
 		renderRouter(&b, r, s.At, p)
+	}
+	for _, a := range s.Anycast {
+		renderAnycast(&b, a, s.At, p)
 	}
 	for _, i := range s.Interfaces {
 		renderInterface(&b, i, p)
@@ -70,7 +77,7 @@ func verdictText(s api.Status, p Paint) string {
 			line = "Warning" + rest
 		}
 		switch {
-		case warns, s.Pair.State == string(verdict.Unknown):
+		case warns, s.Pair.State == string(verdict.Unknown), s.Pair.State == string(verdict.Withdrawn):
 			line = p.middle(line)
 		case s.Pair.Well():
 			line = p.good(line)

@@ -21,12 +21,13 @@ const unfolded = 8
 // Overview shows the verdict, the role of each node for each address, and the real servers of each service.
 func Overview(s api.Status, p Paint) string {
 	named := slices.ContainsFunc(s.Routers, func(r api.RouterStatus) bool { return config.Block(r.Name) != config.Block(s.Routers[0].Name) })
+	named = named || len(s.Anycast) > 0 && len(s.Routers)+len(s.Anycast) > 1
 	// Evidence that clients are served needs no attention, unlike a doubt.
 	proof := ""
 	if strings.HasPrefix(s.Pair.Evidence, "Evidence: ") {
 		proof, s.Pair.Evidence = p.faint(s.Pair.Evidence)+"\n", ""
 	}
-	return sections(verdictText(s, p), nodeTable(s, named, p), conditionTables(s, named, p), serviceTables(s, p), proof+footer(s, p))
+	return sections(verdictText(s, p), nodeTable(s, named, p), anycastTable(s, p), conditionTables(s, named, p), serviceTables(s, p), proof+footer(s, p))
 }
 
 // nodeTable shows each node of each virtual router. If named is false, the names of the routers are left out.
@@ -147,7 +148,10 @@ func nodeRow(n api.NodeRole, s api.Status, p Paint) []string {
 func conditionTables(s api.Status, named bool, p Paint) string {
 	units, trackers := newTable("", "UNIT", "ROUTER", "NODE", "STATE"), newTable("", "TRACKER", "ROUTER", "NODE", "STATE", "FOR", "NOTE")
 	seen, up := make(map[string]bool), 0
-	for _, r := range s.Routers {
+	offers := slicesx.Map(s.Anycast, func(a api.AnycastStatus) api.RouterStatus {
+		return api.RouterStatus{Name: a.Name, Trackers: a.Trackers}
+	})
+	for _, r := range slices.Concat(s.Routers, offers) {
 		block, router := config.Block(r.Name), ""
 		if seen[block] {
 			continue // both families have the same trackers and units

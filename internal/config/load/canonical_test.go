@@ -22,12 +22,13 @@ func canonicalText(c *config.Config) string {
 		services = append(services, serviceKeys.canonical(&s))
 	}
 	doc := struct {
-		VRRP     []any `toml:"vrrp"`
+		VRRP     []any `toml:"vrrp,omitempty"`
+		Anycast  []any `toml:"anycast,omitempty"`
 		Groups   []any `toml:"sync_group,omitempty"`
 		Services []any `toml:"service"`
 		Sync     any   `toml:"connection_sync"`
 		IPVS     any   `toml:"ipvs"`
-	}{texts(head.VRRP), texts(head.Groups), texts(services), nil, head.IPVS}
+	}{texts(head.VRRP), texts(head.Anycast), texts(head.Groups), texts(services), nil, head.IPVS}
 	if c.Sync != nil {
 		doc.Sync = connectionSyncKeys.canonical(c.Sync).text()
 	}

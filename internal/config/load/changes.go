@@ -25,6 +25,7 @@ func Changes(old, next *config.Config) []string {
 		}
 	})
 	blocks(&c, `sync group "%s"`, syncGroupKeys, old.SyncGroups, next.SyncGroups, func(g *config.SyncGroup) string { return g.Name })
+	blocks(&c, `anycast "%s"`, anycastKeys, old.Anycast, next.Anycast, func(a *config.Anycast) string { return a.Name })
 	was, now := config.Different(old, next)
 	blocks(&c, `service "%s"`, serviceKeys, was, now, func(s *config.Service) string { return s.Name })
 	blocks(&c, "connection_sync%s", connectionSyncKeys, present(old.Sync), present(next.Sync), func(*config.ConnectionSync) string { return "" })

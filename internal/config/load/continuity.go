@@ -73,22 +73,22 @@ func (doc *document) checkStateless(b *serviceBlock) {
 			legal:   `forward = "dr" or "tun"; with NAT, [connection_sync]`,
 		})
 	case b.isSet("scheduler") && !slices.Contains(hashing, b.Scheduler):
-		doc.report.add(b.at("scheduler"), problem{
+		doc.report.add(b.at("scheduler"), b.unlessDefault(problem{
 			message: "with stateless = true the scheduler has to choose the real server by the client's address",
 			legal:   list(hashing), suggestion: strconv.Quote(statelessScheduler),
-		})
+		}))
 	}
 	if b.Service.Persistence > 0 {
-		doc.report.add(at, problem{
+		doc.report.add(at, b.unlessDefault(problem{
 			message: "only one director knows the persistence of its clients",
 			legal:   "stateless or persistence; mh and sh keep a client on its real server anyway",
-		})
+		}))
 	}
 }
 
 // checkSync checks that [connection_sync] has something to synchronise.
 func (doc *document) checkSync() {
-	if doc.sync != nil && len(doc.vrrp) > 0 && len(doc.services) == 0 {
+	if doc.sync != nil && len(doc.vrrp)+len(doc.anycast) > 0 && len(doc.services) == 0 {
 		doc.report.add(doc.sync.place, problem{message: "there is no [[service]], so there are no connections to synchronise"})
 	}
 }

@@ -94,13 +94,15 @@ type canonicalConfig struct {
 	VRRP, Groups, Services []canonicalBlock
 	Sync                   any
 	IPVS                   any
+	Anycast                []canonicalBlock `json:",omitempty"`
 }
 
 // canonicalHead returns the canonical form without the services.
 func canonicalHead(c *config.Config) canonicalConfig {
 	doc := canonicalConfig{
-		VRRP:   canonicalBlocks(vrrpKeys, c.VRRP, func(v config.VRRP) string { return v.Name }),
-		Groups: canonicalBlocks(syncGroupKeys, c.SyncGroups, func(g config.SyncGroup) string { return g.Name }),
+		VRRP:    canonicalBlocks(vrrpKeys, c.VRRP, func(v config.VRRP) string { return v.Name }),
+		Groups:  canonicalBlocks(syncGroupKeys, c.SyncGroups, func(g config.SyncGroup) string { return g.Name }),
+		Anycast: canonicalBlocks(anycastKeys, c.Anycast, func(a config.Anycast) string { return a.Name }),
 	}
 	if c.Sync != nil {
 		doc.Sync = connectionSyncKeys.canonical(c.Sync)

@@ -40,26 +40,34 @@ func (doc *document) checkListeners() {
 	}
 }
 
-// checkHeld checks that one virtual router holds all addresses of a service.
+// checkHeld checks that one block holds all addresses of a service.
 func (doc *document) checkHeld(b *serviceBlock) {
 	var reported *syntax.Node // a range gets one message
 	for _, f := range b.listen {
-		switch holder := doc.holders[f.at.Addr()]; {
+		switch kind, holder := doc.holderOf(f.at.Addr()); {
 		case f.node == reported:
-		case holder == nil && !doc.vipsUnknown:
+		case kind == "" && !doc.vipsUnknown:
 			all := slicesx.Map(doc.config.VIPs(), netip.Addr.String)
 			what := problem{message: fmt.Sprintf("no [[vrrp]] block has the address %s", f.at.Addr()), legal: syntax.Shorten(list(all))}
-			if len(doc.vrrp) == 0 {
-				what.legal = fmt.Sprintf("a [[vrrp]] block with addresses = [%q], even if each director has the address all the time", netip.PrefixFrom(f.at.Addr(), f.at.Addr().BitLen()))
+			if len(doc.anycast) > 0 {
+				what.message = fmt.Sprintf("no [[anycast]] or [[vrrp]] block has the address %s", f.at.Addr())
+			} else if len(doc.vrrp) == 0 {
+				what.legal = fmt.Sprintf("a [[vrrp]] block with addresses = [%q], or an [[anycast]] block if all directors have the address at the same time", netip.PrefixFrom(f.at.Addr(), f.at.Addr().BitLen()))
 			}
 			if near := spelling.Nearest(f.at.Addr().String(), all); near != "" && len(all) > 1 {
 				what.suggestion = strconv.Quote(net.JoinHostPort(near, strconv.Itoa(int(f.at.Port()))))
 			}
 			doc.report.add(f.place, what)
 			reported = f.node
-		case holder != nil && holder.VRRP.Name != b.Service.VRRP:
+		case kind == "" || holder == b.Service.VRRP:
+		case kind == "anycast" || b.anycast:
 			doc.report.add(f.place, problem{
-				message: fmt.Sprintf("this address belongs to vrrp %q, and an earlier listener to vrrp %q: they may have different masters", holder.VRRP.Name, b.Service.VRRP),
+				message: fmt.Sprintf("this address belongs to %s %q, and an earlier listener to the block %q", kind, holder, b.Service.VRRP), legal: "a service for each",
+			})
+			reported = f.node
+		default:
+			doc.report.add(f.place, problem{
+				message: fmt.Sprintf("this address belongs to vrrp %q, and an earlier listener to vrrp %q: they may have different masters", holder, b.Service.VRRP),
 				legal:   "a service for each",
 			})
 			reported = f.node

@@ -85,6 +85,7 @@ type document struct {
 	main     *source // the first file
 	head     *table  // [node], or nil
 	vrrp     []*vrrpBlock
+	anycast  []*anycastBlock
 	groups   []*groupBlock
 	services []*serviceBlock
 	sync     *syncBlock                // or nil
@@ -183,6 +184,10 @@ func (l *loader) complete(sources []*source) {
 		c.VRRP = append(c.VRRP, b.VRRP)
 		c.Heads = append(c.Heads, finding{place: b.place}.diagnostic())
 	}
+	for _, b := range l.anycast {
+		c.Anycast = append(c.Anycast, b.Anycast)
+		c.Heads = append(c.Heads, finding{place: b.place}.diagnostic())
+	}
 	c.SyncGroups = slicesx.Map(l.groups, func(g *groupBlock) config.SyncGroup { return g.SyncGroup })
 	c.Services = make([]config.Service, len(l.services))
 	for i, b := range l.services {
@@ -207,7 +212,7 @@ func (l *loader) readBlocks(sources []*source) {
 	}
 }
 
-// readFile reads the tables of one file. It returns false if an error may hide a [[vrrp]] block.
+// readFile reads the tables of one file. It returns false if an error may hide a block with addresses.
 func (l *loader) readFile(top *table) bool {
 	single := func(name string, read func(*table)) {
 		if t := top.table(name); t != nil {
@@ -221,6 +226,8 @@ func (l *loader) readFile(top *table) bool {
 	})
 	blocks, ok := top.tables("vrrp")
 	l.vrrp = append(l.vrrp, slicesx.Map(blocks, l.decodeVRRP)...)
+	offers, offersRead := top.tables("anycast")
+	l.anycast = append(l.anycast, slicesx.Map(offers, l.decodeAnycast)...)
 	groups, _ := top.tables("sync_group")
 	l.groups = append(l.groups, slicesx.Map(groups, l.decodeGroup)...)
 	services, _ := top.tables("service")
@@ -230,7 +237,8 @@ func (l *loader) readFile(top *table) bool {
 	single("checks", func(t *table) { t.fill(marksKeys, &l.config) })
 	single("api", l.decodeAPI)
 	top.finish()
-	return ok && !slices.Contains(top.meant, "vrrp") && (len(top.meant) == 0 || len(l.vrrp) > 0)
+	misspelt := slices.Contains(top.meant, "vrrp") || slices.Contains(top.meant, "anycast")
+	return ok && offersRead && !misspelt && (len(top.meant) == 0 || len(l.vrrp) > 0)
 }
 
 // nodeName returns Config.Node.

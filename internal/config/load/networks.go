@@ -166,7 +166,7 @@ func (doc *document) warnUnreachableReals(b *serviceBlock) {
 	for _, r := range reals {
 		what := problem{}
 		switch {
-		case !b.sound("forward") || r.Local() || doc.vipsUnknown:
+		case !b.sound("forward") || r.Local() || doc.vipsUnknown || b.anycast && b.NAT():
 		case b.Forward == "dr" && len(networks) > 0:
 			what = doc.unreachable(r.Address, networks)
 		case b.SNAT():

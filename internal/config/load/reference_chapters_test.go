@@ -41,6 +41,8 @@ func chapters() []chapter {
 		chapterOf(vrrpNotifyKeys, "Notifications of a virtual router", "[vrrp.notify] has programs and webhooks that run when the virtual router changes its state. A takeover does not wait for them. haldir runs one at a time, and skips all waiting ones but the last. See docs/notify.md."),
 		chapterOf(syncGroupKeys, "Sync groups", "Each [[sync_group]] block names virtual routers that move together: one node is master of all of them."),
 		chapterOf(groupNotifyKeys, "Notifications of a sync group", "[sync_group.notify] has the same hooks as [vrrp.notify], but they run once for the whole group."),
+		chapterOf(anycastKeys, "Anycast", "Each [[anycast]] block has addresses that all healthy nodes offer to the routers at the same time, without an election. See docs/anycast.md."),
+		chapterOf(anycastNotifyKeys, "Notifications of anycast", "[anycast.notify] has programs and webhooks as in [vrrp.notify]. Each node reports only its own state."),
 		chapterOf(serviceKeys, "Services", "Each [[service]] block makes the master balance connections with IPVS. It needs at least one real server. See docs/ipvs.md."),
 		chapterOf(realKeys, "Real servers", "Each [[service.real]] block adds a real server to the service above it."),
 	}, checkChapters(), []chapter{

@@ -121,9 +121,10 @@ func TestReferenceHasTheKeysOfEachTracker(t *testing.T) {
 // document returns a valid configuration that has these lines in the table of the entry.
 func (e entry) document(lines []string) string {
 	needs := map[string][]string{
-		vrrpKeys.header:       {`addresses = ["192.0.2.100/24"]`},
-		serviceKeys.header:    {`listen = ["192.0.2.100:80"]`, `real = [{ address = "192.0.2.21", weight = 9 }]`},
-		vrrpNotifyKeys.header: {`stop = ["/bin/true"]`}, groupNotifyKeys.header: {`stop = ["/bin/true"]`}, serviceNotifyKeys.header: {`real_up = ["/bin/true"]`},
+		vrrpKeys.header:          {`addresses = ["192.0.2.100/24"]`},
+		serviceKeys.header:       {`listen = ["192.0.2.100:80"]`, `real = [{ address = "192.0.2.21", weight = 9 }]`},
+		anycastNotifyKeys.header: {`any = ["/bin/true"]`},
+		vrrpNotifyKeys.header:    {`stop = ["/bin/true"]`}, groupNotifyKeys.header: {`stop = ["/bin/true"]`}, serviceNotifyKeys.header: {`real_up = ["/bin/true"]`},
 	}
 	switch {
 	case e.header == realKeys.header:
@@ -217,7 +218,10 @@ func TestExamples(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		first := regexp.MustCompile(`priority = \{ (\w+)`).FindStringSubmatch(string(text))[1]
+		first := "lvs1"
+		if named := regexp.MustCompile(`priority = \{ (\w+)`).FindStringSubmatch(string(text)); named != nil {
+			first = named[1]
+		}
 		c := load(t, file, Options{Node: first})
 		if len(c.Warnings) > 0 {
 			t.Errorf("%s: warnings: %v", file, c.Warnings)

@@ -32,7 +32,7 @@ func rules() []rule {
 		(*document).checkNames, (*document).checkRouterIDs, (*document).checkVIPs, (*document).checkRouting, (*document).checkListeners,
 		(*document).checkMarks, (*document).checkGroups, (*document).checkSync, (*document).checkMember, (*document).checkInterfaces,
 		(*document).checkEmpty, (*document).checkTracks, (*document).checkDeferred, (*document).warnNodes,
-		(*document).warnOwnName,
+		(*document).warnOwnName, (*document).checkAnycast,
 		routers((*document).checkPeers), routers((*document).checkRouterFamilies), routers((*document).checkOwnPeer),
 		routers((*document).checkDevices), routers((*document).checkTrackedAddress), routers((*document).warnEqual),
 		routers((*document).warnSeparateInterface), routers((*document).warnAddresses), routers((*document).warnLabels),
@@ -80,7 +80,7 @@ func (doc *document) checkDeferred() {
 }
 
 func (doc *document) checkEmpty() {
-	if len(doc.vrrp) == 0 && len(doc.services) == 0 && !doc.readErrors {
+	if len(doc.vrrp)+len(doc.anycast) == 0 && len(doc.services) == 0 && !doc.readErrors {
 		doc.report.add(place{src: doc.main}, problem{message: "there is no [[vrrp]] block"})
 	}
 }
@@ -96,6 +96,12 @@ func (doc *document) checkNames() {
 		}
 	}
 	check("[[vrrp]] block", slicesx.Map(doc.vrrp, func(b *vrrpBlock) *table { return b.table }))
+	for i, b := range doc.anycast {
+		taken := slices.ContainsFunc(doc.config.Blocks()[:len(doc.vrrp)+i], func(v config.VRRP) bool { return v.Name == b.Name })
+		if taken && b.isSet("name") {
+			doc.report.add(b.at("name"), problem{message: "another [[anycast]] or [[vrrp]] block has this name"})
+		}
+	}
 	check("[[service]] block", slicesx.Map(doc.services, func(b *serviceBlock) *table { return b.table }))
 	check("[[sync_group]]", slicesx.Map(doc.groups, func(b *groupBlock) *table { return b.table }))
 }
@@ -226,7 +232,7 @@ func (doc *document) checkInterfaces() {
 			doc.checkPresent(f.place, f.is.Interface)
 		}
 	}
-	if doc.sync != nil && doc.unlisted == nil && slices.ContainsFunc(doc.vrrp, doc.takesPart) {
+	if doc.sync != nil && doc.unlisted == nil && (slices.ContainsFunc(doc.vrrp, doc.takesPart) || len(doc.anycast) > 0 && doc.opt.RequireDirector) {
 		doc.checkPresent(doc.sync.iface.place, doc.sync.Interface)
 	}
 }
@@ -234,7 +240,7 @@ func (doc *document) checkInterfaces() {
 // checkMember checks that a priority names this node, if it has to be a director.
 func (doc *document) checkMember() {
 	named := doc.opt.Node == "" && doc.head != nil && doc.head.has("name")
-	if !doc.opt.RequireDirector || doc.nodesUnknown || len(doc.vrrp) == 0 || slices.ContainsFunc(doc.vrrp, doc.names) || named && !doc.head.sound("name") {
+	if !doc.opt.RequireDirector || doc.nodesUnknown || len(doc.vrrp) == 0 || len(doc.anycast) > 0 || slices.ContainsFunc(doc.vrrp, doc.names) || named && !doc.head.sound("name") {
 		return
 	}
 	at := doc.vrrp[0].at("priority")

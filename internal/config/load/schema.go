@@ -160,7 +160,7 @@ func (k *key) digestName() string {
 
 // sections returns the tables of the configuration in the order of the reference.
 func sections() []*section {
-	return []*section{nodeKeys, vrrpKeys, garpKeys, moveKeys, vrrpNotifyKeys, syncGroupKeys, groupNotifyKeys, serviceKeys, serviceNotifyKeys, checkKeys, tunnelKeys, realKeys, connectionSyncKeys, timeoutKeys, marksKeys, apiKeys}
+	return []*section{nodeKeys, vrrpKeys, garpKeys, moveKeys, vrrpNotifyKeys, syncGroupKeys, groupNotifyKeys, anycastKeys, anycastNotifyKeys, serviceKeys, serviceNotifyKeys, checkKeys, tunnelKeys, realKeys, connectionSyncKeys, timeoutKeys, marksKeys, apiKeys}
 }
 
 // homeOf returns the header of the table that a key belongs to, or an empty string.
@@ -218,5 +218,5 @@ func (schema) Showable(key string) bool {
 }
 
 func (schema) Repeats(name string) bool {
-	return slices.Contains([]string{"vrrp", "service", "sync_group", "service.real", "service.check", "service.real.check", "vrrp.track", "sync_group.track"}, name)
+	return slices.Contains([]string{"vrrp", "service", "sync_group", "service.real", "service.check", "service.real.check", "vrrp.track", "sync_group.track", "anycast", "anycast.track"}, name)
 }

@@ -20,6 +20,7 @@ type serviceBlock struct {
 	sorry   *realField // nil if there is none, or if it has an error
 	sources []listed[netip.Addr]
 	marked  []config.Range
+	anycast bool // its addresses are those of an [[anycast]] block
 	// withoutPort is the type of a check that lacks a port but needs one; empty if there is no such check.
 	withoutPort string
 }
@@ -91,6 +92,10 @@ func (l *loader) finishService(b *serviceBlock) {
 	for _, at := range s.Listen {
 		if holder := l.holders[at.Addr()]; holder != nil {
 			s.VRRP, s.Single = holder.VRRP.Name, holder.single(b)
+			break
+		}
+		if offerer := l.offerer(at.Addr()); offerer != nil {
+			b.offerAt(offerer.Name)
 			break
 		}
 	}

@@ -45,7 +45,7 @@ func (b *serviceBlock) decodeSNAT() {
 
 // checkSNAT checks that the replies to the sources of a service reach its master.
 func (doc *document) checkSNAT(b *serviceBlock) {
-	if !b.SNAT() || doc.vipsUnknown || b.VRRP == "" {
+	if !b.SNAT() || doc.vipsUnknown || b.VRRP == "" || b.anycast {
 		return
 	}
 	through := func(c config.Check) bool { return c.ThroughVIP }

@@ -257,7 +257,7 @@ func trackers(blocks []trackBlock) []config.Tracker {
 	return slicesx.Map(blocks, func(b trackBlock) config.Tracker { return b.Tracker })
 }
 
-// checkTracks checks the trackers of each virtual router and each group.
+// checkTracks checks the trackers of each block.
 func (doc *document) checkTracks() {
 	services := make(map[string]bool, len(doc.services))
 	for _, s := range doc.services {
@@ -268,6 +268,9 @@ func (doc *document) checkTracks() {
 	}
 	for _, g := range doc.groups {
 		doc.checkTrack(g.track, "", services)
+	}
+	for _, b := range doc.anycast {
+		doc.checkTrack(b.track, "", services)
 	}
 	doc.checkLeaders()
 }

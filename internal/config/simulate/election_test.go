@@ -171,6 +171,9 @@ func TestShippedExamplesElectOneMaster(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		if !strings.Contains(string(text), "priority = {") {
+			continue // anycast has no election
+		}
 		first := regexp.MustCompile(`priority = \{ (\w+)`).FindStringSubmatch(string(text))[1]
 		cfg, err := load.Files(file, load.Options{Node: first})
 		if err != nil {

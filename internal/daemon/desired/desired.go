@@ -24,7 +24,7 @@ import (
 // Inputs is everything that the desired state depends on.
 type Inputs struct {
 	Config *config.Config
-	Roles  map[string]Role                // by the name of the virtual router
+	Roles  map[string]Role                // by the name of the virtual router or the [[anycast]] block
 	Health map[string]healthcheck.Verdict // by target
 	Risen  map[string]time.Time           // by target: when this director saw it come up
 	// Pools holds the previous pools. The quorum of a pool depends on its previous value.
@@ -34,6 +34,7 @@ type Inputs struct {
 	Completed map[ipvsctl.ServiceKey]time.Time
 	Overrides Overrides
 	Removed   []RemovedDest
+	Anycast   []AnycastAddress
 	Now       time.Time
 	// Directors lists the addresses of the other directors. They may be real servers as well.
 	Directors []netip.Addr
@@ -56,7 +57,7 @@ type State struct {
 	// SNAT lists the rules that replace the source of connections.
 	SNAT []snat.Rule
 	// Untouched marks those of our services that stay as they are in the kernel, because the role of
-	// their router is not decided yet.
+	// their router is not decided yet, or their removed anycast address lingers.
 	Untouched map[ipvsctl.ServiceKey]bool
 	Announce  map[arp.Target]arp.Schedule
 	// Epochs maps each announced address to the start of its mastership. A new mastership
@@ -134,6 +135,7 @@ func Compute(in Inputs) State {
 			d.Marks = append(d.Marks, marks(s, listen)...)
 		}
 	}
+	d.addAnycast(&in)
 	d.Table = addRemoved(d.Table, in.Removed, in.Roles)
 	for i := range d.Table {
 		skipDrained(&d.Table[i])

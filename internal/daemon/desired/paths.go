@@ -106,6 +106,9 @@ func pathSysctls(cfg *config.Config) []netif.Sysctl {
 			interfaces = append(interfaces, v.Interface)
 		}
 	}
+	if slices.ContainsFunc(cfg.Anycast, func(a config.Anycast) bool { return checked[a.Name] }) {
+		interfaces = append(interfaces, "all") // the replies may arrive on any interface
+	}
 	slices.Sort(interfaces)
 	var out []netif.Sysctl
 	for _, name := range slices.Compact(interfaces) {

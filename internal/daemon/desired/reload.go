@@ -64,6 +64,7 @@ func Losses(old, next *config.Config, roles map[string]Role, others map[string]O
 			}
 		}
 	}
+	lines = append(lines, anycastLosses(old, next, roles)...)
 	was, now := config.Different(old, next)
 	for _, s := range was {
 		kept, stays := slicesx.Find(now, func(n config.Service) bool { return n.Name == s.Name })
@@ -71,7 +72,8 @@ func Losses(old, next *config.Config, roles map[string]Role, others map[string]O
 		if s.Pool.Drain > 0 {
 			ends = fmt.Sprintf("open connections have %v to end", s.Pool.Drain)
 		}
-		if !slices.ContainsFunc(s.Listen, func(l netip.AddrPort) bool { return roles[s.Router(l)].Holds() }) {
+		withdrawn := old.IsAnycast(s.VRRP) && !slices.Contains(next.VIPs(), s.Listen[0].Addr())
+		if withdrawn || !slices.ContainsFunc(s.Listen, func(l netip.AddrPort) bool { return roles[s.Router(l)].Holds() }) {
 			continue
 		}
 		if !stays {

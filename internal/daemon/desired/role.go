@@ -65,6 +65,8 @@ type Role struct {
 	// Arriving is true on a backup while the master waits for this node to take the addresses from the cloud. The host
 	// then already has the addresses and services.
 	Arriving bool
+	// Anycast is true while this node offers an address of an [[anycast]] block, or lingers. Such a block has no other state.
+	Anycast bool
 }
 
 // Release is how a router hands its addresses to the new master.
@@ -78,7 +80,7 @@ type Release struct {
 }
 
 // Holds reports whether the host has the addresses of a router in this role.
-func (r Role) Holds() bool { return r.State.Holds() || r.Release.Pending || r.Arriving }
+func (r Role) Holds() bool { return r.State.Holds() || r.Release.Pending || r.Arriving || r.Anycast }
 
 // AwaitsUnits reports whether the router cannot send adverts, and keeps the addresses only because its units have not
 // stopped yet.

@@ -11,7 +11,7 @@ import (
 // Sysctls returns the kernel parameters that forwarding needs, in the order in which they have to be
 // set.
 func Sysctls(cfg *config.Config) []netif.Sysctl {
-	out := virtualSysctls(cfg)
+	out := append(virtualSysctls(cfg), anycastSysctls(cfg)...)
 	if len(cfg.Services) == 0 {
 		return append(out, pathSysctls(cfg)...)
 	}

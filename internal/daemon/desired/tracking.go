@@ -60,12 +60,13 @@ func EffectivePriorities(c *config.Config, routers []config.VRRP, r TrackerState
 // All nodes have the same file, so if it made its router not eligible, no node would keep the addresses. Instead it
 // makes the router one of last resort: a node where the tracker is up takes over, and if it is up on no node, the
 // addresses stay. No node has to know the trackers of the others for that. Once the tracker has been up, even before a
-// reboot, its failure makes the router not eligible, as that of every other tracker does from the start.
+// reboot, its failure makes the router not eligible, as that of every other tracker does from the start. An
+// [[anycast]] block has no such last resort, because the routers would send clients to it all the same.
 func (r TrackerStates) Factor(c *config.Config, v config.VRRP, t config.Tracker) track.Factor {
 	f := t.Factor()
 	f.Status, f.Number = r.status(c, t)
 	f.NeverUp = !r.Proven[t.ID()]
-	f.LastResort = f.NeverUp && t.OnlyFindsServer() || c.KeepsIfAllDown(v)
+	f.LastResort = f.NeverUp && t.OnlyFindsServer() && !c.IsAnycast(v.Name) || c.KeepsIfAllDown(v)
 	if t.Leader {
 		last := r.Health[t.Target()]
 		f.NeverUp, f.LastResort = false, false
@@ -136,7 +137,7 @@ func (r TrackerStates) service(c *config.Config, name string) track.Status {
 
 // track adds the targets of this node's trackers.
 func (p *Probes) track(c *config.Config) {
-	for _, v := range c.VRRP {
+	for _, v := range c.Blocks() {
 		if v.Priority == 0 {
 			continue
 		}

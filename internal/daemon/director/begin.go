@@ -8,8 +8,10 @@ import (
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/daemon/anycast"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/checker"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/linux/systemd"
 	"github.com/haldir-lb/haldir/internal/supervisor"
@@ -46,6 +48,9 @@ func (d *Director) begin(ctx context.Context) error {
 	d.tracking.proven, d.speaker.numbers.saved = cache.Proven, cache.Adverts
 	if !replacement {
 		d.health.recall(cache, time.Now())
+	} else {
+		d.offers.Offers = d.files.offers.Load("anycast addresses are removed until this node has examined the host again")
+		d.roles.follow(anycast.Offers{}, d.offers.Offers, false)
 	}
 	if len(c.Services) > 0 {
 		live, err := d.Host.IPVS().Read(ctx)
@@ -54,9 +59,10 @@ func (d *Director) begin(ctx context.Context) error {
 		}
 		d.health.adopt(c, live, d.orders.Active(), time.Now())
 	}
-	err := d.Host.SetSysctls(d.index.Sysctls)
+	sysctls := desired.WithLinger(d.index.Sysctls, d.offers.Addresses)
+	err := d.Host.SetSysctls(sysctls)
 	if d.files.run.SetAsideDamaged("the original values of kernel parameters will not be restored", err) {
-		err = d.Host.SetSysctls(d.index.Sysctls)
+		err = d.Host.SetSysctls(sysctls)
 	}
 	if err != nil {
 		if !replacement {

@@ -127,6 +127,7 @@ type Director struct {
 	resources  resources
 	orders     *override.Book
 	hooks      hooks
+	offers     offers
 
 	// The procedures, and the requests that start them.
 	handover *handover.Procedures
@@ -250,7 +251,7 @@ func (d *Director) view(now time.Time) node.View {
 	v.Now, v.Changed, v.Stopping, v.Maintenance = now, d.changed, d.stop.begun, d.maintenance
 	v.Priorities, v.Pools = d.tracking.priorities, d.host.desired.Pools
 	v.Heard, v.Peers = d.cluster.Peers(now)
-	v.Masters = d.cluster.Masters()
+	v.Masters, v.Offers = d.cluster.Masters(), d.offers.Blocks
 	return v
 }
 

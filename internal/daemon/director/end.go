@@ -40,9 +40,9 @@ type stop struct {
 	finished bool      // the connection synchronisation may stop as well
 }
 
-// resignTimeout returns how long the speaker and the host may take to hand over at a stop.
+// resignTimeout returns how long the speaker and the host may take to hand over and to withdraw at a stop.
 func resignTimeout(c *config.Config) time.Duration {
-	return handover.Timeout(c.VRRP) + desired.ReleaseBound + stopSlack
+	return max(handover.Timeout(c.VRRP)+desired.ReleaseBound, longestLinger(c)) + stopSlack
 }
 
 // beginStop begins a planned end of the node: the resources move, the speaker hands over, and the loop ends after that.
@@ -78,17 +78,22 @@ func (d *Director) beginStop(reason string) {
 
 // finish removes our addresses and services after the handover, and then stops the sync daemons.
 func (d *Director) finish() error {
-	ctx, cancel := context.WithTimeout(context.Background(), finishTimeout)
-	defer cancel()
-	d.Pulse.Beat(supervisor.Director, endTimeout)
+	d.offers.ending = true
 	d.roles.stop(time.Now())
 	d.cluster.Tick(time.Now()) // otherwise the peers might notice the stop only from the silence
 	apply := func() (apply.Outcome, error) {
+		ctx, cancel := context.WithTimeout(context.Background(), finishTimeout)
+		defer cancel()
+		d.Pulse.Beat(supervisor.Director, endTimeout)
 		d.touch()
 		d.reconcile(time.Now())
 		return d.host.applier.Wait(ctx, d.host.generation)
 	}
 	outcome, err := apply()
+	for err == nil && len(d.offers.Addresses) > 0 { // the loop could not wait for the linger
+		time.Sleep(min(time.Until(d.offers.due), time.Second))
+		outcome, err = apply()
+	}
 	if err == nil && len(desired.SyncDaemons(d.index.Config)) > 0 {
 		// Connections that the kernel has not sent yet would be lost with the daemon.
 		time.Sleep(syncFlush)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 
+	"github.com/haldir-lb/haldir/internal/daemon/anycast"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/cluster"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
@@ -25,6 +26,7 @@ type files struct {
 	removed   *statefile.File[[]desired.RemovedDest]
 	lacks     *statefile.File[map[string]track.Lack]
 	taken     *statefile.File[map[string]resource.Taken]
+	offers    *statefile.File[anycast.Offers]
 	planStale bool // the cleanup plan has to be saved even if the speaker keeps its configuration
 
 	// These outlive a reboot.
@@ -50,6 +52,7 @@ func newFiles(runDir, stateDir string, p *problems.Set) files {
 		removed:   statefile.NewFile[[]desired.RemovedDest](run, "leaving.json", unsaved(slog.LevelError, "which removed servers still drain")),
 		lacks:     statefile.NewFile[map[string]track.Lack](run, "lacks.json", unsaved(slog.LevelError, "what this host lacks")),
 		taken:     statefile.NewFile[map[string]resource.Taken](run, "taken.json", unsaved(slog.LevelError, "which addresses of a cloud are here")),
+		offers:    statefile.NewFile[anycast.Offers](run, "anycast.json", unsaved(slog.LevelError, "which anycast addresses are offered")),
 		records:   statefile.NewFile[desired.Overrides](state, "orders.json", unsaved(slog.LevelError, "the orders for other directors")),
 		overrides: statefile.NewFile[desired.Overrides](state, "overrides.json", unsaved(slog.LevelError, "the orders of operators")),
 		directors: statefile.NewFile[map[string]splitbrain.Location](state, "directors.json", unsaved(slog.LevelWarn, "the addresses of the other directors")),
@@ -70,6 +73,7 @@ func (d *Director) syncFiles(v node.View) {
 		d.env.Problems.Set(planUnsaved, apply.SavePlan(d.RunDir, routers, units.Names(v.Config)))
 		f.planStale = false
 	}
+	f.offers.Set(d.offers.Offers)
 	f.removed.Set(d.drains.removed)
 	f.lacks.Set(d.tracking.lacks.counting())
 	if !v.Stopping {

@@ -53,7 +53,7 @@ func (d *Director) syncHooks(v node.View, derived bool) {
 	}
 	for _, e := range work.Events {
 		var ready func(context.Context) // the hooks of a stop run at once, while a master still has its addresses
-		if e.State == notify.Master || e.State == notify.Backup {
+		if e.State == notify.Master || e.State == notify.Backup || e.State == notify.Offered {
 			ready = func(ctx context.Context) { d.awaitSettled(ctx, e.Subject) }
 		}
 		n.Tell(e, ready)

@@ -3,6 +3,7 @@ package director
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -38,6 +39,7 @@ func (d *Director) deriveState(now time.Time) {
 	in := desired.Inputs{
 		Config: c, Roles: d.roles.of, Health: d.health.verdicts, Risen: d.health.risen, Pools: h.desired.Pools, Probes: d.health.probes,
 		Completed: d.clients.report.Completed(), Overrides: d.orders.Active(), Removed: d.drains.removed, Directors: d.cluster.Directors(now), Now: now,
+		Anycast: d.offers.Addresses,
 	}
 	if c == d.index.Config {
 		in.Routers = d.index.Routers
@@ -56,8 +58,9 @@ func (d *Director) deriveState(now time.Time) {
 	}
 	h.work = &apply.Work{
 		State: state, Configured: ownServices(c, d.health.probes, d.drains.removed), Generation: h.generation,
-		Sysctls: d.index.Sysctls, Timeouts: desired.Timeouts(d.index.Config), Schedulers: d.index.Schedulers,
+		Sysctls: desired.WithLinger(d.index.Sysctls, d.offers.Addresses), Timeouts: desired.Timeouts(d.index.Config), Schedulers: d.index.Schedulers,
 	}
+	maps.Copy(h.work.Configured, state.Untouched) // with the services of removed anycast addresses
 	if !d.stop.finished {
 		h.work.Sync = desired.SyncDaemons(d.index.Config)
 	}

@@ -96,7 +96,7 @@ func (h *hostFacts) findLack(v *config.VRRP) track.Lack {
 		}
 		return track.Lack{What: what, Address: f.Address.Prefix.Addr(), Tried: true}
 	}
-	if lack := h.findServiceLack(v); lack.What != "" {
+	if lack := h.findServiceLack(v.Name); lack.What != "" {
 		return lack
 	}
 	if routing := desired.Routing(*v); !routing.Empty() {
@@ -119,14 +119,14 @@ func (h *hostFacts) findLack(v *config.VRRP) track.Lack {
 // lasts reports whether an error is more than a delay of the kernel.
 func lasts(err error) bool { return err != nil && !errors.Is(err, context.DeadlineExceeded) }
 
-// findServiceLack returns what this host lacks for the services of a virtual router.
-func (h *hostFacts) findServiceLack(v *config.VRRP) track.Lack {
+// findServiceLack returns what this host lacks for the services of a block.
+func (h *hostFacts) findServiceLack(block string) track.Lack {
 	if h.outcome.TableErr == nil && h.outcome.MarkErr == nil && h.outcome.SNATErr == nil && len(h.outcome.Table.Failed) == 0 && len(h.outcome.NoSchedulers) == 0 {
 		return track.Lack{}
 	}
 	for _, s := range h.Config.Services {
 		switch {
-		case s.VRRP != v.Name:
+		case s.VRRP != block:
 			continue
 		case errors.Is(h.outcome.TableErr, ipvsctl.ErrUnavailable):
 			return track.Lack{What: "the kernel has no ip_vs"}

@@ -195,10 +195,10 @@ func hasRoute(c *config.Config, name string) bool {
 	})
 }
 
-// isTracked reports whether a router's priority depends on an interface.
+// isTracked reports whether a router's priority or an [[anycast]] block depends on an interface.
 func isTracked(c *config.Config, name string) bool {
-	return slices.ContainsFunc(c.VRRP, func(v config.VRRP) bool {
-		return slices.ContainsFunc(c.Trackers(v), func(t config.Tracker) bool {
+	return slices.ContainsFunc(c.Blocks(), func(v config.VRRP) bool {
+		return v.Interface == name && c.IsAnycast(v.Name) || slices.ContainsFunc(c.Trackers(v), func(t config.Tracker) bool {
 			return t.Kind == config.TrackInterface && t.Subject == name
 		})
 	})

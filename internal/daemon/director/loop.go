@@ -49,7 +49,7 @@ func (d *Director) loop(ended <-chan error) error {
 			close(c.done)
 		}
 		switch {
-		case d.speaker.lost != nil, d.speaker.stopped && !d.roles.releasing():
+		case d.speaker.lost != nil, d.speaker.stopped && !d.roles.releasing() && len(d.offers.Addresses) == 0:
 			return errors.Join(d.speaker.lost, d.finish())
 		case node.Reached(d.stop.giveUp, now):
 			d.Log.Error("the speaker did not hand over in time")
@@ -63,7 +63,7 @@ func (d *Director) next(now time.Time) (next time.Time) {
 	if d.stale(now) {
 		return now
 	}
-	for _, at := range []time.Time{d.host.due, d.tracking.due, d.roles.due, d.stop.giveUp, d.resources.Next(), d.cluster.Next(), d.splitBrain.Next(), d.logbook.Next()} {
+	for _, at := range []time.Time{d.host.due, d.tracking.due, d.roles.due, d.offers.due, d.stop.giveUp, d.resources.Next(), d.cluster.Next(), d.splitBrain.Next(), d.logbook.Next()} {
 		next = desired.Earlier(next, at)
 	}
 	return next
@@ -88,7 +88,7 @@ func (d *Director) tick(now time.Time) {
 	if v.Stopping {
 		return
 	}
-	if d.Peers != nil && d.cluster.verdict.Due(v, d.host.generation) {
+	if d.Peers != nil && len(v.Config.VRRP) > 0 && d.cluster.verdict.Due(v, d.host.generation) {
 		pair := d.pairOf(v)
 		facts := pair.Facts()
 		present := verdict.Judge(facts)

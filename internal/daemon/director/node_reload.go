@@ -48,7 +48,7 @@ func (n reloadNode) Preview(ctx context.Context, running, next *config.Config) (
 func (n reloadNode) Activate(ctx context.Context, next reload.Candidate) (dropped []string, err error) {
 	d, x := n.d, node.NewIndex(next.Config)
 	err = d.doUnlessStopping(ctx, func() error {
-		if err := changeSysctls(d.Host, d.index.Sysctls, x.Sysctls); err != nil {
+		if err := changeSysctls(d.Host, d.index.Sysctls, desired.WithLinger(x.Sysctls, d.offers.Addresses)); err != nil {
 			return err
 		}
 		now, before, old := time.Now(), d.index.Config, d.roles.effective()

@@ -76,7 +76,7 @@ func (d *Director) pairOf(v node.View) status.Pair {
 	p := status.Pair{
 		Now: v.Now, Since: d.cluster.since, Config: v.Config, Roles: v.Roles, Priorities: v.Priorities, Maintenance: v.Maintenance,
 		Peers: v.Heard, Masters: v.Masters, Pools: v.Pools, OtherMasters: d.splitBrain.Report(),
-		Firewall: d.speaker.drops(), Lacking: d.lacking(v), Moves: d.resources.Moves(), Clients: d.clients.derive(v, &d.health),
+		Offers: v.Offers, Firewall: d.speaker.drops(), Lacking: d.lacking(v), Moves: d.resources.Moves(), Clients: d.clients.derive(v, &d.health),
 	}
 	if d.links.synced && slices.ContainsFunc(v.Config.VRRP, func(b config.VRRP) bool { return b.Priority != 0 && !d.links.exist[b.Interface] }) {
 		p.Interfaces = slices.DeleteFunc(slices.Sorted(maps.Keys(d.links.exist)), func(name string) bool { return name == "lo" })

@@ -3,6 +3,7 @@ package director
 import (
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
 )
 
@@ -15,7 +16,7 @@ func (d *Director) reconcile(now time.Time) {
 	if due || node.Reached(d.roles.due, now) {
 		d.roles.advance(now) // a role may have waited for its resources
 	}
-	due = due || node.Reached(d.cluster.Next(), now) || len(d.links.news) > 0 || d.tracking.stale || node.Reached(d.logbook.Next(), now)
+	due = due || node.Reached(d.cluster.Next(), now) || len(d.links.news) > 0 || d.tracking.stale || node.Reached(desired.Earlier(d.offers.due, d.logbook.Next()), now)
 	if d.cluster.Advance(now) {
 		d.touch()
 		d.pair.Wake()
@@ -27,6 +28,10 @@ func (d *Director) reconcile(now time.Time) {
 
 	if derived {
 		d.deriveState(now)
+	}
+	if d.deriveOffers(now) { // they depend on the pools, and the host depends on them
+		d.deriveState(now)
+		derived = true
 	}
 	if derived || d.tracking.stale {
 		d.derivePriorities(now)

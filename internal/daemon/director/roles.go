@@ -17,7 +17,7 @@ import (
 type roles struct {
 	index     *node.Index
 	resources *resource.Set               // only read
-	of        map[string]desired.Role     // by the name of the virtual router
+	of        map[string]desired.Role     // by the name of the virtual router or the [[anycast]] block
 	removed   []node.RemovedRouter        // the removed routers that have not handed over yet
 	claims    map[netip.Addr]status.Claim // the last announcement of each of our addresses by another station
 
@@ -133,6 +133,9 @@ func (r *roles) resume(hello supervisor.Hello, now time.Time) map[string]vrrp.Re
 	r.dropAllRemoved(now)
 	resume := make(map[string]vrrp.Resume)
 	for name, role := range r.of {
+		if r.index.Config.IsAnycast(name) {
+			continue
+		}
 		resume[name] = vrrp.Resume{
 			State: role.State, Since: role.Since, Master: role.Master, MasterInterval: role.Interval,
 			Silent: hello.Down, Replaced: hello.Replaced, Ceded: role.Ceded, Displaced: role.Displaced,

@@ -78,7 +78,7 @@ func (d *Director) trackerStates(now time.Time) (r desired.TrackerStates, next t
 func (t *tracking) readLinks(now time.Time, c *config.Config, links *links) (states map[desired.InterfaceTracker]track.Status, next time.Time) {
 	states = make(map[desired.InterfaceTracker]track.Status)
 	used := make(map[desired.InterfaceTracker]*track.Debounce)
-	for _, v := range c.VRRP {
+	for _, v := range c.Blocks() {
 		for _, tracker := range c.Trackers(v) {
 			if tracker.Kind != config.TrackInterface {
 				continue

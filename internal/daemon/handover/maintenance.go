@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -252,14 +254,14 @@ func (p *Procedures) exclude(ctx context.Context, m *api.Maintenance) error {
 	return nil
 }
 
-// awaitMaintenance waits until no virtual router is in an election, and verifies that with the speaker. It returns the
+// awaitMaintenance waits until no virtual router is in an election and no anycast address lingers, and verifies that. It returns the
 // virtual routers that now have no master, because this node left them and no other node took over.
 func (p *Procedures) awaitMaintenance(ctx context.Context, result *api.MaintenanceResult) (orphaned []api.Handover, err error) {
 	limited, cancel := context.WithTimeout(ctx, api.HandoverBound-slack)
 	defer cancel()
 	began := time.Now()
 	s, err := p.awaitRoles(limited, func(s Snapshot) bool {
-		return !slices.ContainsFunc(slices.Collect(maps.Values(s.Roles)), func(r desired.Role) bool { return r.State != vrrp.Init || r.Release.Pending })
+		return !slices.ContainsFunc(slices.Collect(maps.Values(s.Roles)), func(r desired.Role) bool { return r.State != vrrp.Init || r.Holds() })
 	})
 	if err != nil {
 		return nil, fmt.Errorf("in maintenance from now on, but waiting until all virtual routers have left the election: %w", err)
@@ -275,7 +277,28 @@ func (p *Procedures) awaitMaintenance(ctx context.Context, result *api.Maintenan
 			orphaned = append(orphaned, api.Handover{Router: r.Name, Problem: "no other node took over"})
 		}
 	}
+	if result.Anycast = anycastAddresses(s.Config); len(result.Anycast) == 0 {
+		return orphaned, nil
+	}
+	result.NoRouters = len(s.Own) == 0
+	present, err := p.host.Addresses(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("reading back the maintenance: %w", err)
+	}
+	result.Done = result.Done && !slices.ContainsFunc(present, func(a netif.PresentAddress) bool {
+		return slices.ContainsFunc(s.Config.Anycast, func(b config.Anycast) bool {
+			return b.Interface == a.Interface && slices.Contains(b.Addresses, a.Prefix.Addr())
+		})
+	})
 	return orphaned, nil
+}
+
+// anycastAddresses returns the value of api.MaintenanceResult.Anycast.
+func anycastAddresses(c *config.Config) (all []netip.Addr) {
+	for _, block := range c.Anycast {
+		all = append(all, block.Addresses...)
+	}
+	return all
 }
 
 func (p *Procedures) maintenanceOff(ctx context.Context) (result api.MaintenanceResult, err error) {
@@ -295,6 +318,7 @@ func (p *Procedures) maintenanceOff(ctx context.Context) (result api.Maintenance
 	if err != nil {
 		return result, fmt.Errorf("reading back the end of the maintenance: %w", err)
 	}
+	result.Anycast, result.NoRouters = anycastAddresses(s.Config), len(s.Own) == 0 && len(s.Config.Anycast) > 0
 	result.Done = !slices.ContainsFunc(state.Routers, func(r vrrp.RouterStatus) bool { return r.Ineligible == vrrp.ReasonMaintenance })
 	return result, nil
 }

@@ -139,7 +139,7 @@ func (b *Book) trackerLines(v node.View) (lines []line) {
 			report(slog.LevelInfo, "this node can serve again", "", "")
 		}
 	}
-	return lines
+	return append(lines, b.anycastTrackerLines(v.Config, states, before)...)
 }
 
 // downCause returns why a tracker is down.

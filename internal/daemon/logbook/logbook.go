@@ -1,4 +1,4 @@
-// Package logbook writes the lines of the log that operators alert on: changes of roles, trackers, real servers, pools and the verdict.
+// Package logbook writes the lines of the log that operators alert on: changes of roles, anycast offers, trackers, real servers, pools and the verdict.
 // It decides their level and finds their cause, which often needs more than the change itself: a master resigns in the same way for a
 // planned stop and for a failed tracker.
 //
@@ -37,7 +37,8 @@ type Book struct {
 	states      *desired.TrackerStates // nil unless the priorities are new
 	lacks       map[string]string      // by router: belongs to states
 	factors     map[factorKey]factor
-	failures    map[string]string // by router: its failed trackers and what the host lacks for it
+	failures    map[string]string      // by router: its failed trackers and what the host lacks for it
+	offers      map[string]loggedOffer // by the name of the [[anycast]] block
 	verdict     loggedVerdict
 
 	due time.Time
@@ -45,7 +46,7 @@ type Book struct {
 
 // New returns an empty book.
 func New(log *slog.Logger) *Book {
-	return &Book{log: log, leaving: make(map[string]vrrp.Reason)}
+	return &Book{log: log, leaving: make(map[string]vrrp.Reason), offers: make(map[string]loggedOffer)}
 }
 
 // Next returns when Advance has to be called even if nothing changes. Zero means never.
@@ -55,7 +56,7 @@ func (b *Book) Next() time.Time { return b.due }
 func (b *Book) Advance(v node.View) {
 	pools := b.pools
 	b.pools = nil
-	b.write(v, slices.Concat(b.checkLines(v), pools, b.trackerLines(v), b.transitionLines(v)))
+	b.write(v, slices.Concat(b.checkLines(v), pools, b.trackerLines(v), b.transitionLines(v), b.offerLines(v)))
 }
 
 // sentence is what a line reports, apart from the routers that it concerns.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/daemon/verdict"
@@ -152,4 +153,31 @@ func TestVerdictIsAWarningOnceItHasNoExcuse(t *testing.T) {
 	b.want("ERROR", "two masters")
 	judge(0, true, verdict.Node{}, failed)
 	b.want("INFO", "not redundant")
+}
+
+func TestWithdrawalIsAWarningOnlyAfterAFailure(t *testing.T) {
+	b := newBook(t)
+	with := configtest.Pair("lvs2")
+	with.Anycast = []config.Anycast{{Name: "routed", Addresses: []netip.Addr{netip.MustParseAddr("203.0.113.10")}}}
+	b.v.Index = node.NewIndex(with)
+	for _, step := range []struct {
+		node.Offer
+		want []string
+	}{
+		{node.Offer{State: node.Starting}, nil},
+		{node.Offer{State: node.Withdrawn, Why: "any0 is down", Failed: true}, []string{"WARN", "not offering", "any0 is down"}},
+		{node.Offer{State: node.Withdrawn, Why: "the host is being set up"}, nil},
+		{node.Offer{State: node.Offered}, []string{"INFO", "offering", "address=203.0.113.10 node=lvs2 anycast=routed"}},
+		{node.Offer{State: node.Offered}, nil},
+		{node.Offer{State: node.Withdrawn, Why: "it is in maintenance"}, []string{"INFO", "withdrew", "maintenance"}},
+		{node.Offer{State: node.Offered, Why: "process bird is down", Failed: true}, []string{"WARN", "in spite of", "bird"}},
+		{node.Offer{State: node.Withdrawn, Why: "any0 is down", Failed: true}, []string{"WARN", "withdrew", "any0 is down"}},
+		{node.Offer{State: node.Offered}, []string{"INFO", "offering"}},
+	} {
+		b.v.Offers = map[string]node.Offer{"routed": step.Offer}
+		b.want(step.want...)
+	}
+	b.v.Index, b.v.Offers = node.NewIndex(configtest.Pair("lvs2")), nil
+	b.want("INFO", "withdrew", "203.0.113.10", "removed from the configuration")
+	b.want()
 }

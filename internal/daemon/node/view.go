@@ -33,6 +33,7 @@ type View struct {
 	Pools       map[ipvsctl.ServiceKey]desired.Pool
 	Maintenance *api.Maintenance // nil if this node may be master
 	Stopping    bool
+	Offers      map[string]Offer // by the name of the [[anycast]] block
 
 	// Heard has the last message of each sender whose messages count. Peers has those of them that may influence this node.
 	Heard, Peers []peer.Peer
@@ -47,6 +48,28 @@ type RemovedRouter struct {
 	Router   config.VRRP
 	Services []config.Service // at its addresses
 }
+
+// Offer is whether this node offers the addresses of an [[anycast]] block to the routers.
+type Offer struct {
+	State OfferState `json:"state"`
+	Since time.Time  `json:"since"`
+	// Why is what keeps the addresses away. If they are offered, it is what would do so without keep_if_all_down.
+	Why string `json:"why,omitempty"`
+	// Failed is true if Why is a failure, and not a plan or a wait.
+	Failed bool `json:"failed,omitempty"`
+	// Until is when the node stops accepting packets for withdrawn addresses. It is zero unless they linger.
+	Until time.Time `json:"until,omitzero"`
+}
+
+// OfferState is the state of an [[anycast]] block.
+type OfferState string
+
+// The states of an [[anycast]] block.
+const (
+	Starting  OfferState = "starting" // nothing is known against an offer, but not all is known yet
+	Offered   OfferState = "offered"
+	Withdrawn OfferState = "withdrawn"
+)
 
 // ErrStopping is the answer to a request that would change a node that stops.
 var ErrStopping = errors.New("haldir is stopping")

@@ -22,6 +22,9 @@ const (
 	Fault  State = "fault" // not in the election because of a failure
 	Stop   State = "stop"  // not in the election because an operator stopped or removed it
 
+	Offered   State = "offered"   // this node offers the addresses of an [[anycast]] block to the routers
+	Withdrawn State = "withdrawn" // it does not
+
 	PeerLost State = "peer_lost" // no other node could take over
 	PeerBack State = "peer_back" // another node could take over again
 
@@ -40,6 +43,8 @@ type Subject struct {
 	// Service is set if Name is a service. Real is one of its real servers, or empty.
 	Service bool
 	Real    string
+	// Anycast is set if Name is an [[anycast]] block.
+	Anycast bool
 }
 
 // String returns the name of the subject in the journal and in the file of delivered states.
@@ -50,6 +55,8 @@ func (s Subject) String() string {
 		return "peers of " + s.String()
 	case s.Group:
 		return "group " + s.Name
+	case s.Anycast:
+		return "anycast " + s.Name
 	case s.Real != "":
 		return "real server " + s.Real + " of " + s.Name
 	case s.Service:
@@ -58,12 +65,14 @@ func (s Subject) String() string {
 	return s.Name
 }
 
-// kind returns keepalived's word for the subject. The words for services and real servers are our own, because
+// kind returns keepalived's word for the subject. The words for anycast, services and real servers are our own, because
 // keepalived has none.
 func (s Subject) kind() string {
 	switch {
 	case s.Group:
 		return "GROUP"
+	case s.Anycast:
+		return "ANYCAST"
 	case s.Real != "":
 		return "REAL"
 	case s.Service:
@@ -134,7 +143,7 @@ func (e Event) environment() []string {
 // Body is the JSON that a URL receives.
 type Body struct {
 	Version  int       `json:"version"` // 1
-	Type     string    `json:"type"`    // instance, group, service or real
+	Type     string    `json:"type"`    // instance, group, anycast, service or real
 	Name     string    `json:"name"`
 	Real     string    `json:"real,omitempty"` // the real server of the service
 	Node     string    `json:"node"`
@@ -161,6 +170,7 @@ var meaning = map[State]string{
 	Master: "is master", Backup: "is backup", Fault: "cannot become master", Stop: "has stopped",
 	PeerLost: "no other node could take over", PeerBack: "another node could take over again",
 	QuorumLost: "has too few real servers", QuorumRegained: "has enough real servers again",
+	Offered: "is offered to the routers", Withdrawn: "is withdrawn",
 	RealDown: "is down", RealUp: "is up",
 }
 

@@ -143,6 +143,11 @@ func hooksOf(c *config.Config) map[Subject]Hooks {
 			add(Subject{Group: true, Name: g.Name}, g.Notify)
 		}
 	}
+	for _, a := range c.Anycast {
+		if a.Notify != nil {
+			out[Subject{Anycast: true, Name: a.Name}] = hooksFor(c, a.Notify, true, Offered, Withdrawn)
+		}
+	}
 	for _, s := range c.Services {
 		if s.Notify == nil {
 			continue

@@ -63,7 +63,7 @@ func (w *Watcher) Advance(v node.View, in Inputs) (work Work) {
 	if reloaded {
 		work.Removed, work.Hooks = w.complete(v, removedEvents(cmp.Or(w.config, v.Config), v)), hooksOf(v.Config)
 		w.config = v.Config
-		maps.DeleteFunc(w.latest, func(s Subject, _ State) bool { return s.Service }) // new hooks get these states again
+		maps.DeleteFunc(w.latest, func(s Subject, _ State) bool { return s.Service || s.Anycast }) // new hooks get these states again
 	}
 	var events []Event
 	if !v.Stopping {
@@ -88,6 +88,13 @@ func (w *Watcher) Advance(v node.View, in Inputs) (work Work) {
 	}
 	if in.Probes != nil && !v.Stopping {
 		events = append(events, w.serviceEvents(v, in)...)
+	}
+	for _, a := range v.Config.Anycast {
+		offer := v.Offers[a.Name]
+		e := Event{Subject: Subject{Anycast: true, Name: a.Name}, State: State(offer.State), Reason: offer.Why, At: offer.Since}
+		if offer.State != node.Starting && w.isNews(e) {
+			events = append(events, e)
+		}
 	}
 	if w.redundancy != nil {
 		events = append(events, redundancyEvents(v, *w.redundancy, in.Told)...)
@@ -120,6 +127,11 @@ func removedEvents(old *config.Config, v node.View) (events []Event) {
 	for i := range old.VRRP {
 		if name := old.VRRP[i].Name; v.ByBlock[name] == nil {
 			add(Subject{Name: name})
+		}
+	}
+	for _, a := range old.Anycast {
+		if !v.Config.IsAnycast(a.Name) {
+			events = append(events, Event{Subject: Subject{Anycast: true, Name: a.Name}, State: Withdrawn, Reason: string(vrrp.ReasonRemoved), At: v.Now})
 		}
 	}
 	for _, g := range old.SyncGroups {

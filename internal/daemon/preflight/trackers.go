@@ -45,7 +45,7 @@ func tryTrackers(ctx context.Context, cfg *config.Config, wanted func(config.Tra
 		config.Tracker
 	}
 	uses := make(map[string]use)
-	for _, v := range cfg.VRRP {
+	for _, v := range cfg.Blocks() {
 		for _, t := range cfg.Trackers(v) {
 			if _, known := uses[t.Target()]; v.Priority != 0 && t.Check != nil && !known && wanted(t) {
 				uses[t.Target()] = use{v, t}
@@ -151,7 +151,7 @@ var usualServers = map[string]bool{
 // proposeTrackers returns a warning for each virtual router whose server on this host is checked by neither a tracker
 // nor a service. Without a check, the addresses stay on a node whose server does not answer.
 func proposeTrackers(cfg *config.Config, servers []facts.Server) (found config.Diagnostics) {
-	for _, v := range cfg.VRRP {
+	for _, v := range cfg.Blocks() {
 		if v.Priority == 0 || cfg.KnowsServers(v) {
 			continue
 		}
@@ -195,7 +195,7 @@ func Trackers(ctx context.Context, cfg *config.Config, withPrograms bool) (warni
 		_, err := net.InterfaceByName(v.Interface)
 		return v.Priority != 0 && err == nil
 	}
-	if !slices.ContainsFunc(cfg.VRRP, runsHere) {
+	if !slices.ContainsFunc(cfg.VRRP, runsHere) && len(cfg.Anycast) == 0 {
 		return nil, nil
 	}
 	servers, err := facts.Servers()
@@ -219,6 +219,11 @@ func NewTrackers(ctx context.Context, cfg *config.Config, status api.Status) []s
 		master[block] = master[block] || r.State == vrrp.Master.String()
 		for _, t := range r.Trackers {
 			known[cmp.Or(t.Target, t.Name)] = true // older daemons report only the name
+		}
+	}
+	for _, a := range status.Anycast {
+		for _, t := range a.Trackers {
+			known[t.Target] = true
 		}
 	}
 	servers, _ := facts.Servers() // only for better advice

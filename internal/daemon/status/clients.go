@@ -56,6 +56,9 @@ func (v *Pair) evidence(judged verdict.Verdict, facts verdict.Facts) string {
 			all = all.Add(evidence.Finding{Doubt: fmt.Sprintf("whether clients get answers: %s reports no evidence (haldir status there shows why)", master.Node)})
 		}
 	}
+	for _, block := range v.Config.Anycast {
+		all = all.Add(v.Clients[block.Name])
+	}
 	switch {
 	case all.Doubt != "":
 		return "Not known " + all.Doubt + "."

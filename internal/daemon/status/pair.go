@@ -14,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/evidence"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/daemon/verdict"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peer"
@@ -66,6 +67,8 @@ type Pair struct {
 	Lacking map[string]track.Lack
 	// Clients maps block names to what this node knows about their clients, while it is master.
 	Clients map[string]evidence.Finding
+	// Offers has the states of the [[anycast]] blocks by their names.
+	Offers map[string]node.Offer
 }
 
 // Believing returns the pair without the messages of directors that are not Trusted.

@@ -53,6 +53,9 @@ func (v *View) problems(s *api.Status) []string {
 		v.routerProblems(addf, r)
 	}
 	v.trackingProblems(addf, s)
+	for _, a := range s.Anycast {
+		anycastProblems(addf, a)
+	}
 	for _, service := range s.Services {
 		holds := v.Roles[service.Router].Holds()
 		what := fmt.Sprintf("service %q at %s", service.Name, service.Listen)

@@ -142,6 +142,7 @@ func (v *View) Status() api.Status {
 	if !s.Pair.Well() && s.Pair.State != string(verdict.Unknown) { // an unknown state is no problem
 		s.Problems = append(s.Problems, s.Pair.Lines...)
 	}
+	v.addAnycast(&s)
 	s.Problems = append(s.Problems, v.problems(&s)...)
 	return s
 }

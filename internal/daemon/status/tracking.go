@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
 	"github.com/haldir-lb/haldir/internal/track"
 )
@@ -30,8 +31,11 @@ const (
 func (v *View) tracker(t config.Tracker, r config.VRRP) api.TrackerStatus {
 	f := v.Tracking.Readings.Factor(v.Config, r, t)
 	out := api.TrackerStatus{Name: t.Name(), State: f.Status.String(), Target: t.Target(), Weight: t.Weight, Leader: t.Leader}
-	out.NeverUp, out.Follows = f.Status == track.Down && f.NeverUp, f.Follows
+	anycast := v.Config.IsAnycast(r.Name)
+	out.NeverUp, out.Follows = f.Status == track.Down && f.NeverUp && !anycast, f.Follows
 	switch change := f.Change(); {
+	case f.Fails() && anycast:
+		out.Effect = string(node.Withdrawn)
 	case f.Fails():
 		out.Effect = effectOut
 	case f.Lasts():

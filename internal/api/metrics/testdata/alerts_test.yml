@@ -79,3 +79,23 @@ tests:
         eval_time: 11m
         exp_samples:
           - {labels: '{alertname="HaldirLateAdverts", pair="slow"}', value: 1}
+
+  - name: anycast on nodes without virtual routers; well has lost one node of three, few has only one left, and none has none
+    interval: 15s
+    input_series:
+      - {series: 'haldir_info{job="haldir", pair="well", instance="w1"}', values: '1x80'}
+      - {series: 'haldir_problems{job="haldir", pair="well", instance="w1"}', values: '0x80'}
+      - {series: 'haldir_problems{job="haldir", pair="well", instance="w3"}', values: '1x80'}
+      - {series: 'haldir_anycast_offered{job="haldir", pair="well", instance="w1", anycast="edge", address="203.0.113.10/32"}', values: '1x80'}
+      - {series: 'haldir_anycast_offered{job="haldir", pair="well", instance="w2", anycast="edge", address="203.0.113.10/32"}', values: '1x80'}
+      - {series: 'haldir_anycast_offered{job="haldir", pair="well", instance="w3", anycast="edge", address="203.0.113.10/32"}', values: '0x80'}
+      - {series: 'haldir_anycast_offered{job="haldir", pair="few", instance="f1", anycast="edge", address="203.0.113.11/32"}', values: '1x80'}
+      - {series: 'haldir_anycast_offered{job="haldir", pair="few", instance="f2", anycast="edge", address="203.0.113.11/32"}', values: '0x80'}
+      - {series: 'haldir_anycast_offered{job="haldir", pair="none", instance="n1", anycast="edge", address="203.0.113.12/32"}', values: '0x80'}
+    promql_expr_test:
+      - expr: 'count by (alertname, pair) (ALERTS{alertstate="firing"})'
+        eval_time: 11m
+        exp_samples:
+          - {labels: '{alertname="HaldirProblem", pair="well"}', value: 1}
+          - {labels: '{alertname="HaldirAnycastTooFew", pair="few"}', value: 1}
+          - {labels: '{alertname="HaldirAnycastNotOffered", pair="none"}', value: 1}

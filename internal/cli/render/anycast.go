@@ -1,0 +1,86 @@
+package render
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// anycastTable shows the state of each anycast address on this node.
+func anycastTable(s api.Status, p Paint) string {
+	t := newTable("", "ANYCAST", "ADDRESS", "INTERFACE", "NODE", "STATE", "FOR")
+	for _, a := range s.Anycast {
+		addresses := addressesOf(api.RouterStatus{Addresses: a.Addresses})
+		if len(addresses) > unfolded {
+			addresses = append(addresses[:unfolded-1], fmt.Sprintf("and %d more", len(addresses)-unfolded+1))
+		}
+		t.add(p.head(a.Name), addresses[0], a.Addresses[0].Interface, s.Node, paintAnycast(a, a.State, p), briefAge(a.Since, s.At))
+		for _, address := range addresses[1:] {
+			t.add("", address)
+		}
+	}
+	return t.text(p)
+}
+
+func paintAnycast(a api.AnycastStatus, text string, p Paint) string {
+	if a.State == "offered" && a.Reason == "" {
+		return p.good(text)
+	}
+	return p.middle(text)
+}
+
+// renderAnycast shows every detail of an [[anycast]] block.
+func renderAnycast(b *strings.Builder, a api.AnycastStatus, now time.Time, p Paint) {
+	fmt.Fprintf(b, "\n%s %s for %s%s  %s\n", p.head(a.Name), paintAnycast(a, strings.ToUpper(a.State), p), Age(a.Since, now), phrase.InParentheses(a.Reason), p.faint("anycast"))
+	for _, address := range a.Addresses {
+		fmt.Fprintf(b, "  %-22s %s\n", address.Address, describeFact(address.Present, p.good("on "+address.Interface), p.faint("not on "+address.Interface), p.middle("unknown")))
+	}
+	for _, t := range a.Trackers {
+		renderTracker(b, t, now, p)
+	}
+	renderNotified(b, a.Notified, now, p)
+}
+
+// countBlocks returns how many virtual routers and [[anycast]] blocks a configuration has.
+func countBlocks(cfg *config.Config) string {
+	routers, offers := phrase.Count(len(cfg.VRRP), "virtual router"), phrase.Count(len(cfg.Anycast), "anycast block")
+	switch {
+	case len(cfg.Anycast) == 0:
+		return routers
+	case len(cfg.VRRP) == 0:
+		return offers
+	}
+	return routers + ", " + offers
+}
+
+// describeAnycast describes when a node offers the addresses of a block.
+func describeAnycast(cfg *config.Config, a config.Anycast) string {
+	causes := []string{"in maintenance", "at a stop"}
+	if !a.KeepIfAllDown {
+		causes = append(causes, slicesx.Map(a.Track, func(t config.Tracker) string { return "if " + t.Name() + " is down" })...)
+		if len(cfg.ServicesOf(a.Name)) > 0 {
+			causes = append(causes, "if all real servers are down")
+		}
+	}
+	return fmt.Sprintf("anycast %q\n  Each node puts %s on %s, for BIRD or FRR to announce.\n  It withdraws %s, and then still answers for %v.\n",
+		a.Name, safetext.List(slicesx.Map(a.Addresses, netip.Addr.String)), a.Interface, strings.Join(causes, ", "), a.Linger)
+}
+
+// AnycastMaintenance returns what a maintenance, or its end, means for the anycast addresses of a node.
+func AnycastMaintenance(addresses []netip.Addr, node string, on bool) string {
+	list := safetext.List(slicesx.Map(addresses, netip.Addr.String))
+	switch {
+	case len(addresses) == 0:
+		return ""
+	case on:
+		return fmt.Sprintf("%s has withdrawn %s, and the linger is over; haldir cannot know whether other nodes serve\n", node, list)
+	}
+	return fmt.Sprintf("%s offers %s while it is healthy: haldir status shows that\n", node, list)
+}

@@ -1,0 +1,134 @@
+package load
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// anycastBlock is one [[anycast]]: the result, and the places of its parts.
+type anycastBlock struct {
+	config.Anycast
+	*table
+	addresses []listed[netip.Addr]
+	track     []trackBlock
+}
+
+const anycastLegal = `single addresses, as in "203.0.113.10" or "2001:db8:a::10"`
+
+var defaultAnycast = defaults[config.Anycast](anycastKeys)
+
+func (l *loader) decodeAnycast(t *table) *anycastBlock {
+	b := &anycastBlock{Anycast: defaultAnycast(), table: t}
+	t.fill(anycastKeys, &b.Anycast)
+	b.addresses, _ = readList[netip.Addr](t, "addresses", parsed[netip.Addr]{anycastLegal, parseAnycast}, nil)
+	b.Addresses = meanings(b.addresses)
+	list := t.child("addresses")
+	l.vipsUnknown = l.vipsUnknown || len(b.addresses) == 0 || len(b.addresses) < len(list.Children)
+	for _, a := range b.Addresses {
+		l.host.vips[a] = true
+	}
+	b.track = l.decodeTrack(t)
+	for _, tracker := range b.track {
+		if tracker.Weight != 0 || tracker.Leader || tracker.Kind == config.TrackNumber {
+			t.found.add(tracker.head, problem{message: "anycast has no election and no priority", legal: "a tracker without weight, number and leader"})
+		}
+	}
+	b.Track = trackers(b.track)
+	b.Notify = l.decodeNotify(t, anycastNotifyKeys, config.AnycastNotifyStates())
+	return b
+}
+
+// parseAnycast reads an address, which may have the prefix length of a single host.
+func parseAnycast(text string) (netip.Addr, problem) {
+	addr, err := netip.ParseAddr(text)
+	if prefix, wrong := netip.ParsePrefix(text); wrong == nil {
+		if !prefix.IsSingleIP() {
+			return addr, problem{"the routers would send the whole network to this node", anycastLegal, withoutLength(text)}
+		}
+		addr, err = prefix.Addr(), nil
+	}
+	switch {
+	case err != nil:
+		return addr, cmp.Or(bracketsAlone(text, anycastLegal), problem{"not an address" + reason(err), anycastLegal, ""})
+	case addr.IsLinkLocalUnicast():
+		return addr, problem{"routers do not forward to a link-local address", anycastLegal, ""}
+	}
+	return addr, checkHost(addr, anycastLegal)
+}
+
+func parseAnycastInterface(name string) (string, problem) {
+	if name == "lo" || slices.Contains(netif.TunnelDevices(), name) {
+		return name, problem{"this interface is reserved for the addresses of a real server", "another interface, or none for the dummy " + config.AnycastDummy, ""}
+	}
+	return name, checkInterface(name)
+}
+
+// offerer returns the [[anycast]] block that has an address, or nil.
+func (doc *document) offerer(a netip.Addr) *anycastBlock {
+	b, _ := slicesx.Find(doc.anycast, func(b *anycastBlock) bool { return slices.Contains(b.Addresses, a) })
+	return b
+}
+
+// holderOf returns the kind and the name of the block that has an address. Both are empty if there is none.
+func (doc *document) holderOf(a netip.Addr) (kind, name string) {
+	if b := doc.holders[a]; b != nil {
+		return "vrrp", b.VRRP.Name
+	}
+	if b := doc.offerer(a); b != nil {
+		return "anycast", b.Name
+	}
+	return "", ""
+}
+
+// checkAnycast checks the [[anycast]] blocks against the other blocks and this host.
+func (doc *document) checkAnycast() {
+	seen := firsts[netip.Addr]{}
+	for _, b := range doc.anycast {
+		for _, f := range b.addresses {
+			taken := problem{message: f.is.String() + " is already a virtual address"}
+			if doc.holders[f.is] != nil {
+				doc.report.add(f.place, taken)
+			} else if near := with(doc.networks, f.is); seen.claim(f.is, f.place, &doc.report, taken) && len(near) > 0 {
+				doc.report.warn(f.place, problem{
+					message: fmt.Sprintf("this address is in the network of %s, so the hosts there look for it on the link, and do not follow the routes", near[0].Interface.Name),
+					legal:   "an address outside the networks of the nodes",
+				})
+			}
+		}
+		if b.Interface != config.AnycastDummy && b.isSet("interface") && doc.opt.RequireDirector && doc.opt.Interfaces != nil && doc.unlisted == nil {
+			doc.checkPresent(b.at("interface"), b.Interface)
+		}
+	}
+}
+
+// offerAt gives a service at the addresses of an [[anycast]] block its defaults. It is always loaded, so that it is
+// ready before the first packet, and connections from [connection_sync] find their real server.
+func (b *serviceBlock) offerAt(block string) {
+	b.anycast, b.VRRP, b.Single, b.LoadAlways = true, block, block, true
+	b.Stateless = b.Stateless || b.child("stateless") == nil
+	if b.NAT() {
+		b.found.add(b.at("forward"), problem{
+			message: "at an anycast address the answers of the real servers may reach another director, which cannot translate them",
+			legal:   `"dr" or "tun"; or an address of a [[vrrp]] block`,
+		})
+		b.Stateless = false
+	}
+	if b.isSet("load") && b.child("load").Text != "always" {
+		b.found.add(b.at("load"), problem{message: "an anycast address has no master", legal: "leave it out"})
+	}
+}
+
+// unlessDefault adds a hint to a problem with stateless if the file does not have that key.
+func (b *serviceBlock) unlessDefault(what problem) problem {
+	if b.child("stateless") == nil {
+		what.message += ", and a service at an anycast address is stateless by default"
+		what.legal += "; or stateless = false, with which connections break when the routers choose another director"
+	}
+	return what
+}

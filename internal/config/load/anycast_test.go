@@ -1,0 +1,51 @@
+package load
+
+import (
+	"strings"
+	"testing"
+)
+
+const (
+	anycastEdge    = "[[anycast]]\nname = 'routed'\naddresses = ['203.0.113.10']\n"
+	anycastService = anycastEdge + "[[service]]\nname = 'web'\nlisten = ['203.0.113.10:80']\nreal = [{ address = '192.0.2.11' }]\n"
+)
+
+func TestAnycastMistakeGivesOneMessage(t *testing.T) {
+	addresses := func(list string) string { return strings.Replace(anycastEdge, "'203.0.113.10'", list, 1) }
+	listen := func(more string) string { return strings.Replace(anycastService, ":80'", ":80', "+more, 1) }
+	for _, test := range []struct{ text, want string }{
+		{addresses("'203.0.113.10/24'"), "the routers would send the whole network"},
+		{addresses("'fe80::1'"), "link-local"},
+		{addresses("'example.org'"), "not an address"},
+		{addresses("'203.0.113.10', '203.0.113.10/32'"), "already a virtual address"},
+		{minimal + addresses("'192.0.2.100'"), "already a virtual address"},
+		{minimal + strings.Replace(anycastEdge, "routed", "edge", 1), "block has this name"},
+		{anycastEdge + addresses("'203.0.113.11'"), "block has this name"},
+		{anycastEdge + "interface = 'lo'", "addresses of a real server"},
+		{anycastEdge + "interface = 'any7'", `no interface "any7"`},
+		{anycastEdge + "linger = '2m'", "out of range"},
+		{anycastEdge + "track = [{ process = 'bird', weight = -10 }]", "no election and no priority"},
+		{anycastEdge + "track = [{ service = 'nothing' }]", "nothing"},
+		{anycastService + "forward = 'nat'", "may reach another director"},
+		{anycastService + "forward = 'snat'", "may reach another director"},
+		{anycastService + "scheduler = 'wlc'", "stateless by default"},
+		{anycastService + "persistence = '5m'", "stateless by default"},
+		{anycastService + "load = 'master'", "has no master"},
+		{listen("'203.0.113.11:80'"), "no [[anycast]] or [[vrrp]] block has the address 203.0.113.11"},
+		{minimal + listen("'192.0.2.100:80'"), "a service for each"},
+	} {
+		_, err := Files(write(t, "haldir.toml", test.text), testHost())
+		if err == nil || !strings.Contains(err.Error(), test.want) || strings.Contains(err.Error(), "\n") {
+			t.Errorf("got %v, want only %q for\n%s", err, test.want, test.text)
+		}
+	}
+}
+
+func TestServiceAtAnycastAddressIsStatelessByDefault(t *testing.T) {
+	for line, scheduler := range map[string]string{"": "mh", "stateless = false": "wlc"} {
+		s := load(t, write(t, "haldir.toml", anycastService+line), testHost()).Services[0]
+		if s.Stateless != (line == "") || s.Scheduler != scheduler || !s.LoadAlways {
+			t.Errorf("with %q: stateless is %t, the scheduler %s, and always loaded %t", line, s.Stateless, s.Scheduler, s.LoadAlways)
+		}
+	}
+}

@@ -1,0 +1,103 @@
+package anycast
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/track"
+	"github.com/haldir-lb/haldir/ipvsctl"
+)
+
+// Inputs is what the blocks depend on, besides the view of the node.
+type Inputs struct {
+	Trackers desired.TrackerStates
+	Probes   *desired.Probes
+	// Applied is true if the kernel has been given the present pools.
+	Applied bool
+	// Lack returns what the host lacks for a block, if anything. The result known is false if it is too early to tell.
+	Lack func(config.Anycast) (what string, known bool)
+}
+
+// condition is whether this node can serve the clients of a block. The zero value means that it can.
+type condition struct {
+	why        string
+	waits      bool // nothing is known to be wrong, but why is not known yet
+	failed     bool // why is a failure
+	lastResort bool // the node offers the addresses in spite of the failure
+}
+
+func (c condition) offers() bool { return c.why == "" || c.lastResort }
+
+// judge returns the condition of a block.
+func (in Inputs) judge(v node.View, block config.Anycast) condition {
+	services := v.Config.ServicesOf(block.Name)
+	down, unknown := in.trackers(v.Config, block)
+	if len(down) == 0 && len(services) > 0 && allDown(services, v.Pools) {
+		down = []string{"all real servers are down"}
+	}
+	lack, known := in.Lack(block)
+	switch {
+	case v.Stopping:
+		return condition{why: "haldir is stopping"}
+	case v.Maintenance != nil:
+		return condition{why: "it is in maintenance"}
+	case lack != "":
+		return condition{why: lack, failed: true}
+	case len(down) > 0 && !block.KeepIfAllDown:
+		return condition{why: strings.Join(down, ", "), failed: true}
+	case unknown != "":
+		return condition{why: unknown + " has not been checked yet", waits: true}
+	case !in.checked(services, v.Pools):
+		return condition{why: "the real servers have not been checked yet", waits: true}
+	case !known || !in.Applied:
+		return condition{why: "the host is being set up", waits: true}
+	}
+	return condition{why: strings.Join(down, ", "), failed: len(down) > 0, lastResort: len(down) > 0}
+}
+
+// trackers describes the trackers of a block that are down, and names one whose state is unknown.
+func (in Inputs) trackers(c *config.Config, block config.Anycast) (down []string, unknown string) {
+	for _, t := range block.Track {
+		switch in.Trackers.Factor(c, block.Block(), t).Status {
+		case track.Down:
+			down = append(down, t.Name()+" is down")
+		case track.Unknown:
+			unknown = t.Name()
+		}
+	}
+	return down, unknown
+}
+
+// allDown reports whether no service has a server for its clients. One dead service is not enough: all nodes would
+// withdraw the others with it.
+func allDown(services []config.Service, pools map[ipvsctl.ServiceKey]desired.Pool) bool {
+	for listen, s := range config.Listeners(services) {
+		pool := pools[desired.ServiceKey(*s, listen)]
+		if pool.Sorry || pool.State == desired.PoolPanic || slices.ContainsFunc(pool.Entries, func(e desired.Entry) bool { return e.Health != healthcheck.Down }) {
+			return false
+		}
+	}
+	return true
+}
+
+// checked reports whether the pools are settled. A node with an incomplete pool would hash connections to other servers than
+// the other nodes do. A verdict that was only remembered, or that the last check contradicts, might hide a dead service.
+// Once it is late, any server that is up is enough.
+func (in Inputs) checked(services []config.Service, pools map[ipvsctl.ServiceKey]desired.Pool) bool {
+	settled, serves := true, len(services) == 0
+	for listen, s := range config.Listeners(services) {
+		at, pool := s.At(listen), pools[desired.ServiceKey(*s, listen)]
+		for i, entry := range pool.Entries {
+			doubtful := entry.Health == healthcheck.Unknown || slices.ContainsFunc(in.Probes.TargetsAt(&at, i, listen), func(t healthcheck.Target) bool {
+				verdict := in.Trackers.Health[t.ID]
+				return verdict.Known || verdict.Status == healthcheck.Up && verdict.Falling > 0
+			})
+			settled, serves = settled && !doubtful, serves || entry.Health == healthcheck.Up && !doubtful
+		}
+	}
+	return settled || serves && in.Trackers.Late
+}

@@ -1,0 +1,120 @@
+// Package anycast decides when this node offers the addresses of its [[anycast]] blocks to the routers, and how long it
+// still accepts packets after a withdrawal. It is a state machine: it has no goroutine, clock or file.
+package anycast
+
+import (
+	"cmp"
+	"net/netip"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// lookAgain is how soon a block that waits for facts is judged again. Not all of them cause an event.
+const lookAgain = 50 * time.Millisecond
+
+// Offers is the state of all blocks. The zero value offers nothing. A director that replaces another one continues with
+// its value. The map and the slice are replaced, never changed.
+type Offers struct {
+	Blocks    map[string]node.Offer    `json:"blocks,omitempty"`
+	Addresses []desired.AnycastAddress `json:"addresses,omitempty"` // those for which this node accepts packets
+}
+
+// Step is the result of Advance.
+type Step struct {
+	Offers
+	Events []journal.Event
+	Next   time.Time // when Advance has to run again even if nothing changes; zero means never
+}
+
+// Advance returns the next state. While a block waits for facts, its addresses stay as they are: so a reload or a new
+// director process withdraws nothing, and nothing is offered before it was checked.
+func (o Offers) Advance(v node.View, in Inputs) (s Step) {
+	if len(v.Config.Anycast)+len(o.Addresses) == 0 {
+		return s
+	}
+	conditions := slicesx.Map(v.Config.Anycast, func(block config.Anycast) condition { return in.judge(v, block) })
+	for i, block := range v.Config.Anycast {
+		for _, a := range desired.Offer(v.Config, block) {
+			if before, known := o.find(a.Address); conditions[i].offers() || conditions[i].waits && known && before.Offered() {
+				s.Addresses = append(s.Addresses, a)
+			}
+		}
+		if conditions[i].waits {
+			s.Next = v.Now.Add(lookAgain)
+		}
+	}
+	for _, a := range o.Addresses {
+		// A backup must not answer for an address that a reload has given to a virtual router.
+		if _, stays := s.find(a.Address); stays || len(v.Holders[a.Address]) > 0 {
+			continue
+		}
+		if a.Offered() {
+			a.Until = v.Now.Add(a.Linger)
+		}
+		if v.Now.Before(a.Until) {
+			s.Addresses, s.Next = append(s.Addresses, a), desired.Earlier(s.Next, a.Until)
+		}
+	}
+	s.Blocks = make(map[string]node.Offer)
+	for i, block := range v.Config.Anycast {
+		s.record(block, o.Blocks[block.Name], conditions[i], v.Now)
+	}
+	for name, before := range o.Blocks {
+		if _, stays := s.Blocks[name]; !stays && before.State == node.Offered {
+			s.report(name, before, node.Offer{State: node.Withdrawn, Why: "removed from the configuration"})
+		}
+	}
+	return s
+}
+
+// record derives the state of a block from its addresses.
+func (s *Step) record(block config.Anycast, before node.Offer, c condition, now time.Time) {
+	next := node.Offer{State: node.Withdrawn, Since: before.Since, Why: c.why, Failed: c.failed}
+	if c.waits && cmp.Or(before.State, node.Starting) == node.Starting {
+		next.State = node.Starting
+	}
+	for _, address := range block.Addresses {
+		a, accepted := s.find(address)
+		if next.Until = desired.Later(next.Until, a.Until); accepted && a.Offered() {
+			next.State = node.Offered
+		}
+	}
+	if c.waits && next.State == node.Offered {
+		next.Why, next.Failed = before.Why, before.Failed
+	}
+	if next.State != before.State {
+		next.Since = now
+	}
+	if next.State != node.Starting && (next.State != before.State || next.Why != before.Why && !c.waits) {
+		s.report(block.Name, before, next)
+	}
+	s.Blocks[block.Name] = next
+}
+
+func (s *Step) report(name string, before, next node.Offer) {
+	e := journal.Event{Kind: journal.KindAnycast, Subject: name, To: string(next.State), Reason: next.Why}
+	if before.State != next.State {
+		e.From = string(before.State)
+	}
+	s.Events = append(s.Events, e)
+}
+
+func (o Offers) find(address netip.Addr) (desired.AnycastAddress, bool) {
+	return slicesx.Find(o.Addresses, func(a desired.AnycastAddress) bool { return a.Address == address })
+}
+
+// Role returns the role of a block for the desired state. After the linger of a stop, its services go too.
+func (o Offers) Role(block string, stopping bool) desired.Role {
+	state := o.Blocks[block]
+	role := desired.Role{Decided: true, Anycast: state.State == node.Offered || !state.Until.IsZero()}
+	if stopping && !role.Anycast {
+		role.Reason = vrrp.ReasonShutdown
+	}
+	return role
+}

@@ -1,0 +1,202 @@
+package anycast
+
+import (
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+const (
+	block = "[[anycast]]\nname = 'edge'\naddresses = ['203.0.113.10']\ntrack = [{ process = 'bird' }]\n"
+	web   = "[[service]]\nname = 'web'\nlisten = ['203.0.113.10:80']\ncheck = { type = 'tcp' }\nreal = [{ address = '192.0.2.11' }, { address = '192.0.2.12' }]\n"
+	other = "[[anycast]]\nname = 'other'\naddresses = ['203.0.113.99']\n"
+
+	rs1, rs2 = "tcp 192.0.2.11:80", "tcp 192.0.2.12:80"
+	linger   = 5 * time.Second
+)
+
+var vip = netip.MustParseAddr("203.0.113.10")
+
+// machine runs the state machine together with the desired state, as the director does.
+type machine struct {
+	*testing.T
+	Step
+	view  node.View
+	in    Inputs
+	state desired.State
+	lack  string
+}
+
+func newMachine(t *testing.T, text string) *machine {
+	m := &machine{T: t, view: node.View{Now: time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)}}
+	m.in = Inputs{Applied: true, Lack: func(config.Anycast) (string, bool) { return m.lack, true }}
+	m.in.Trackers.Health = make(map[string]healthcheck.Verdict)
+	m.load(text)
+	return m
+}
+
+// offering returns a machine that offers its address.
+func offering(t *testing.T, text string) *machine {
+	m := newMachine(t, text)
+	m.set(healthcheck.Up, m.bird(), rs1, rs2)
+	m.want(node.Offered, "", "address", "route", "service")
+	return m
+}
+
+func (m *machine) load(text string) {
+	path := filepath.Join(m.TempDir(), "haldir.toml")
+	testenv.Must(m, os.WriteFile(path, []byte(text), 0o600))
+	c, err := load.Files(path, load.Options{Node: "lvs1"})
+	testenv.Must(m, err)
+	m.view.Index, m.in.Probes = node.NewIndex(c), desired.NewProbes(c)
+}
+
+func (m *machine) bird() string { return m.view.Config.Anycast[0].Track[0].Target() }
+
+func (m *machine) set(status healthcheck.Status, targets ...string) {
+	for _, id := range targets {
+		m.in.Trackers.Health[id] = healthcheck.Verdict{ID: id, Status: status}
+	}
+}
+
+func (m *machine) compute() {
+	m.state = desired.Compute(desired.Inputs{
+		Config: m.view.Config, Roles: map[string]desired.Role{"edge": m.Role("edge", m.view.Stopping)}, Health: m.in.Trackers.Health,
+		Probes: m.in.Probes, Anycast: m.Addresses, Now: m.view.Now,
+	})
+	m.view.Pools, m.in.Trackers.Pools = m.state.Pools, m.state.Pools
+}
+
+// want advances the machine. It checks the state of the block "edge", a part of its reason, and what the host has for its address.
+func (m *machine) want(state node.OfferState, why string, onHost ...string) {
+	m.Helper()
+	m.compute()
+	m.Step = m.Advance(m.view, m.in)
+	m.compute()
+	var has []string
+	for what, present := range map[string]bool{
+		"address": slices.ContainsFunc(m.state.Addresses, func(a netif.Address) bool { return a.Prefix.Addr() == vip }),
+		"route":   slices.Contains(m.state.Routing.Routes, netif.LocalRoute(vip)),
+		"service": len(m.state.Table)+len(m.state.Untouched) > 0,
+	} {
+		if present {
+			has = append(has, what)
+		}
+	}
+	slices.Sort(has)
+	if got := m.Blocks["edge"]; got.State != state || !strings.Contains(got.Why, why) || why == "" && got.Why != "" || !slices.Equal(has, onHost) {
+		m.Fatalf("got %+v with %q, want %s because of %q with %q", got, has, state, why, onHost)
+	}
+}
+
+func TestNothingIsOfferedBeforeItWasChecked(t *testing.T) {
+	m := newMachine(t, block+web)
+	m.want(node.Starting, "process bird has not been checked", "service")
+	m.set(healthcheck.Up, m.bird(), rs1)
+	m.want(node.Starting, "real servers have not been checked", "service")
+	m.in.Trackers.Health[rs2] = healthcheck.Verdict{Status: healthcheck.Up, Known: true}
+	m.want(node.Starting, "real servers have not been checked", "service")
+	m.set(healthcheck.Down, rs2)
+	m.in.Applied = false
+	if m.want(node.Starting, "being set up", "service"); m.Next.IsZero() || len(m.Events) > 0 {
+		t.Errorf("a waiting block has the next turn at %v, and the events %v", m.Next, m.Events)
+	}
+	m.in.Applied = true
+	if m.want(node.Offered, "", "address", "route", "service"); !m.Next.IsZero() || len(m.Events) != 1 {
+		t.Errorf("an offered block has the next turn at %v, and the events %v", m.Next, m.Events)
+	}
+}
+
+func TestTrackerThatWasNeverUpIsNoLastResort(t *testing.T) {
+	m := newMachine(t, block+web)
+	m.set(healthcheck.Up, rs1, rs2)
+	m.set(healthcheck.Down, m.bird())
+	m.want(node.Withdrawn, "process bird is down", "service")
+}
+
+func TestWithdrawnAddressLingers(t *testing.T) {
+	for why, test := range map[string]struct {
+		cause  func(*machine)
+		failed bool
+		left   []string
+	}{
+		"process bird is down":      {func(m *machine) { m.set(healthcheck.Down, m.bird()) }, true, []string{"service"}},
+		"all real servers are down": {func(m *machine) { m.set(healthcheck.Down, rs1, rs2) }, true, []string{"service"}},
+		"any0 is down":              {func(m *machine) { m.lack = "any0 is down" }, true, []string{"service"}},
+		"maintenance":               {func(m *machine) { m.view.Maintenance = &api.Maintenance{} }, false, []string{"service"}},
+		"stopping":                  {func(m *machine) { m.view.Stopping = true }, false, nil},
+	} {
+		t.Run(why, func(t *testing.T) {
+			m := offering(t, block+web)
+			test.cause(m)
+			end := m.view.Now.Add(linger)
+			m.want(node.Withdrawn, why, "route", "service")
+			if len(m.Events) != 1 || m.Events[0].To != "withdrawn" || m.Blocks["edge"].Failed != test.failed {
+				t.Errorf("got %+v and the events %v", m.Blocks["edge"], m.Events)
+			}
+			m.view.Now = end.Add(-time.Millisecond)
+			if m.want(node.Withdrawn, why, "route", "service"); !m.Next.Equal(end) {
+				t.Errorf("the next turn is at %v, want %v", m.Next, end)
+			}
+			m.view.Now = end
+			m.want(node.Withdrawn, why, test.left...)
+		})
+	}
+}
+
+func TestRecoveryEndsTheLinger(t *testing.T) {
+	m := offering(t, block+web)
+	m.set(healthcheck.Down, rs1, rs2)
+	m.want(node.Withdrawn, "all real servers", "route", "service")
+	m.set(healthcheck.Up, rs2)
+	m.want(node.Offered, "", "address", "route", "service")
+	m.view.Now = m.view.Now.Add(linger)
+	m.want(node.Offered, "", "address", "route", "service")
+}
+
+func TestUnknownStatesWithdrawNothing(t *testing.T) {
+	m := offering(t, block+web)
+	clear(m.in.Trackers.Health) // as in a new director process
+	m.in.Applied = false
+	if m.want(node.Offered, "", "address", "route", "service"); len(m.Events) > 0 {
+		t.Errorf("got the events %v", m.Events)
+	}
+}
+
+func TestKeepIfAllDownYieldsOnlyToMaintenance(t *testing.T) {
+	m := offering(t, block+"keep_if_all_down = true\n"+web)
+	m.set(healthcheck.Down, m.bird(), rs1, rs2)
+	m.want(node.Offered, "process bird is down", "address", "route", "service")
+	m.view.Maintenance = &api.Maintenance{}
+	m.want(node.Withdrawn, "maintenance", "route", "service")
+}
+
+func TestRemovedBlockLingersWithItsServices(t *testing.T) {
+	m := offering(t, block+web)
+	m.load(other)
+	if m.want("", "", "route", "service"); !strings.Contains(fmt.Sprint(m.Events), "removed from the configuration") {
+		t.Errorf("got the events %v", m.Events)
+	}
+	m.view.Now = m.view.Now.Add(linger)
+	m.want("", "")
+}
+
+func TestAddressOfAVirtualRouterDoesNotLinger(t *testing.T) {
+	m := offering(t, block+web)
+	m.load("[[vrrp]]\nname = 'pair'\ninterface = 'eth0'\nrouter_id = 1\naddresses = ['203.0.113.10/32']\n")
+	m.want("", "")
+}

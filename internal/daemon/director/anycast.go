@@ -1,0 +1,83 @@
+package director
+
+import (
+	"reflect"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/anycast"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// offers holds the state of the [[anycast]] blocks.
+type offers struct {
+	anycast.Offers
+	due    time.Time // when they change even without an event; zero if they do not
+	ending bool      // the loop has ended, perhaps without a planned stop
+}
+
+// deriveOffers advances the [[anycast]] blocks. It reports whether the desired state has to follow.
+func (d *Director) deriveOffers(now time.Time) (changed bool) {
+	o := &d.offers
+	if len(d.index.Config.Anycast)+len(o.Blocks)+len(o.Addresses) == 0 {
+		return false
+	}
+	v, before := d.view(now), o.Offers
+	v.Stopping = v.Stopping || o.ending
+	trackers, _ := d.trackerStates(now) // derivePriorities records when they change
+	h := hostFacts{v, &d.links, d.host.applier.Outcome()}
+	step := before.Advance(v, anycast.Inputs{
+		Trackers: trackers, Probes: d.health.probes, Applied: h.outcome.Generation >= d.host.generation,
+		Lack: func(block config.Anycast) (string, bool) { return h.findAnycastLack(block, trackers.Late) },
+	})
+	for _, e := range step.Events {
+		d.record(e)
+	}
+	o.Offers, o.due = step.Offers, step.Next
+	return d.roles.follow(before, o.Offers, v.Stopping) || !reflect.DeepEqual(before.Addresses, o.Addresses)
+}
+
+// follow gives the [[anycast]] blocks their roles, and reports whether one has changed.
+func (r *roles) follow(before, now anycast.Offers, stopping bool) (changed bool) {
+	for name := range before.Blocks {
+		if _, stays := now.Blocks[name]; !stays && r.of[name].Anycast {
+			delete(r.of, name)
+			changed = true
+		}
+	}
+	for name := range now.Blocks {
+		if role := now.Role(name, stopping); !r.isRemoved(name) && role != r.of[name] { // a virtual router of that name hands over first
+			r.of[name], changed = role, true
+		}
+	}
+	return changed
+}
+
+// findAnycastLack implements anycast.Inputs.Lack. The dummy gets time to appear until it is late.
+func (h *hostFacts) findAnycastLack(block config.Anycast, late bool) (what string, known bool) {
+	if lack := h.findServiceLack(block.Name); lack.What != "" {
+		return lack.What, true
+	}
+	name := block.Interface
+	if f, failed := slicesx.Find(h.outcome.Links.Failed, func(f *netif.ChangeError) bool { return f.Address.Interface == name }); failed {
+		return f.Error(), true
+	}
+	switch {
+	case h.links.up[name]:
+		return "", h.outcome.TableErr == nil || len(h.Config.ServicesOf(block.Name)) == 0
+	case !h.links.synced, name == config.AnycastDummy && !late:
+		return "", false
+	case h.links.exist[name]:
+		return name + " is down", true
+	}
+	return name + " does not exist", true
+}
+
+// longestLinger returns how long the anycast addresses of a configuration can delay a stop.
+func longestLinger(c *config.Config) (longest time.Duration) {
+	for _, block := range c.Anycast {
+		longest = max(longest, block.Linger)
+	}
+	return longest
+}

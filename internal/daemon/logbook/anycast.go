@@ -1,0 +1,75 @@
+package logbook
+
+import (
+	"log/slog"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/track"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// loggedOffer is the last state of an [[anycast]] block in the log.
+type loggedOffer struct {
+	node.Offer
+	block config.Anycast
+}
+
+// aboutAnycast returns a line about an [[anycast]] block.
+func aboutAnycast(block config.Anycast, level slog.Level, message, tracker, cause string) line {
+	s := say(level, message, attr{"anycast", block.Name}, attr{"tracker", tracker}, attr{"cause", cause})
+	return line{sentence: s, addresses: slicesx.Map(block.Addresses, netip.Addr.String)}
+}
+
+// anycastTrackerLines reports the trackers of [[anycast]] blocks that differ from their logged states.
+func (b *Book) anycastTrackerLines(c *config.Config, states *desired.TrackerStates, before map[factorKey]factor) (lines []line) {
+	for _, block := range c.Anycast {
+		for _, t := range block.Track {
+			f, key := states.Factor(c, block.Block(), t), factorKey{block.Name, t.ID()}
+			switch b.factors[key] = (factor{status: f.Status}); {
+			case f.Status == before[key].status, f.Status == track.Unknown:
+			case f.Status == track.Down:
+				lines = append(lines, aboutAnycast(block, slog.LevelWarn, "tracker is down", f.Name, downCause(t, states)))
+			default:
+				lines = append(lines, aboutAnycast(block, slog.LevelInfo, "tracker is up", f.Name, ""))
+			}
+		}
+	}
+	return lines
+}
+
+// offerLines reports the [[anycast]] blocks that this node has offered or withdrawn. A failure of one node is a warning and no error,
+// because other nodes may serve.
+func (b *Book) offerLines(v node.View) (lines []line) {
+	for _, block := range v.Config.Anycast {
+		now, last := v.Offers[block.Name], b.offers[block.Name]
+		b.offers[block.Name] = loggedOffer{now, block}
+		level, message := slog.LevelInfo, "offering to the routers"
+		if now.Failed {
+			level = slog.LevelWarn
+		}
+		switch {
+		case now.State == node.Starting, now.State == last.State && (now.Failed == last.Failed || now.State == node.Withdrawn && !now.Failed):
+			continue
+		case now.State == node.Withdrawn && last.State == node.Offered:
+			message = "withdrew from the routers"
+		case now.State == node.Withdrawn:
+			message = "not offering to the routers"
+		case now.Failed:
+			message = "offering to the routers in spite of a failure"
+		}
+		lines = append(lines, aboutAnycast(block, level, message, "", now.Why))
+	}
+	for _, name := range slices.Sorted(maps.Keys(b.offers)) {
+		if last := b.offers[name]; !v.Config.IsAnycast(name) {
+			if delete(b.offers, name); last.State == node.Offered {
+				lines = append(lines, aboutAnycast(last.block, slog.LevelInfo, "withdrew from the routers", "", "removed from the configuration"))
+			}
+		}
+	}
+	return lines
+}

@@ -1,0 +1,95 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/notify"
+	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// addAnycast adds the [[anycast]] blocks to a status that has the verdict on the pair. Without virtual routers their
+// verdict replaces it. Otherwise the pair keeps its state, and a block that is not well is a problem.
+func (v *View) addAnycast(s *api.Status) {
+	if len(v.Config.Anycast) == 0 {
+		return
+	}
+	s.Anycast = slicesx.Map(v.Config.Anycast, v.anycast)
+	offers := slicesx.Map(s.Anycast, v.offer)
+	if s.OnlyAnycast() {
+		judged := verdict.JudgeOffers(offers)
+		s.Pair = api.PairStatus{
+			State: string(judged.State), Text: judged.Text, Lines: judged.Lines, Remedy: judged.Remedy, Evidence: v.evidence(judged, verdict.Facts{}),
+			Served: judged.Served, By: append([]string{}, judged.By...), Nodes: []string{s.Node},
+		}
+	}
+	for _, o := range offers {
+		switch {
+		case !o.Well():
+			s.Problems = append(s.Problems, o.Line())
+		case !s.OnlyAnycast() && s.Pair.Well():
+			s.Pair.Lines = append(s.Pair.Lines, o.Line())
+		}
+	}
+}
+
+func (v *View) anycast(block config.Anycast) api.AnycastStatus {
+	o := v.Offers[block.Name]
+	out := api.AnycastStatus{
+		Name: block.Name, State: string(cmp.Or(o.State, node.Starting)), Since: o.Since, Reason: o.Why,
+		Addresses: slicesx.Map(block.Addresses, func(a netip.Addr) api.AddressStatus { return v.address(block.Interface, config.HostPrefix(a)) }),
+		Trackers:  slicesx.Map(block.Track, func(t config.Tracker) api.TrackerStatus { return v.tracker(t, block.Block()) }),
+		Notified:  v.notified(notify.Subject{Anycast: true, Name: block.Name}),
+	}
+	if o.Until.After(v.Now) {
+		out.Lingers = api.Since(v.Now, o.Until)
+	}
+	return out
+}
+
+// offer compares the state of a block with the addresses that the kernel has.
+func (v *View) offer(a api.AnycastStatus) verdict.Offer {
+	state, clients := v.Offers[a.Name], v.Clients[a.Name]
+	o := verdict.Offer{Node: v.Config.Node, Offered: state.State == node.Offered, Why: state.Why, Failed: state.Failed, Lingers: a.Lingers.Duration()}
+	text := func(address api.AddressStatus) string { host, _, _ := strings.Cut(address.Address, "/"); return host }
+	o.Addresses = slicesx.Map(a.Addresses, text)
+	wrong := slicesx.Filter(a.Addresses, func(address api.AddressStatus) bool { return address.Present != nil && *address.Present != o.Offered })
+	switch {
+	case len(wrong) > 0 && o.Offered:
+		o.Offered, o.Addresses, o.Failed = false, slicesx.Map(wrong, text), wrong[0].Error != ""
+		o.Why = cmp.Or(wrong[0].Error, "it is not on "+wrong[0].Interface+" yet")
+	case len(wrong) > 0 && !wrong[0].Ours:
+		o.Offered, o.Addresses, o.Failed = true, slicesx.Map(wrong, text), true
+		o.Why, o.Remedy = o.Why+", and another program has added the address", fmt.Sprintf("ip address del %s dev %s", wrong[0].Address, wrong[0].Interface)
+	case o.Offered && !o.Failed && clients.Outage != "":
+		o.Why, o.Remedy, o.Failed = clients.Outage, clients.Remedy, true
+	case v.Maintenance != nil:
+		o.Remedy = api.MaintenanceCommand(false, "")
+	}
+	return o
+}
+
+// anycastProblems adds the problems of a block that its verdict does not have.
+func anycastProblems(addf func(string, ...any), a api.AnycastStatus) {
+	what := fmt.Sprintf("anycast %q", a.Name)
+	for _, t := range a.Trackers {
+		switch {
+		case t.Warning:
+			addf("%s: %s: %s", what, t.Name, result(t))
+		case t.Stale:
+			addf("%s: %s has not been checked lately", what, t.Name)
+		}
+	}
+	for _, address := range a.Addresses {
+		if address.PutBack >= manyRemovals {
+			addf("%s: another program keeps removing %s from %s (put back %d times within a minute)", what, address.Address, address.Interface, address.PutBack)
+		}
+	}
+	notifyProblem(addf, what, a.Notified)
+}

@@ -1,0 +1,65 @@
+package verdict
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// Withdrawn is the state of a node that offers no anycast address, although nothing has failed: it starts, stops, or is
+// in maintenance.
+const Withdrawn State = "withdrawn"
+
+// Offer is an [[anycast]] block on this node.
+type Offer struct {
+	Node      string
+	Addresses []string
+	Offered   bool
+	// Why is the reason for a withdrawal. If the addresses are offered, it is why their clients are not served, if they are not.
+	Why     string
+	Failed  bool // Why is a failure
+	Lingers time.Duration
+	Remedy  string
+}
+
+// JudgeOffers returns the verdict on the [[anycast]] blocks of this node, with a line for each. It says nothing about
+// other nodes. The list must not be empty.
+func JudgeOffers(offers []Offer) Verdict {
+	order := []State{NotServed, Withdrawn, OK}
+	offers = slices.SortedStableFunc(slices.Values(offers), func(a, b Offer) int { return slices.Index(order, a.state()) - slices.Index(order, b.state()) })
+	v := Verdict{State: offers[0].state(), Text: offers[0].Line(), Lines: slicesx.Map(offers, Offer.Line), Remedy: offers[0].Remedy}
+	v.Served = v.State == OK
+	if slices.ContainsFunc(offers, func(o Offer) bool { return o.Offered }) {
+		v.By = []string{offers[0].Node}
+	}
+	return v
+}
+
+// Well reports whether the addresses are offered, and nothing shows that their clients fail.
+func (o Offer) Well() bool { return o.state() == OK }
+
+func (o Offer) state() State {
+	switch {
+	case o.Failed:
+		return NotServed
+	case o.Offered:
+		return OK
+	}
+	return Withdrawn
+}
+
+// Line returns the sentence about a block.
+func (o Offer) Line() string {
+	addresses := list(o.Addresses)
+	switch {
+	case o.Well():
+		return fmt.Sprintf("OK: %s offers %s to the routers.", o.Node, addresses)
+	case o.Offered:
+		return fmt.Sprintf("Not served: %s offers %s to the routers, but %s.", o.Node, addresses, o.Why)
+	case o.Lingers > 0:
+		return fmt.Sprintf("Withdrawn: %s does not offer %s, because %s; it still answers for %s.", o.Node, addresses, o.Why, short(o.Lingers))
+	}
+	return fmt.Sprintf("Withdrawn: %s does not offer %s, because %s.", o.Node, addresses, o.Why)
+}

@@ -1,0 +1,57 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// findOffers returns the [[anycast]] blocks of this host. They name no nodes, so a real server has them only if haldir runs
+// there. The interface of each is the one on which clients probably arrive: that of the default route, if it is known.
+func (p *examination) findOffers() []config.VRRP {
+	if p.Status == nil && len(p.duties) > 0 {
+		return nil
+	}
+	return slicesx.Map(p.Config.Anycast, func(a config.Anycast) config.VRRP {
+		block := a.Block()
+		block.Interface = ""
+		if routes := best(p.Host.Routes, a.Addresses[0]); len(routes) > 0 {
+			block.Interface = routes[0].Interface
+		}
+		return block
+	})
+}
+
+// blocks returns the virtual routers and the [[anycast]] blocks that this host is a director of.
+func (p *examination) blocks() []config.VRRP { return slices.Concat(p.routers, p.offers) }
+
+// anycast checks that haldir controls the anycast addresses of this host, and that their interface works.
+func (p *examination) anycast() {
+	if len(p.offers) == 0 {
+		return
+	}
+	for _, block := range p.Config.Anycast {
+		link, exists := p.Host.Link(block.Interface)
+		if expected := p.Status != nil || block.Interface != config.AnycastDummy; expected && p.Host.Links != nil && !link.Up {
+			evidence, remedy := "ip link shows "+block.Interface+" without UP", "ip link set "+block.Interface+" up"
+			if !exists {
+				evidence, remedy = "ip link does not show "+block.Interface, "modprobe dummy, or set interface in the configuration to one that ip link shows"
+			}
+			p.found("anycast-interface", evidence, remedy, "anycast %s is on %s, which does not work", block.Name, block.Interface)
+		}
+		for _, address := range block.Addresses {
+			for _, a := range p.Host.Has(address) {
+				switch evidence := fmt.Sprintf("ip -d address shows %s, with %s", a.Address, tag(a)); {
+				case !addedByHaldir(a):
+					p.found("anycast-stuck", evidence, fmt.Sprintf("ip address del %s dev %s, and remove it from the system's network configuration", a.Prefix, a.Interface),
+						"%s is on %s, but haldir did not add it", address, a.Interface)
+				case p.Status == nil && a.Interface == block.Interface:
+					p.found("anycast-stuck", evidence+"; the daemon does not answer", "start haldir, or run haldir cleanup to remove the address",
+						"%s is left on %s from a haldir that no longer runs", address, a.Interface)
+				}
+			}
+		}
+	}
+}
