@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -22,8 +23,9 @@ import (
 
 // guestPrograms are copied to the guest, where tests always run without the race detector.
 var (
-	guestPrograms = []string{"ipvsadm", "ip", "nft"}
-	guestEnv      = []string{"HALDIR_BINARY=/data/haldir", "HALDIR_TEST_REQUIRE=root,ipvs,ipvsadm,vlan,suspension"}
+	guestPrograms  = []string{"ipvsadm", "ip", "nft"}
+	routingDaemons = []string{"bird", "birdc", "/usr/lib/frr/zebra", "/usr/lib/frr/bfdd", "/usr/lib/frr/bgpd"} // only for long tests
+	guestEnv       = []string{"HALDIR_BINARY=/data/haldir", "HALDIR_TEST_REQUIRE=root,ipvs,ipvsadm,vlan,suspension"}
 )
 
 // inGuest runs tests in a guest with a kernel of this series.
@@ -39,7 +41,11 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 	}
 	defer os.RemoveAll(dir)
 	files := guest.Files{"/data/haldir": binary}
-	for _, program := range guestPrograms {
+	programs := guestPrograms
+	if !g.short {
+		programs = slices.Concat(programs, routingDaemons)
+	}
+	for _, program := range programs {
 		if err := files.AddProgram(program); err != nil {
 			return nil, err
 		}

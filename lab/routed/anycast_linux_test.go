@@ -1,0 +1,235 @@
+package routed
+
+import (
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// proxyConfig is for nodes with a server of their own. The argument is the tracker of the routing daemon.
+const proxyConfig = `
+[[anycast]]
+name      = "edge"
+addresses = ["203.0.113.10", "2001:db8:a::10"]
+track     = [{ check = { port = 80 }, every = "300ms" }, { %s }]
+`
+
+// Requests are datagrams, because a router that chooses again breaks a connection that ends on a node.
+func TestRouterFollowsNodesWithServers(t *testing.T) {
+	for _, d := range daemons {
+		t.Run(d.name, func(t *testing.T) {
+			t.Parallel()
+			s := newSite(t)
+			lvs1, lvs2, lvs3 := s.threeNodes(d, func(h *host) { h.addIsland("haldir0") })
+			stopServer, changes := lvs1.serve(), lvs3.watchAddresses()
+			lvs2.serve()
+			for _, h := range []*host{lvs1, lvs2, lvs3} {
+				h.run(fmt.Sprintf(proxyConfig, d.tracker(h)))
+			}
+			s.awaitRoutes(lvs1, lvs2)
+			client := s.startRequests("udp", 5*time.Millisecond)
+			lvs3.awaitVerdict("Withdrawn: lvs3 does not offer 203.0.113.10 and 2001:db8:a::10, because tcp 127.0.0.1:80 is down.")
+			lvs3.command("status --check", 2)
+			lvs1.command("status --check", 0, "OK: lvs1 offers 203.0.113.10 and 2001:db8:a::10 to the routers.")
+			if seen := changes(); len(seen) > 0 {
+				t.Errorf("the node without a server had addresses: %q", seen)
+			}
+
+			lvs3.serve()
+			s.awaitRoutes(lvs1, lvs2, lvs3)
+			client.loseNone("an addition")
+
+			lvs1.command("maintenance on", 0, "cannot know whether other nodes serve", "offers no address until haldir maintenance off")
+			lvs1.wantNoTraces("the linger")
+			s.awaitRoutes(lvs2, lvs3)
+			lvs1.command("status --check", 1, "because it is in maintenance. Remedy: haldir maintenance off")
+			lvs1.command("maintenance off", 0)
+			s.awaitRoutes(lvs1, lvs2, lvs3)
+			client.loseNone("a maintenance")
+
+			changes = lvs2.watchAddresses()
+			lvs2.upgrade()
+			if client.loseNone("an upgrade"); len(changes()) > 0 {
+				t.Error("an upgrade has changed the addresses")
+			}
+
+			lvs3.signal("haldir", syscall.SIGTERM)
+			lvs3.awaitEnd("haldir")
+			lvs3.wantNoTraces("a stop")
+			s.awaitRoutes(lvs1, lvs2)
+			client.loseNone("a stop")
+
+			died := time.Now()
+			stopServer()
+			s.awaitRoutes(lvs2)
+			t.Logf("the router avoided the dead server after %v", time.Since(died))
+			client.phase()
+			client.loseNone("the time after the withdrawal")
+
+			lvs2.signal(d.process, syscall.SIGKILL)
+			lvs2.awaitVerdict("Withdrawn: lvs2 does not offer 203.0.113.10 and 2001:db8:a::10, because process " + d.process)
+		})
+	}
+}
+
+// loneConfig needs no routing daemon. The argument is the folder with the file that keeps the tracker up.
+const loneConfig = `
+[[anycast]]
+name      = "edge"
+addresses = ["203.0.113.10", "2001:db8:a::10"]
+interface = "any0"
+linger    = "4s"
+track     = [{ file = "%s/well", every = "100ms" }]
+`
+
+// loneNode returns a node that offers the addresses. The router has static routes, so it never learns of a withdrawal.
+func loneNode(t *testing.T, more string) *host {
+	t.Parallel()
+	s := newSite(t)
+	h := s.member("lvs1", 2)
+	h.addIsland("any0")
+	s.router.ip("route add 203.0.113.10 via 192.0.2.2", "route add 2001:db8:a::10 via 2001:db8::2")
+	h.serve()
+	h.write("well", "")
+	h.run(fmt.Sprintf(loneConfig, h.dir) + more)
+	h.awaitVerdict("OK")
+	return h
+}
+
+// wantLinger checks that a node answers in both families and protocols after its addresses have gone, and not for ever.
+func (h *host) wantLinger() {
+	h.Helper()
+	h.awaitWithdrawal()
+	for _, vip := range vips {
+		for _, protocol := range []string{"tcp", "udp"} {
+			if _, err := h.ask(protocol, vip); err != nil {
+				h.Errorf("during the linger: %v", err)
+			}
+		}
+	}
+	h.await("the end of the linger", func() (string, bool) { left := h.traces(); return fmt.Sprint(left), len(left) == 0 })
+}
+
+const otherBlock = "[[anycast]]\nname = 'other'\naddresses = ['203.0.113.99']\ninterface = 'any0'\n"
+
+func TestWithdrawnNodeStillAnswers(t *testing.T) {
+	for cause, withdraw := range map[string]func(*host){
+		"tracker": func(h *host) {
+			testenv.Must(h.T, os.Remove(filepath.Join(h.dir, "well")))
+			h.awaitVerdict("Withdrawn")
+		},
+		"maintenance": func(h *host) {
+			var done sync.WaitGroup
+			done.Go(func() { _, _ = h.api().Maintenance(h.Context(), api.MaintenanceRequest{On: true}) })
+			h.Cleanup(done.Wait)
+		},
+		"stop": func(h *host) {
+			h.signal("haldir", syscall.SIGTERM)
+			h.awaitVerdict("Withdrawn: lvs1 does not offer 203.0.113.10 and 2001:db8:a::10, because haldir is stopping; it still answers for")
+		},
+		"death of the supervisor": func(h *host) { h.signal("haldir", syscall.SIGKILL) },
+		"reload, then a crash": func(h *host) {
+			h.write("haldir.toml", otherBlock)
+			h.command("reload", 0, "address 203.0.113.10 is withdrawn: this node answers for it for 4s more")
+			h.crash(supervisor.Director)
+		},
+	} {
+		t.Run(cause, func(t *testing.T) {
+			h := loneNode(t, "")
+			withdraw(h)
+			h.wantLinger()
+		})
+	}
+}
+
+// crash kills a process, and waits for its replacement.
+func (h *host) crash(role supervisor.Role) {
+	h.Helper()
+	pid := h.awaitVerdict("").Process(role).PID
+	testenv.Must(h.T, syscall.Kill(pid, syscall.SIGKILL))
+	h.await("a new "+string(role), func() (string, bool) {
+		now := h.awaitVerdict("").Process(role)
+		return fmt.Sprint(now), now.PID != 0 && now.PID != pid
+	})
+}
+
+func TestCrashesChangeNothingUntilCleanup(t *testing.T) {
+	h := loneNode(t, "")
+	changes := h.watchAddresses()
+	for _, role := range []supervisor.Role{supervisor.Director, supervisor.Speaker, supervisor.Checker} {
+		h.crash(role)
+		h.awaitVerdict("OK: lvs1 offers")
+	}
+	h.write("haldir.toml", strings.Replace(fmt.Sprintf(loneConfig, h.dir), "100ms", "200ms", 1)) // a new tracker has no result yet
+	h.command("reload", 0)
+	h.awaitVerdict("OK: lvs1 offers")
+	h.command("doctor", 0, "director of edge")
+	h.programs["haldir"].killAll()
+	if seen := changes(); len(seen) > 0 {
+		t.Errorf("the addresses have changed: %q", seen)
+	}
+	h.command("doctor", 1, "203.0.113.10 is left on any0 from a haldir that no longer runs")
+	h.command("cleanup", 0)
+	h.wantNoTraces("haldir cleanup")
+}
+
+func TestAnycastNextToVirtualRouter(t *testing.T) {
+	h := loneNode(t, "[[vrrp]]\nname = 'inner'\ninterface = 'eth0'\nrouter_id = 7\npriority = { lvs1 = 100 }\ninterval = '200ms'\naddresses = ['192.0.2.100/24']\n")
+	h.command("status", 0, "OK: lvs1 has the address", "OK: lvs1 offers 203.0.113.10")
+	h.ip("link set any0 down")
+	h.awaitWithdrawal()
+	h.command("status --check", 1, "Problem: Withdrawn: lvs1 does not offer 203.0.113.10 and 2001:db8:a::10, because any0 is down")
+	h.command("events", 0, "anycast", "any0 is down")
+	h.ip("link set any0 up")
+	h.await("the addresses", func() (string, bool) { s := h.awaitVerdict("OK"); return fmt.Sprint(s.Problems), len(s.Problems) == 0 })
+	h.command("maintenance on", 1, "no other node can take over") // the virtual router still needs --force
+	h.command("status", 0, "OK: lvs1 offers 203.0.113.10")
+}
+
+func TestPairWithoutSharedNetwork(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	lvs1, lvs2 := s.member("lvs1", 2), s.host("lvs2", 3)
+	s.router.Connect(t, "eth0", lvs2.Netns)
+	s.router.ip("link set eth0 up", "address add 10.0.2.1/24 dev eth0")
+	lvs2.ip("link set eth0 up", "address add 10.0.2.2/24 dev eth0", "route add default via 10.0.2.1")
+	s.startRouter(netip.MustParseAddr("192.0.2.2"), netip.MustParseAddr("10.0.2.2"))
+	for _, h := range []*host{lvs1, lvs2} {
+		h.addIsland("routed0")
+		h.serve()
+		own, gateway := "192.0.2.2", "192.0.2.1"
+		if h == lvs2 {
+			own, gateway = "10.0.2.2", "10.0.2.1"
+		}
+		h.bird(s.example("anycast-bird.conf", "haldir0", "routed0", "192.0.2.2", own, "192.0.2.1", gateway))
+		h.run(s.example("routed-pair.toml"))
+	}
+	serves := func(master *host, gateway string) {
+		t.Helper()
+		s.router.await("the route to "+master.name, func() (string, bool) {
+			hops := fmt.Sprint(s.routes()[vips[0]])
+			return hops, hops == "["+gateway+"]"
+		})
+		if answer, err := s.ask("tcp", vips[0]); !strings.Contains(answer, master.name) {
+			t.Errorf("got %q, %v, want an answer of %s", answer, err, master.name)
+		}
+	}
+	lvs1.awaitVerdict("OK: lvs1 serves, lvs2 can take over")
+	serves(lvs1, "192.0.2.2")
+	lvs1.command("failover", 0, "handed over to 10.0.2.2")
+	serves(lvs2, "10.0.2.2")
+	lvs2.awaitVerdict("OK: lvs2 serves, lvs1 can take over")
+	lvs2.command("status --check", 0)
+	lvs2.command("maintenance on", 0, "handed over to 192.0.2.2")
+	serves(lvs1, "192.0.2.2")
+}

@@ -1,0 +1,208 @@
+package routed
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/netip"
+	"os"
+	"os/exec"
+	"os/user"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/nldump"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// daemon is a routing daemon with its packaged example.
+type daemon struct {
+	name    string
+	process string // the one that a tracker watches
+	start   func(*host)
+}
+
+var daemons = []daemon{{"BIRD", "bird", (*host).startBIRD}, {"FRR", "bgpd", (*host).startFRR}}
+
+// routerConfig accepts the routes of all nodes as equal paths. With its interval, BFD tolerates a busy machine.
+const routerConfig = `
+router id 192.0.2.1;
+protocol device { }
+protocol bfd { interface "*" { interval 10 s; idle tx interval 300 ms; }; }
+protocol kernel { ipv4 { export all; }; merge paths; }
+protocol kernel { ipv6 { export all; }; merge paths; }
+template bgp node { local as 64512; bfd on; passive; error wait time 1, 1; }
+`
+
+// startRouter starts BIRD on the router, with sessions for some addresses.
+func (s *site) startRouter(neighbours ...netip.Addr) {
+	config := routerConfig
+	for _, a := range neighbours {
+		channel := map[bool]string{true: "ipv4", false: "ipv6"}[a.Is4()]
+		config += fmt.Sprintf("protocol bgp from node { neighbor %s as 64513; %s { import all; export none; }; }\n", a, channel)
+	}
+	s.router.bird(config)
+}
+
+// addresses returns the addresses of a member, in the order of vips.
+func (h *host) addresses() []netip.Addr {
+	return []netip.Addr{netip.MustParseAddr(fmt.Sprintf("192.0.2.%d", h.number)), netip.MustParseAddr(fmt.Sprintf("2001:db8::%d", h.number))}
+}
+
+func (h *host) bird(config string) {
+	h.start("bird", testenv.Program(h.T, "bird", "bird"), "-f", "-c", h.write("bird.conf", config), "-s", filepath.Join(h.dir, "bird.ctl"))
+}
+
+func (h *host) startBIRD() {
+	h.bird(h.example("anycast-bird.conf", "router id 192.0.2.2", "router id "+h.addresses()[0].String()))
+}
+
+// startFRR starts the daemons. Each takes its part of the one file, as vtysh would give it to them.
+func (h *host) startFRR() {
+	config := h.write("frr.conf", h.example("anycast-frr.conf", "router-id 192.0.2.2", "router-id "+h.addresses()[0].String()))
+	programs := slicesx.Map([]string{"zebra", "bfdd", "bgpd"}, func(name string) string { return testenv.Program(h.T, "frr", "/usr/lib/frr/"+name) })
+	who, err := user.Lookup("frr")
+	testenv.Must(h.T, err)
+	uid, err := strconv.Atoi(who.Uid)
+	testenv.Must(h.T, err)
+	dir := filepath.Join(h.dir, "frr")
+	testenv.Must(h.T, errors.Join(os.Mkdir(dir, 0o755), os.Chown(dir, uid, -1)))
+	for _, path := range programs {
+		name := filepath.Base(path)
+		args := []string{path, "-f", "/dev/null", "-P", "0", "-i", filepath.Join(dir, name+".pid"), "-z", filepath.Join(dir, "zserv"), "--vty_socket", dir, "--log", "stdout"}
+		switch name {
+		case "bgpd":
+			args[2] = config
+		case "bfdd":
+			args = append(args, "--bfdctl", filepath.Join(dir, "bfdd.sock"))
+		}
+		h.start(name, args...)
+		testenv.Await(h.T, name+" of "+h.name, func() bool { _, err := os.Stat(filepath.Join(dir, name+".vty")); return err == nil })
+	}
+}
+
+// tracker returns the keys of a tracker of the daemon on one host. All hosts see each other's processes.
+func (d daemon) tracker(h *host) string {
+	return fmt.Sprintf("process = %q, arguments = %q", d.process, filepath.Join(h.dir, strings.ToLower(d.name)+".conf"))
+}
+
+// routes returns the next hops in the kernel of the router, by destination. It omits the routes that BIRD has not added.
+func (s *site) routes() map[netip.Addr][]netip.Addr {
+	var list []netlink.Route
+	var err error
+	s.router.Do(s.T, func() {
+		list, err = nldump.Whole(s.Context(), func() ([]netlink.Route, error) { return netlink.RouteList(nil, netlink.FAMILY_ALL) })
+	})
+	testenv.Must(s.T, err)
+	all := make(map[netip.Addr][]netip.Addr)
+	for _, r := range slicesx.Filter(list, func(r netlink.Route) bool { return r.Protocol == unix.RTPROT_BIRD }) {
+		to, _ := netip.AddrFromSlice(r.Dst.IP)
+		for _, gateway := range append(slicesx.Map(r.MultiPath, func(hop *netlink.NexthopInfo) net.IP { return hop.Gw }), r.Gw) {
+			if a, ok := netip.AddrFromSlice(gateway); ok {
+				all[to.Unmap()] = append(all[to.Unmap()], a.Unmap())
+			}
+		}
+		slices.SortFunc(all[to.Unmap()], netip.Addr.Compare)
+	}
+	return all
+}
+
+// awaitRoutes waits until the router sends both addresses to exactly these nodes, and has learned nothing else.
+func (s *site) awaitRoutes(nodes ...*host) {
+	s.Helper()
+	want := make(map[netip.Addr][]netip.Addr)
+	for _, h := range nodes {
+		for i, vip := range vips {
+			want[vip] = append(want[vip], h.addresses()[i])
+		}
+	}
+	s.router.await(fmt.Sprint("the routes ", want), func() (string, bool) {
+		routes := s.routes()
+		return fmt.Sprint(routes), maps.EqualFunc(routes, want, slices.Equal)
+	})
+}
+
+// awaitSessions waits until the router has so many sessions of BGP, and of BFD.
+func (s *site) awaitSessions(n int) {
+	s.Helper()
+	for query, state := range map[string]string{"show protocols": "Established", "show bfd sessions": " Up "} {
+		s.router.await(query, func() (string, bool) {
+			out, _ := s.router.try(exec.Command(testenv.Program(s.T, "bird", "birdc"), "-s", filepath.Join(s.router.dir, "bird.ctl"), query))
+			return out, strings.Count(out, state) == n
+		})
+	}
+}
+
+// threeNodes returns three nodes that run a routing daemon, and starts the router.
+func (s *site) threeNodes(d daemon, prepare func(*host)) (lvs1, lvs2, lvs3 *host) {
+	nodes := []*host{s.member("lvs1", 2), s.member("lvs2", 3), s.member("lvs3", 4)}
+	s.startRouter(slices.Concat(slicesx.Map(nodes, (*host).addresses)...)...)
+	for _, h := range nodes {
+		prepare(h)
+		d.start(h)
+	}
+	s.awaitSessions(6)
+	return nodes[0], nodes[1], nodes[2]
+}
+
+// watchAddresses returns a function that lists the changes of the anycast addresses on a host since the previous call.
+func (h *host) watchAddresses() (changes func() []string) {
+	updates := make(chan netlink.AddrUpdate, 1000)
+	var err error
+	h.Do(h.T, func() { err = netlink.AddrSubscribe(updates, h.Context().Done()) })
+	testenv.Must(h.T, err)
+	return func() (all []string) {
+		h.ip("address add 127.0.0.2/32 dev lo", "address del 127.0.0.2/32 dev lo") // marks the end
+		for u := range updates {
+			a, _ := netip.AddrFromSlice(u.LinkAddress.IP)
+			if a.Unmap().IsLoopback() && !u.NewAddr {
+				break
+			}
+			if slices.Contains(vips, a.Unmap()) {
+				all = append(all, fmt.Sprintf("%s present: %t", a.Unmap(), u.NewAddr))
+			}
+		}
+		return all
+	}
+}
+
+// traces returns the lines of ip that show an anycast address, as an address or as a route.
+func (h *host) traces() []string {
+	lines := strings.Split(h.ip("address show", "route show table all"), "\n")
+	return slicesx.Filter(lines, func(line string) bool {
+		return slices.ContainsFunc(vips, func(vip netip.Addr) bool { return strings.Contains(line, vip.String()) })
+	})
+}
+
+// awaitWithdrawal waits until no interface has an anycast address.
+func (h *host) awaitWithdrawal() {
+	h.Helper()
+	h.await("the withdrawal", func() (string, bool) {
+		traces := strings.Join(h.traces(), "\n")
+		return traces, !strings.Contains(traces, "inet")
+	})
+}
+
+func (h *host) wantNoTraces(after string) {
+	h.Helper()
+	if left := h.traces(); len(left) > 0 {
+		h.Errorf("after %s, %s still has %q", after, h.name, left)
+	}
+}
+
+func TestPageShowsTheExamplesThatTheTestsRun(t *testing.T) {
+	page := testenv.Page(t, "docs/anycast.md")
+	for _, name := range []string{"dr-anycast.toml", "anycast-bird.conf", "anycast-frr.conf", "routed-pair.toml"} {
+		if !strings.Contains(page, testenv.Page(t, "etc/examples/"+name)) {
+			t.Errorf("docs/anycast.md does not contain etc/examples/%s as it is", name)
+		}
+	}
+}
