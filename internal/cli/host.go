@@ -39,7 +39,7 @@ func (f *hostFlags) readHost(ctx context.Context, required bool, waysTo ...netip
 	switch {
 	case err == nil:
 		in.Status = &status
-	case !errors.Is(err, api.ErrNotRunning) || in.Config != nil && in.Config.Directs():
+	case !errors.Is(err, api.ErrNotRunning) || in.Config != nil && isNode(in.Config):
 		unknown = append(unknown, facts.Unknown{What: "the daemon's state", Reason: err.Error()})
 	}
 	return in, unknown, nil
@@ -81,6 +81,11 @@ func addressesOf(ifname string) (all []netip.Prefix) {
 		}
 	}
 	return all
+}
+
+// isNode reports whether haldir run belongs on this host. With [[anycast]] that is a guess, because the file names no nodes.
+func isNode(cfg *config.Config) bool {
+	return cfg.Elects() || cfg.Directs() && len(servedHere(cfg)) == 0
 }
 
 // servedHere returns the services of which this host is a real server.

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/realserver"
 )
 
@@ -21,5 +22,14 @@ func TestRealAndSorryServersHoldAddressesOfTheirFamily(t *testing.T) {
 		if err != nil || len(state.Addresses) != 1 || state.Addresses[0].Prefix.String() != holds {
 			t.Errorf("%s holds %v (%v), want %s", own, state.Addresses, err, holds)
 		}
+	}
+}
+
+func TestRealServerHidesVirtualAddressesNextToAnycast(t *testing.T) {
+	cfg := configtest.Pair("rs1")
+	cfg.Anycast = []config.Anycast{{Name: "routed", Addresses: []netip.Addr{netip.MustParseAddr("203.0.113.10")}}}
+	host := realserver.Host{Addresses: []realserver.HostAddress{{Interface: "eth0", Address: netip.MustParseAddr("192.0.2.11")}}}
+	if state, err := realserver.Desired(realserverCluster(cfg), host); err != nil || len(state.Silences) != 1 {
+		t.Errorf("got the ARP rules %v (%v), want one for 192.0.2.100", state.Silences, err)
 	}
 }

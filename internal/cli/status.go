@@ -183,7 +183,7 @@ func (c *statusCommand) status(ctx context.Context) error {
 // host, names the nodes that know the status of the pair.
 func (c *statusCommand) realServerStatus(ctx context.Context) error {
 	cfg, err := c.config.Load()
-	if err != nil || cfg.Directs() {
+	if err != nil || cfg.Elects() {
 		return nil
 	}
 	names := slicesx.Map(servedHere(cfg), func(s config.Service) string { return s.Name })
@@ -192,8 +192,12 @@ func (c *statusCommand) realServerStatus(ctx context.Context) error {
 	}
 	server := &realserverCommand{c.output, configFlags{c.config}, c.daemonFlags}
 	_ = server.status(ctx) // with source NAT there is no setup to show
-	return fmt.Errorf("this host is a real server of %s, not a node (remedy: run haldir status on %s; here, haldir realserver status and haldir doctor test this host)",
-		safetext.List(names), strings.Join(cfg.Nodes(), " or "))
+	role := "not a node"
+	if cfg.Directs() {
+		role = "and haldir run is not running here"
+	}
+	return fmt.Errorf("this host is a real server of %s, %s (remedy: run haldir status on %s; here, haldir realserver status and haldir doctor test this host)",
+		safetext.List(names), role, cmp.Or(strings.Join(cfg.Nodes(), " or "), "a node"))
 }
 
 // Exit statuses of monitoring plugins.

@@ -344,9 +344,12 @@ func (c *Config) findNodes() []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
-// Directs reports whether this node is one of the directors.
-func (c *Config) Directs() bool {
-	return slices.ContainsFunc(c.Blocks(), func(v VRRP) bool { return v.Priority != 0 })
+// Directs reports whether this node is one of the directors. [[anycast]] names no nodes, so with it any host may be one.
+func (c *Config) Directs() bool { return c.Elects() || len(c.Anycast) > 0 }
+
+// Elects reports whether this node takes part in the election of a virtual router.
+func (c *Config) Elects() bool {
+	return slices.ContainsFunc(c.VRRP, func(v VRRP) bool { return v.Priority != 0 })
 }
 
 // Uses reports whether a block or [connection_sync] uses an interface.

@@ -55,7 +55,7 @@ func Check(cfg *config.Config, elections []simulate.Outcome, serves []config.Ser
 	if !cfg.Directs() {
 		head += fmt.Sprintf("This host, %q, is not a node: priority names only %s. haldir run does not start here with this file.\n", cfg.Node, strings.Join(cfg.Nodes(), ", "))
 	}
-	if (!cfg.Directs() || len(cfg.VRRP) == 0) && len(serves) > 0 {
+	if !cfg.Elects() && len(serves) > 0 {
 		return sections(head, describeDuties(serves))
 	}
 	texts := []string{head}
