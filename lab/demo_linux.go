@@ -37,7 +37,7 @@ type DemoOptions struct {
 // removes the cluster, and returns an error if the cluster did not behave as expected.
 func Demo(ctx context.Context, o DemoOptions) (err error) {
 	if o.Spec.Lab.Directors < 2 || o.Spec.balances() && o.Spec.Lab.RealServers < 2 || o.Spec.Client.UDP == 0 {
-		return errors.New("a demonstration needs two directors, two real servers and UDP requests")
+		return errors.New("a demonstration needs two nodes, two real servers and UDP requests")
 	}
 	story, cancel := context.WithTimeoutCause(ctx, demoBound, fmt.Errorf("not done within %v", demoBound))
 	defer cancel()

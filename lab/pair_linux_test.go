@@ -235,7 +235,7 @@ func (p *pair) owners(overlap time.Duration, want ...string) {
 	report := p.stopARP()
 	if n := len(report.Conflicts); n > 0 {
 		if both := report.Conflicts[n-1].At.Sub(report.Conflicts[0].At); overlap == 0 || both > overlap {
-			p.t.Errorf("two stations answered ARP for the address over %v, want %v at most: %v", both, overlap, report.Conflicts)
+			p.t.Errorf("two hosts answered ARP for the address over %v, want %v at most: %v", both, overlap, report.Conflicts)
 		}
 	}
 	var got []string
@@ -246,7 +246,7 @@ func (p *pair) owners(overlap time.Duration, want ...string) {
 	}
 	slices.Sort(got)
 	if !slices.Equal(got, want) {
-		p.t.Errorf("stations that answered ARP for the address = %v, want %v", got, want)
+		p.t.Errorf("hosts that answered ARP for the address = %v, want %v", got, want)
 	}
 	p.t.Logf("ARP: %d probes, %d unanswered, owners %v", report.Probes, report.Unanswered, got)
 }

@@ -291,7 +291,7 @@ func (k *keyed) reload(phase, text string) {
 // same waits until both directors have a configuration, in use and on disk, and the orders.
 func (k *keyed) same(text string) {
 	k.t.Helper()
-	k.await("both directors to have the same configuration and orders", func(ctx context.Context) error {
+	k.await("both nodes to have the same configuration and orders", func(ctx context.Context) error {
 		one, err := k.d1.Status(ctx)
 		if err != nil {
 			return err

@@ -126,7 +126,7 @@ func (s *stranger) disturb() {
 	}
 	s.ask()
 	var sent time.Time
-	s.await("both directors to name the machine, and to find the pair well", func(ctx context.Context) error {
+	s.await("both nodes to name the machine, and to find the pair well", func(ctx context.Context) error {
 		if time.Since(sent) >= peer.Every {
 			sent = time.Now()
 			s.pretend(s.own)

@@ -162,7 +162,7 @@ func (w *witness) see(now time.Time, v api.PairStatus, ticks []traffic.Tick, alo
 	case !v.Served && served && v.State != string(verdict.CutOff):
 		wrong = "the client gets all answers"
 	case v.State == string(verdict.OK) && alone:
-		wrong = "all other directors are off"
+		wrong = "all other nodes are off"
 	case v.State == string(verdict.TwoMasters) && holders == 1:
 		wrong = "only one director has the address"
 	}

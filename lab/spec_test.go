@@ -18,7 +18,7 @@ func TestAnEmptySpecIsADRPair(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s.Lab.Directors != 2 || s.Lab.RealServers != 2 || s.Lab.Forward != ForwardDR || s.Lab.Interval != 100*time.Millisecond || len(s.Services) != 2 {
-		t.Errorf("spec = %+v, want two directors, two real servers, dr, 100ms", s)
+		t.Errorf("spec = %+v, want two nodes, two real servers, dr, 100ms", s)
 	}
 }
 

@@ -36,7 +36,7 @@ func (r *Runner) claimFinding(ctx context.Context, own HostAddress) (Finding, er
 		f.Got = "unknown: " + err.Error()
 	case len(others) > 0:
 		f.Got, f.OK = "this host and "+strings.Join(others, ", "), false
-		f.Remedy = "give the machine with that MAC a different address: " +
+		f.Remedy = "give the host with that MAC a different address: " +
 			"the director sends to the one that answers first"
 	}
 	return f, nil

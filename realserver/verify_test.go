@@ -112,7 +112,7 @@ func TestVerifyReportsFaultWithRemedy(t *testing.T) {
 		{"another machine with the same address", func(b bench) {
 			b.claimants = map[netip.Addr][]string{serverIP: {"02:00:00:00:00:07"}}
 		}, Finding{Item: "holders of 192.0.2.11 on eth0", Want: "this host alone", Got: "this host and 02:00:00:00:00:07",
-			Remedy: "give the machine with that MAC a different address: the director sends to the one that answers first"}},
+			Remedy: "give the host with that MAC a different address: the director sends to the one that answers first"}},
 		{"something else beside the redirects", func(b bench) { b.strange = 2 },
 			Finding{Item: "nftables table inet haldir_realserver", Want: "only redirects", Got: "2 other objects in it", Remedy: repair}},
 		{"no default route", func(b bench) { b.routes = nil },

@@ -94,7 +94,7 @@ func TestARPNamesEveryOwner(t *testing.T) {
 		t.Errorf("output %q, want %q", output, want)
 	}
 	status, output = s.arp("192.0.2.99")
-	if want := "no station on br0 has 192.0.2.99\n"; status != exitProblem || output != want {
+	if want := "no host on br0 has 192.0.2.99\n"; status != exitProblem || output != want {
 		t.Errorf("status %d, output %q, want %d and %q", status, output, exitProblem, want)
 	}
 	status, output = s.arp("192.0.2.5")
@@ -110,11 +110,11 @@ func TestARPNamesEveryOwner(t *testing.T) {
 		return list
 	}
 	if list := neighbours(); len(list) != 0 {
-		t.Errorf("neighbours of the station = %v, want none", list)
+		t.Errorf("neighbours of the host = %v, want none", list)
 	}
 	testenv.Await(s.t, "an answer to 192.0.2.5", func() bool { status, _ = s.arp("192.0.2.100", "--own-address"); return status == exitDone })
 	if list := neighbours(); len(list) != 1 || !list[0].IP.Equal(net.IPv4(192, 0, 2, 5)) {
-		t.Errorf("neighbours of the station = %v, want 192.0.2.5", list)
+		t.Errorf("neighbours of the host = %v, want 192.0.2.5", list)
 	}
 }
 
@@ -134,14 +134,14 @@ func TestTwoOwnersAreAProblem(t *testing.T) {
 		return err == nil && len(names) == 2
 	})
 	if status != exitProblem || names["02:00:00:00:00:11"] != "real server 192.0.2.11" || names["02:00:00:00:00:22"] != "" {
-		t.Errorf("status %d, answers %v, want %d and both stations", status, names, exitProblem)
+		t.Errorf("status %d, answers %v, want %d and both hosts", status, names, exitProblem)
 	}
 	// If this host has the address, one other station is a conflict.
-	testenv.Await(t, "the other station", func() bool {
+	testenv.Await(t, "the other host", func() bool {
 		status, output = s.arp("192.0.2.5")
 		return strings.Contains(output, "02:00:00:00:00:22")
 	})
-	if status != exitProblem || !strings.HasSuffix(output, "2 stations have 192.0.2.5\n") {
+	if status != exitProblem || !strings.HasSuffix(output, "2 hosts have 192.0.2.5\n") {
 		t.Errorf("own address: status %d, output %q", status, output)
 	}
 }
@@ -162,7 +162,7 @@ func TestARPCountsThisHostOnce(t *testing.T) {
 		status, output = s.arp("198.51.100.5")
 		return strings.Contains(output, "this host, eth1")
 	})
-	if status != exitDone || !strings.HasPrefix(output, "198.51.100.5  this host has it on eth0\n") || strings.Contains(output, "stations") {
+	if status != exitDone || !strings.HasPrefix(output, "198.51.100.5  this host has it on eth0\n") || strings.Contains(output, "hosts have") {
 		t.Errorf("status %d, output %q, want %d, since only this host has it", status, output, exitDone)
 	}
 }
@@ -196,9 +196,9 @@ func TestARPWatchPrintsWhatChanges(t *testing.T) {
 		}
 		return netlink.LinkSetDown(link)
 	})
-	testenv.Await(s.t, "the report that no station has the address", seen("  192.0.2.100: no station, previously 02:00:00:00:00:11\n"))
+	testenv.Await(s.t, "the report that no host has the address", seen("  192.0.2.100: no host, previously 02:00:00:00:00:11\n"))
 	s.inside(two, func() error { return testenv.SetUp("eth0", "192.0.2.100/24") })
-	testenv.Await(s.t, "the other", seen("  192.0.2.100: 02:00:00:00:00:22, previously no station\n"))
+	testenv.Await(s.t, "the other", seen("  192.0.2.100: 02:00:00:00:00:22, previously no host\n"))
 	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}

@@ -24,7 +24,7 @@ func TestDrillProbeRejectsInvalidArguments(t *testing.T) {
 		{"192.0.2.2 --key-file /nowhere/key", "reading the key in /nowhere/key"},
 		{"192.0.2.2 --key-file key --key " + key, "--key and --key-file cannot be used together"},
 		{"192.0.2.2 --rate 3 --key " + key, "the drill decides what to send"},
-		{"lvs1 --key " + key, `"lvs1": expected the address of a director`},
+		{"lvs1 --key " + key, `"lvs1": expected the address of a node`},
 	} {
 		var out, errOut bytes.Buffer
 		status := run(append([]string{"drill", "probe"}, strings.Fields(c.args)...), &out, &errOut)

@@ -36,7 +36,7 @@ func (o operated) Maintenance(_ context.Context, r api.MaintenanceRequest) (api.
 
 func TestOperatorCommands(t *testing.T) {
 	handover := api.Handover{Router: "edge", To: "192.0.2.2", Priority: 100, Age: api.Of(42 * time.Millisecond), Took: api.Of(710 * time.Millisecond)}
-	stays := api.Handover{Router: "edge", Problem: "no other director took over within 4s: this node stays master"}
+	stays := api.Handover{Router: "edge", Problem: "no other node took over within 4s: this node stays master"}
 	for _, test := range []struct {
 		name           string
 		args           string
@@ -48,7 +48,7 @@ func TestOperatorCommands(t *testing.T) {
 		{"handed over", "failover", operated{failover: api.FailoverResult{Done: true, Handovers: []api.Handover{handover}}}, exitDone,
 			"edge: handed over to 192.0.2.2 (priority 100) in 710ms; its last advert is 42ms old, and this node has removed the addresses\n", "", "{Routers:[]}"},
 		{"not handed over", "failover edge", operated{failover: api.FailoverResult{Handovers: []api.Handover{stays}}}, exitProblem,
-			"edge: no other director took over within 4s: this node stays master\n", "haldir: some virtual routers were not handed over\n", "{Routers:[edge]}"},
+			"edge: no other node took over within 4s: this node stays master\n", "haldir: some virtual routers were not handed over\n", "{Routers:[edge]}"},
 		{"refused", "failover", operated{failover: api.FailoverResult{Refused: "nothing to hand over"}}, exitProblem, "", "haldir: nothing to hand over\n", "{Routers:[]}"},
 		{"brought back", "failback", operated{failover: api.FailoverResult{Done: true, Handovers: []api.Handover{{Router: "edge", Taken: true, Took: api.Of(400 * time.Millisecond)}}}}, exitDone, "edge: taken back in 400ms\n", "", "failback"},
 		{"no such router", "failover inner", operated{err: fmt.Errorf("%w: no inner", api.ErrInvalid)}, exitUsage, "", "haldir: invalid request: no inner\n", "{Routers:[inner]}"},
@@ -59,7 +59,7 @@ func TestOperatorCommands(t *testing.T) {
 		{"another node for a time", "maintenance on lvs2 --for 2h", operated{maintenance: api.MaintenanceResult{Done: true, Maintenance: &api.Maintenance{Until: time.Date(2026, 1, 2, 3, 4, 5, 0, time.Local)}}}, exitDone,
 			"lvs2 will not become master until 03:04 on 2 January, or haldir maintenance off lvs2\n", "", "{On:true Reason: Force:false For:7.2e+06 Node:lvs2}"},
 		{"another node that is away", "maintenance off lvs2", operated{maintenance: api.MaintenanceResult{Later: "it is silent"}}, exitProblem,
-			"", "haldir: lvs2 will follow when it can be reached: it is silent; haldir maintenance on lvs2 replaces this order\n", "{On:false Reason: Force:false For:0 Node:lvs2}"},
+			"", "haldir: lvs2 will follow when it can be reached: it is silent; haldir maintenance on lvs2 replaces this request\n", "{On:false Reason: Force:false For:0 Node:lvs2}"},
 		{"another node refuses", "maintenance on lvs2", operated{maintenance: api.MaintenanceResult{Refused: "this node is still needed"}}, exitProblem,
 			"", "haldir: lvs2 refuses: it is still needed\n", "{On:true Reason: Force:false For:0 Node:lvs2}"},
 		{"still needed", "maintenance on", operated{maintenance: api.MaintenanceResult{Refused: "this node is still needed", Handovers: []api.Handover{stays}}}, exitProblem,

@@ -20,7 +20,7 @@ func (s *segment) trace(args ...string) (int, string) {
 func TestTraceFindsTheDirector(t *testing.T) {
 	testenv.Long(t)
 	s := newSegment(t, webCluster)
-	if status, output := s.trace("192.0.2.77", "192.0.2.100:80"); status != exitProblem || !strings.Contains(output, "no station that this host can reach by ARP has 192.0.2.100") {
+	if status, output := s.trace("192.0.2.77", "192.0.2.100:80"); status != exitProblem || !strings.Contains(output, "no host that this host can reach by ARP has 192.0.2.100") {
 		t.Errorf("without a director: status %d, output:\n%s", status, output)
 	}
 	s.station(0x22, "192.0.2.3/24", "192.0.2.100/24")

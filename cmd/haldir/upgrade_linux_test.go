@@ -128,10 +128,10 @@ func TestUpgradeKeepsTheRoleAndABadOneChangesNothing(t *testing.T) {
 		{"a program that is too different", replace(program, "#!/bin/sh\n[ $1 != internal-successor ] || shift 2\nexec "+self+" internal-successor 0 \"$@\"\n"), exitUsage,
 			[]string{"not compatible with the running ones", "haldir failover"}, all},
 		{"a director that does not start", replace(program, "#!/bin/sh\n[ $1 = internal-successor ]\n"), exitProblem,
-			[]string{"is still running: the director of the new program died: exit status 1"}, []string{"supervisor", "speaker"}},
+			[]string{"is still running: the director process of the new program died: exit status 1"}, []string{"supervisor", "speaker"}},
 		// This case must be the last, because haldir is still undoing it when the command ends.
 		{"a speaker that does not start", replace(program, "#!/bin/sh\n[ $1 != internal-speaker ] || exit 1\nexec "+self+" \"$@\"\n"), exitProblem,
-			[]string{"is still running: the speaker of the new program died: exit status 1"}, []string{"supervisor"}},
+			[]string{"is still running: the speaker process of the new program died: exit status 1"}, []string{"supervisor"}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			test.prepare()

@@ -18,7 +18,7 @@ type EventsRequest struct {
 	After uint64        // only events with a higher ID
 	Since time.Time     // only events since this time
 	Wait  time.Duration // how long to wait if there is no event, at most maxWait
-	// Others also requests the events of other directors, limited to events that affect clients. This takes at most a
+	// Others also requests the events of other nodes, limited to events that affect clients. This takes at most a
 	// few seconds.
 	Others bool
 }
@@ -26,12 +26,12 @@ type EventsRequest struct {
 // EventsResult lists the selected events, the oldest first.
 type EventsResult struct {
 	Events []journal.Event `json:"events"`           // the events of this node
-	Others []OtherEvents   `json:"others,omitempty"` // the events of other directors, if requested
+	Others []OtherEvents   `json:"others,omitempty"` // the events of other nodes, if requested
 }
 
-// OtherEvents are the events of another director, the oldest first. Their times are converted to this node's clock.
+// OtherEvents are the events of another node, the oldest first. Their times are converted to this node's clock.
 type OtherEvents struct {
-	Node   string          `json:"node"`   // the name of the director
+	Node   string          `json:"node"`   // the name of the node
 	Events []journal.Event `json:"events"` // its events, the oldest first
 }
 

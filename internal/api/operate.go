@@ -107,9 +107,9 @@ type ReconfigureRequest struct {
 	DryRun bool `json:"dry_run,omitempty"`
 	// Confirm is the time after which the change is undone unless it is confirmed. Zero means never.
 	Confirm Milliseconds `json:"confirm_ms,omitempty"`
-	// Pair applies this node's configuration files on all directors with the same pair key.
+	// Pair applies this node's configuration files on all nodes with the same pair key.
 	Pair bool `json:"pair,omitempty"`
-	// Change contains files that replace this node's configuration files. Only another director with the same pair key
+	// Change contains files that replace this node's configuration files. Only another node with the same pair key
 	// can apply a change. Other clients can send one only for a dry run.
 	Change *Change `json:"change,omitempty"`
 }
@@ -124,7 +124,7 @@ const (
 type ConfirmResult struct {
 	// Until is when the change would have been undone.
 	Until time.Time `json:"until"`
-	// Others are the other directors that were asked to keep the same change.
+	// Others are the other nodes that were asked to keep the same change.
 	Others []Partnership `json:"others,omitempty"`
 	// Follows names the node whose configuration this node now applies. It is set only if this node was not running the
 	// confirmed change.

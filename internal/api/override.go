@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// Override is an operator's order for one real server. It lasts across restarts and reloads, until it is
+// Override is an operator's setting for one real server. It lasts across restarts and reloads, until it is
 // revoked.
 type Override struct {
 	// The kind of override: "drain", "disable" or "weight".
 	What string `json:"what"`
 	// Weight replaces the configured weight. It is set only if What is "weight".
 	Weight uint32    `json:"weight,omitempty"`
-	By     string    `json:"by"`               // who ordered it
-	At     time.Time `json:"at"`               // when it was ordered
+	By     string    `json:"by"`               // who set it
+	At     time.Time `json:"at"`               // when it was set
 	Reason string    `json:"reason,omitempty"` // the reason that this user gave
 	// Until is when a drain ends even if connections are left. Zero means never.
 	Until time.Time `json:"until,omitzero"`
@@ -96,7 +96,7 @@ type Order struct {
 	// means no limit.
 	Timeout Milliseconds `json:"timeout_ms,omitempty"`
 	Reason  string       `json:"reason,omitempty"` // shown in the status
-	// Here limits the order to this node, even if a pair key would otherwise share it.
+	// Here limits the override to this node, even if a pair key would otherwise share it.
 	Here bool `json:"here,omitempty"`
 	// Stamp becomes the stamp of the StandingOrder. The director sets it.
 	Stamp int64 `json:"-"`
@@ -106,8 +106,8 @@ type Order struct {
 type Server struct {
 	Service   string     `json:"service"`   // the name of the service
 	Real      string     `json:"real"`      // the real server, as in the configuration
-	Overrides []Override `json:"overrides"` // the orders in effect
-	// Changed is whether the order changed anything. It is set only in the response to an order.
+	Overrides []Override `json:"overrides"` // the overrides in effect
+	// Changed is whether the request changed anything. It is set only in the response to a request.
 	Changed bool `json:"changed"`
 	// Loaded counts the listeners at which the kernel has an entry for the server. Listeners counts all listeners at
 	// which the server serves.
@@ -121,7 +121,7 @@ type Server struct {
 	// node.
 	Master bool      `json:"master"`
 	At     time.Time `json:"at"` // when the kernel was read
-	// Others are the other directors that share orders. It is set only in the response to an order.
+	// Others are the other nodes that share overrides. It is set only in the response to a request.
 	Others []Partnership `json:"others,omitempty"`
 }
 

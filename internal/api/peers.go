@@ -1,6 +1,6 @@
 package api
 
-// DirectorStatus is the last report of another director. Such reports are not authenticated, so they only
+// DirectorStatus is the last report of another node. Such reports are not authenticated, so they only
 // inform operators and decide nothing.
 type DirectorStatus struct {
 	Node      string `json:"node"`      // the name of the node
@@ -9,7 +9,7 @@ type DirectorStatus struct {
 	// Age is how old its last message is. Silent is set if the next one is overdue.
 	Age    Milliseconds `json:"age_ms"`
 	Silent bool         `json:"silent"`
-	// Known is how long ago the first message arrived that the other director sent after it started.
+	// Known is how long ago the first message arrived that the other node sent after it started.
 	Known   Milliseconds `json:"known_ms"`
 	Release string       `json:"release"` // the version of haldir that it runs
 	// Digest identifies its configuration. SameConfig is set if ours is the same.
@@ -18,23 +18,23 @@ type DirectorStatus struct {
 	// Differences lists how its configuration differs from ours. It is empty without a pair key.
 	Differences []string     `json:"differences,omitempty"`
 	Routers     []PeerRouter `json:"routers"` // its virtual routers
-	// Sharing shows whether the two directors share the orders of operators. It is nil without a pair key.
+	// Sharing shows whether the two nodes share overrides. It is nil without a pair key.
 	Sharing *Partnership `json:"sharing,omitempty"`
-	// Maintenance is set while an operator keeps the other director from becoming master. Reason is the reason that the
+	// Maintenance is set while an operator keeps the other node from becoming master. Reason is the reason that the
 	// operator gave.
 	Maintenance bool   `json:"maintenance,omitempty"`
 	Reason      string `json:"maintenance_reason,omitempty"`
-	// Unserved lists the services for which the other director reaches too few real servers.
+	// Unserved lists the services for which the other node reaches too few real servers.
 	Unserved   []string         `json:"unserved,omitempty"`
-	Judgements []OtherJudgement `json:"other_judgements,omitempty"` // targets whose health the two directors see differently
-	// Orders are the overrides that only one of the two directors has.
+	Judgements []OtherJudgement `json:"other_judgements,omitempty"` // targets whose health the two nodes see differently
+	// Orders are the overrides that only one of the two nodes has.
 	Orders []OtherOrder      `json:"other_orders,omitempty"`
 	Heard  []AnnouncementEar `json:"announcements_heard,omitempty"` // the newest announcements that it heard
 	// Partial is set if its report was too long for its messages.
 	Partial bool `json:"partial,omitempty"`
 }
 
-// PairStatus is the verdict on all directors: whether clients are served, by which node, and whether another
+// PairStatus is the verdict on all nodes: whether clients are served, by which node, and whether another
 // node could take over now.
 type PairStatus struct {
 	// State is "ok", "differs", "unknown", "not redundant", "two masters", "cut off" or "not served". "differs" means
@@ -54,8 +54,8 @@ type PairStatus struct {
 	// By names the masters.
 	Served bool     `json:"served"`
 	By     []string `json:"by"`
-	// Nodes are the directors in the configuration, including this one. If the configuration names none, Nodes lists
-	// the directors that were heard.
+	// Nodes are the nodes in the configuration, including this one. If the configuration names none, Nodes lists
+	// the nodes that were heard.
 	Nodes []string `json:"nodes"`
 }
 
@@ -84,36 +84,36 @@ type NodeRole struct {
 	Advert string `json:"advert_from,omitempty"`
 }
 
-// PeerRouter is the state of a virtual router on another director, at the time of its last message.
+// PeerRouter is the state of a virtual router on another node, at the time of its last message.
 type PeerRouter struct {
 	Name     string `json:"name"`     // the name of the virtual router
 	State    string `json:"state"`    // init, backup, master or leaving
 	Priority uint8  `json:"priority"` // the effective priority
 	// For is how long the virtual router has been in this state. It is absent if unknown.
 	For Milliseconds `json:"for_ms,omitempty"`
-	// Hindrance is the reason why the director cannot serve, if any.
+	// Hindrance is the reason why the node cannot serve, if any.
 	Hindrance string `json:"hindrance,omitempty"`
 }
 
-// OtherJudgement is a target whose health the two directors see differently.
+// OtherJudgement is a target whose health the two nodes see differently.
 type OtherJudgement struct {
 	Target string `json:"target"`                 // identifies the check
-	Ours   string `json:"ours"`                   // the health according to this director
-	Theirs string `json:"theirs"`                 // the health according to the other director
-	Reason string `json:"their_reason,omitempty"` // the last result of the other director's check
+	Ours   string `json:"ours"`                   // the health according to this node
+	Theirs string `json:"theirs"`                 // the health according to the other node
+	Reason string `json:"their_reason,omitempty"` // the last result of the other node's check
 }
 
-// OtherOrder is an override that only one of the two directors has. A takeover therefore starts or ends its effect.
+// OtherOrder is an override that only one of the two nodes has. A takeover therefore starts or ends its effect.
 type OtherOrder struct {
 	Service string `json:"service"` // the name of the service
 	Real    string `json:"real"`    // the real server, as in the configuration
 	// What is "drain", "disable", or "weight 5".
 	What string `json:"what"`
-	// Here is true if this director has the override, and false if the other director has it.
+	// Here is true if this node has the override, and false if the other node has it.
 	Here bool `json:"here"`
 }
 
-// AnnouncementEar is the newest announcement of an address that the other director received.
+// AnnouncementEar is the newest announcement of an address that the other node received.
 type AnnouncementEar struct {
 	Address string       `json:"address"` // the announced address
 	MAC     string       `json:"mac"`     // the MAC address of the sender

@@ -28,14 +28,14 @@ func (m Milliseconds) Duration() time.Duration {
 	return time.Duration(float64(m) * float64(time.Millisecond))
 }
 
-// Status is the state of one director.
+// Status is the state of one node.
 type Status struct {
 	API     string    `json:"api"`     // the version of the API
 	Node    string    `json:"node"`    // the name of this node
 	At      time.Time `json:"at"`      // when the status was read
 	Release string    `json:"release"` // the version of the running program
 
-	// Pair is the verdict on all directors together.
+	// Pair is the verdict on all nodes together.
 	Pair PairStatus `json:"pair"`
 
 	// Maintenance is set while an operator keeps this node from becoming master.
@@ -64,7 +64,7 @@ type Status struct {
 	Services []ServiceStatus `json:"services"` // one for each listener of a service
 	// Removed lists the services that are no longer configured, but still have connections.
 	Removed []RemovedStatus `json:"removed,omitempty"`
-	// Directors are the other directors that sent messages.
+	// Directors are the other nodes that sent messages.
 	Directors []DirectorStatus `json:"directors,omitempty"`
 	// Sync is the connection sync. It is absent if none is configured.
 	Sync *SyncStatus `json:"connection_sync,omitempty"`
@@ -83,7 +83,7 @@ type Status struct {
 // ConfigStatus is the running configuration.
 type ConfigStatus struct {
 	Path   string    `json:"path"`   // the file or directory that the configuration was read from
-	Digest string    `json:"digest"` // SHA-256 of its canonical form, equal on both directors
+	Digest string    `json:"digest"` // SHA-256 of its canonical form, equal on both nodes
 	Loaded time.Time `json:"loaded"` // when it was read
 	// LastReload is the result of the last reload, if there was one.
 	LastReload *ReloadResult `json:"last_reload,omitempty"`
@@ -112,13 +112,13 @@ type ReloadResult struct {
 	RolledBack *time.Time `json:"rolled_back,omitempty"`
 	// Problem is what went wrong even though the configuration was applied.
 	Problem string `json:"problem,omitempty"`
-	// First names the directors that must apply this change before this one. Otherwise some addresses are held by no
+	// First names the nodes that must apply this change before this one. Otherwise some addresses are held by no
 	// node in the meantime.
 	First []string `json:"first,omitempty"`
 	// Nodes lists the result for each node if the whole pair is reloaded, in the order in which the nodes apply the
 	// change.
 	Nodes []NodeReload `json:"nodes,omitempty"`
-	// Others are the other directors that were asked to undo the same change. It is set only for a rollback.
+	// Others are the other nodes that were asked to undo the same change. It is set only for a rollback.
 	Others []Partnership `json:"others,omitempty"`
 }
 
@@ -165,7 +165,7 @@ type RouterStatus struct {
 	// preempt.
 	Ceded bool `json:"ceded,omitempty"`
 	// SplitBrain is set while another node is also master. SplitBrains counts how often that happened since the
-	// director started.
+	// director process started.
 	SplitBrain  *SplitBrain `json:"split_brain,omitempty"`
 	SplitBrains uint64      `json:"split_brains"`
 	// Transitions counts the state changes, by new state.
@@ -257,10 +257,10 @@ type AddressStatus struct {
 	Announced time.Time `json:"announced,omitzero"`
 	// Announcements counts the frames that have announced the address since this node began to hold it.
 	Announcements uint64 `json:"announcements"`
-	// ClaimedBy is the MAC address of the last other station that claimed the address by ARP, if any did since
-	// the director started.
+	// ClaimedBy is the MAC address of the last other host that claimed the address by ARP, if any did since
+	// the director process started.
 	ClaimedBy string        `json:"claimed_by,omitempty"`
-	Claimed   *Milliseconds `json:"claimed_ms_ago,omitempty"` // time since the last claim by another station
+	Claimed   *Milliseconds `json:"claimed_ms_ago,omitempty"` // time since the last claim by another host
 	Error     string        `json:"error,omitempty"`          // the reason if the address could not be added or announced
 }
 
@@ -354,7 +354,7 @@ type RealStatus struct {
 	Configured uint32 `json:"configured_weight"`
 	// Weight is the weight in the kernel. It is absent if the kernel does not have the server.
 	Weight *uint32 `json:"weight,omitempty"`
-	// Overrides are the orders of operators for this server.
+	// Overrides are the overrides of operators for this server.
 	Overrides []Override `json:"overrides,omitempty"`
 	// Notified is the last notification about this server. It is absent before the first one.
 	Notified *NotifyStatus `json:"notified,omitempty"`
@@ -392,7 +392,7 @@ type Stats struct {
 // has undone the changes.
 type DriftStatus struct {
 	Age   Milliseconds `json:"ms_ago"` // time since the last change
-	Times int          `json:"times"`  // how often that happened since the director started
+	Times int          `json:"times"`  // how often that happened since the director process started
 	// Repairs lists the first few operations that undid the changes. Operations is the total number of such operations.
 	Repairs    []string `json:"repairs"`
 	Operations int      `json:"operations"`
@@ -455,14 +455,14 @@ type ConnectionTableStatus struct {
 // SyncStatus is the state of the connection sync.
 type SyncStatus struct {
 	Interface string `json:"interface"` // the interface that sends and receives
-	ID        uint8  `json:"id"`        // the sync ID, equal on both directors
+	ID        uint8  `json:"id"`        // the sync ID, equal on both nodes
 	// Sends and Listens show whether the kernel's sending and receiving sync daemons run as configured. They are absent
 	// if unknown.
 	Sends   *bool `json:"sends,omitempty"`
 	Listens *bool `json:"listens,omitempty"`
 	// Connections counts the connections in the kernel's table. It is absent if unknown.
 	Connections *SyncConnections `json:"connections,omitempty"`
-	// Others are the counts that other directors reported lately.
+	// Others are the counts that other nodes reported lately.
 	Others []SyncOther `json:"others,omitempty"`
 	// Backlog is what waits to be sent or read. It is absent if unknown. The kernel does not report how many
 	// messages were sent and received.
@@ -481,18 +481,18 @@ type SyncBacklog struct {
 
 // SyncConnections counts connections by origin.
 type SyncConnections struct {
-	Own     int `json:"own"`     // handled by this director
-	Learned int `json:"learned"` // received from another director
+	Own     int `json:"own"`     // handled by this node
+	Learned int `json:"learned"` // received from another node
 	// More is set if the count ended early because the table is large.
 	More bool `json:"more,omitempty"`
 }
 
-// SyncOther holds the connection counts of another director. The sync is complete if that director has learned as many
-// connections as this director handles itself. Connections from the last few seconds and connections that are not yet
+// SyncOther holds the connection counts of another node. The sync is complete if that node has learned as many
+// connections as this node handles itself. Connections from the last few seconds and connections that are not yet
 // established are an exception.
 type SyncOther struct {
-	Node string       `json:"node"`   // the name of the other director
-	Age  Milliseconds `json:"age_ms"` // time since the other director counted
+	Node string       `json:"node"`   // the name of the other node
+	Age  Milliseconds `json:"age_ms"` // time since the other node counted
 	SyncConnections
 }
 

@@ -33,20 +33,20 @@ func newARP(out output) *cobra.Command {
 	c := &arpCommand{output: out}
 	cmd := &cobra.Command{
 		Use:   "arp ADDRESS",
-		Short: "Find the stations on this network that have the given address",
+		Short: "Find the hosts on this network that have the given address",
 		Long: `Send ARP probes for an address, or neighbour solicitations for IPv6, and print every
-station that answers. Machines in the configuration are shown with their names. The
-probes do not change the MAC address that other machines use for this address. With
---own-address, the probes come from an address of this host, and the stations that
+host that answers. Hosts in the configuration are shown with their names. The
+probes do not change the MAC address that other hosts use for this address. With
+--own-address, the probes come from an address of this host, and the hosts that
 receive them learn the MAC address of this host.
 
-Exit status 0: one station has the address. 1: none has it, or more than one.`,
+Exit status 0: one host has the address. 1: none has it, or more than one.`,
 		Example: "  haldir arp 192.0.2.100\n  haldir arp 2001:db8::100 -i eth0\n  haldir arp 192.0.2.100 --watch",
 		RunE:    func(cmd *cobra.Command, args []string) error { return c.run(cmd, args[0]) },
 	}
 	cmd.Flags().StringVarP(&c.ifname, "interface", "i", "", "interface to probe (default: the one with the route to the address)")
 	cmd.Flags().BoolVarP(&c.watch, "watch", "w", false, "keep probing and print changes until interrupted")
-	cmd.Flags().BoolVar(&c.own, "own-address", false, "use an address of this host as source, for stations that ignore probes without one")
+	cmd.Flags().BoolVar(&c.own, "own-address", false, "use an address of this host as source, for hosts that ignore probes without one")
 	cmd.Flags().IntVar(&c.count, "count", 3, "number of probes, spread over the timeout: 1 to 100")
 	cmd.Flags().DurationVar(&c.wait, "timeout", time.Second, "how long to wait for answers: 10ms to 1m")
 	return withFlags(cmd, c.addConfig, c.addSocket, c.addJSON)
@@ -173,7 +173,7 @@ func (c *arpCommand) watchOwners(ctx context.Context, a *ownerQuery) error {
 		last = found.Names()
 	}
 	if conflict {
-		return errors.New("more than one station had the address at the same time")
+		return errors.New("more than one host had the address at the same time")
 	}
 	return nil
 }

@@ -28,8 +28,8 @@ the firewall with packets that do not leave this host. It changes no settings, a
 lists what it could not read.
 
 For a second, or two of the longest advertisement intervals, it also looks for other
-stations with the virtual addresses, listens for VRRP adverts, and measures how punctual
-this machine is. Its probes do not change the MAC address that other machines use for
+hosts with the virtual addresses, listens for VRRP adverts, and measures how punctual
+this machine is. Its probes do not change the MAC address that other hosts use for
 an address. Use --no-probe to skip these observations.
 
 Exit status 0: no faults. 1: at least one, or the daemon reports that clients are not
@@ -37,7 +37,7 @@ served. 2: wrong usage or configuration.`,
 		Example: "  haldir doctor\n  haldir doctor --json",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return c.run(cmd) },
 	}
-	cmd.Flags().BoolVar(&c.noProbe, "no-probe", false, "do not probe other stations or measure anything")
+	cmd.Flags().BoolVar(&c.noProbe, "no-probe", false, "do not probe other hosts or measure anything")
 	return withFlags(cmd, c.addConfig, c.addSocket, c.addJSON)
 }
 

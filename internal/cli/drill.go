@@ -237,7 +237,7 @@ func (c *drillCommand) awaitProbe(ctx context.Context, status api.Status, bounde
 	if c.runDir != defaultRunDir {
 		runDir = " --run-dir " + c.runDir
 	}
-	fmt.Fprintf(c.stderr, "\nStart the probe on a client machine, or on the other director if you have none:\n\n    haldir drill probe %s --key %s%s\n\n", cmp.Or(sending.Source, "ADDRESS"), key, runDir)
+	fmt.Fprintf(c.stderr, "\nStart the probe on a client, or on the other node if you have none:\n\n    haldir drill probe %s --key %s%s\n\n", cmp.Or(sending.Source, "ADDRESS"), key, runDir)
 	if bounded {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, arrivalTimeout, fmt.Errorf("no probe connected within %v", arrivalTimeout))

@@ -34,11 +34,11 @@ func newDrillProbe(out output) *cobra.Command {
 		Use:   "probe ADDRESS",
 		Short: "Measure a drill, or a service, from the side of the clients",
 		Long: `Send requests to services at an even pace and record what became of each: answered by which
-server, lost, refused, reset or wrong. Run the probe on a client machine, or on the other
+server, lost, refused, reset or wrong. Run the probe on a client, or on the other
 director if you have none. There it sets accept_local on the interface while it runs, so
-that it also measures what that director itself serves after a takeover.
+that it also measures what that node itself serves after a takeover.
 
-With a key, ADDRESS is the director on which you run haldir drill, which shows the key. The
+With a key, ADDRESS is the node on which you run haldir drill, which shows the key. The
 probe waits for the drill, sends requests to the services in its configuration, and returns
 the results. It contacts no other machine.
 
@@ -130,7 +130,7 @@ func drillAddress(text string) (netip.AddrPort, error) {
 	}
 	at, err := netip.ParseAddrPort(text)
 	if err != nil || at.Port() == 0 {
-		return at, fmt.Errorf("%q: expected the address of a director, such as 192.0.2.2 or 192.0.2.2:%d", text, probe.Port)
+		return at, fmt.Errorf("%q: expected the address of a node, such as 192.0.2.2 or 192.0.2.2:%d", text, probe.Port)
 	}
 	return at, nil
 }

@@ -35,7 +35,7 @@ Anycast addresses are withdrawn without --force, and "on" returns after their li
 
 If the pair has a key (see haldir pair key), NODE can be the other node. It decides as
 if you had run the command there. If it is away, it follows when it returns. Until then
-haldir status shows the order, and the opposite command replaces it.
+haldir status shows the request, and the opposite command replaces it.
 
 Exit status 0: done and verified. 1: refused or incomplete; the message has the
 reason.`,
@@ -68,7 +68,7 @@ func (c *maintenanceCommand) run(ctx context.Context, request api.MaintenanceReq
 	node := cmp.Or(request.Node, "this node")
 	switch {
 	case result.Later != "":
-		return fmt.Errorf("%s will follow when it can be reached: %s; %s replaces this order", node, result.Later, api.MaintenanceCommand(!request.On, node))
+		return fmt.Errorf("%s will follow when it can be reached: %s; %s replaces this request", node, result.Later, api.MaintenanceCommand(!request.On, node))
 	case result.Refused != "" && request.Node != "":
 		return fmt.Errorf("%s refuses: %s", node, strings.Replace(result.Refused, "this node", "it", 1))
 	case result.Refused != "":

@@ -118,7 +118,7 @@ func lookForOwner(ctx context.Context, in *trace.Input) []facts.Unknown {
 	}
 	name, err := segmentOf(in.Host, in.Target.Addr(), "")
 	if err != nil {
-		return []facts.Unknown{{What: "the station that has " + in.Target.Addr().String(), Reason: err.Error()}}
+		return []facts.Unknown{{What: "the host that has " + in.Target.Addr().String(), Reason: err.Error()}}
 	}
 	a := ownerQuery{directory: in.Directory, question: arp.Question{Interface: name, Address: in.Target.Addr(), Wait: ownerWait}}
 	a.findMachines(ctx)

@@ -154,7 +154,7 @@ func (d Daemon) readAdvertKeys() ([]secret.Key, error) {
 	keys, err := secret.ReadAdvertKeys(d.Config.Folder())
 	if err == nil && len(keys) == 0 {
 		path := filepath.Join(d.Config.Folder(), secret.PairKey)
-		err = fmt.Errorf("hmac needs the key of the pair, and %s does not exist (remedy: haldir pair key > %s, then copy it to the other directors)", path, path)
+		err = fmt.Errorf("hmac needs the key of the pair, and %s does not exist (remedy: haldir pair key > %s, then copy it to the other nodes)", path, path)
 	}
 	return keys, err
 }

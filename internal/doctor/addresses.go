@@ -22,7 +22,7 @@ var addressKinds = []Kind{
 	{"anycast-interface", Fault, "the routing daemon does not announce the addresses, so this node gets no clients"},
 	{"anycast-stuck", Fault, "the routing daemon may announce the address even while this node cannot serve"},
 	{"dad-failed", Fault, "the kernel neither answers for the address nor sends from it"},
-	{"vip-foreign", Fault, "haldir never removes an address that another program added, so it stays here when the other director takes over"},
+	{"vip-foreign", Fault, "haldir never removes an address that another program added, so it stays here when the other node takes over"},
 }
 
 func (p *examination) interfacesDown() {
@@ -64,8 +64,8 @@ func (p *examination) duplicates() {
 		real := slices.ContainsFunc(p.duties, func(d duty) bool { return d.real.Address == addr })
 		if a.Refused && (virtual || p.hides(addr) || real) {
 			p.found("dad-failed", fmt.Sprintf("ip address shows %s with the flag dadfailed", a.Address),
-				fmt.Sprintf("find the other station with haldir arp %s and remove the address there; then run ip address del %s dev %s and add it here again", addr, a.Prefix, a.Interface),
-				"another station had %s when it was added to %s", addr, a.Interface)
+				fmt.Sprintf("find the other host with haldir arp %s and remove the address there; then run ip address del %s dev %s and add it here again", addr, a.Prefix, a.Interface),
+				"another host had %s when it was added to %s", addr, a.Interface)
 		}
 	}
 }

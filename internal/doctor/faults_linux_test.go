@@ -80,8 +80,8 @@ var hostFaults = []fault{
 		[]string{"vip-foreign"}, "192.0.2.100 is on eth0, but haldir did not add it", "",
 	},
 	{
-		"a real server's address that another station has", realServer, "dr", (*ward).collide,
-		[]string{"dad-failed"}, "another station had 2001:db8::11 when it was added to eth0", "with the flag dadfailed",
+		"a real server's address that another host has", realServer, "dr", (*ward).collide,
+		[]string{"dad-failed"}, "another host had 2001:db8::11 when it was added to eth0", "with the flag dadfailed",
 	},
 	{
 		"arp_ignore off", realServer, "dr",

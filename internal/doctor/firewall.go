@@ -21,8 +21,8 @@ var firewallKinds = []Kind{
 	{"firewall-service", Fault, "clients get no answer"},
 	{"firewall-checks", Fault, "every check fails, and the real server leaves the pool"},
 	{"ipvs-conntrack", Fault, "clients get no answer"},
-	{"firewall-peers", Warning, "the directors cannot notice different configurations, different verdicts or lost announcements"},
-	{"firewall-sync", Fault, "the directors do not synchronise their connections, which break at a failover"},
+	{"firewall-peers", Warning, "the nodes cannot notice different configurations, different verdicts or lost announcements"},
+	{"firewall-sync", Fault, "the nodes do not synchronise their connections, which break at a failover"},
 	{"firewall-unclear", Note, "these packets may be dropped; the doctor cannot tell"},
 }
 

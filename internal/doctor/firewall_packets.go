@@ -123,7 +123,7 @@ func sent(on string) nftrace.Packet     { return nftrace.Packet{Out: on} }
 func (f *tester) directors(v config.VRRP) {
 	add := func(suffix string, packet nftrace.Packet, from, to netip.Addr) {
 		t := test{packet: packet, anySource: len(v.Peers) == 0 && packet.In != ""}
-		t.id, t.what = "firewall-peers", "messages between directors"+suffix
+		t.id, t.what = "firewall-peers", "messages between nodes"+suffix
 		f.add(t, rawip.UDP, from, netip.AddrPortFrom(to, peer.Port))
 		t.id, t.what, t.router = "firewall-vrrp", "VRRP adverts"+suffix, v.RouterID
 		f.add(t, vrrp.Protocol, from, netip.AddrPortFrom(to, 0))
@@ -188,8 +188,8 @@ func (f *tester) connections() {
 	if s.Group.Is6() {
 		like = netip.IPv6Unspecified()
 	}
-	f.add(test{id: "firewall-sync", what: "connection synchronisation to the other director", packet: sent(s.Interface)}, rawip.UDP, f.own(s.Interface, like).Addr(), to)
-	f.add(test{id: "firewall-sync", what: "connection synchronisation from the other director", packet: received(s.Interface), anySource: true}, rawip.UDP, f.neighbour(s.Interface, like), to)
+	f.add(test{id: "firewall-sync", what: "connection synchronisation to the other node", packet: sent(s.Interface)}, rawip.UDP, f.own(s.Interface, like).Addr(), to)
+	f.add(test{id: "firewall-sync", what: "connection synchronisation from the other node", packet: received(s.Interface), anySource: true}, rawip.UDP, f.neighbour(s.Interface, like), to)
 }
 
 // resolution adds a test with an ARP request or a neighbour solicitation for an address.

@@ -13,7 +13,7 @@ import (
 // machineKinds concern the machine, and programs that undo haldir's changes.
 var machineKinds = []Kind{
 	{"scheduler-late", Warning, "adverts are sent and processed late, so a backup may take over from a healthy master"},
-	{"clock-unsynchronised", Note, "log times of the two directors cannot be compared, and certificates may be checked against the wrong date"},
+	{"clock-unsynchronised", Note, "log times of the two nodes cannot be compared, and certificates may be checked against the wrong date"},
 	{"networkd-drops", Warning, "when systemd-networkd restarts, it removes addresses, routes and rules that are not in its files"},
 	{"networkmanager-drops", Warning, "when NetworkManager reactivates the interface, it removes addresses that are not in its profile"},
 	{"other-director", Warning, "two programs change the same addresses or the same IPVS table, and undo each other's changes"},

@@ -15,13 +15,13 @@ import (
 
 // segmentKinds concern ARP answers and VRRP adverts in the segment.
 var segmentKinds = []Kind{
-	{"duplicate-vip", Fault, "clients send to the station that answered or announced itself last"},
+	{"duplicate-vip", Fault, "clients send to the host that answered or announced itself last"},
 	{"vip-answered-by-real-server", Fault, "clients bypass the director and use only one real server"},
 	{"vip-unanswered", Warning, "no host in the segment can reach the address"},
-	{"neighbour-wrong", Warning, "this host sends packets for the address to a station that does not have it"},
+	{"neighbour-wrong", Warning, "this host sends packets for the address to a host that does not have it"},
 	{"vrid-duplicate", Fault, "haldir ignores the other virtual router, but that router may yield to this pair's adverts and leave its own addresses unserved"},
-	{"two-masters", Fault, "two directors have the addresses at the same time"},
-	{"vrrp-mismatch", Warning, "the directors drop each other's adverts, or use different timers"},
+	{"two-masters", Fault, "two nodes have the addresses at the same time"},
+	{"vrrp-mismatch", Warning, "the nodes drop each other's adverts, or use different timers"},
 	{"vrrp-foreign", Note, "none; other virtual routers may share the segment"},
 }
 
@@ -130,12 +130,12 @@ func (p *examination) owners(ifname string, vip netip.Addr, directory *Directory
 	}
 	switch {
 	case len(who) > 1:
-		p.found("duplicate-vip", "stations on "+ifname+": "+strings.Join(who, " and "),
-			"run haldir status on the directors and haldir doctor on the other hosts; remove the address where it does not belong",
-			"%d stations have %s", len(who), vip)
+		p.found("duplicate-vip", "hosts on "+ifname+": "+strings.Join(who, " and "),
+			"run haldir status on the nodes and haldir doctor on the other hosts; remove the address where it does not belong",
+			"%d hosts have %s", len(who), vip)
 	case len(who) == 0:
-		p.found("vip-unanswered", fmt.Sprintf("no station on %s answered for %s within %s", ifname, vip, p.Segment.Listened),
-			"run haldir status on the directors", "no station has %s", vip)
+		p.found("vip-unanswered", fmt.Sprintf("no host on %s answered for %s within %s", ifname, vip, p.Segment.Listened),
+			"run haldir status on the nodes", "no host has %s", vip)
 	case !here:
 		if mac := p.Host.Neighbours[vip]; mac != nil && mac.String() != stations[0].MAC.String() {
 			p.found("neighbour-wrong", fmt.Sprintf("the neighbour table has %s, but %s answers", mac, who[0]),
@@ -169,12 +169,12 @@ func (p *examination) adverts(v config.VRRP) {
 		switch {
 		case !sameAddresses(own, a.Addresses):
 			p.found("vrid-duplicate", evidence+"; the configuration has "+anyOf(own),
-				"use another router_id for one of the two clusters, or the same configuration on both directors",
+				"use another router_id for one of the two clusters, or the same configuration on both nodes",
 				"%s sends adverts of virtual router %d whose addresses differ from those of %s", a.Source, a.VRID, v.Name)
 			continue
 		case a.Version != v.Version || a.Interval != v.Interval:
 			p.found("vrrp-mismatch", fmt.Sprintf("%s; the configuration has version %d, every %s", evidence, v.Version, v.Interval),
-				"use the same version and interval on both directors; keepalived calls them vrrp_version and advert_int", "the adverts of %s for %s differ from this host's configuration", a.Source, v.Name)
+				"use the same version and interval on both nodes; keepalived calls them vrrp_version and advert_int", "the adverts of %s for %s differ from this host's configuration", a.Source, v.Name)
 		}
 		if a.Priority != 0 {
 			masters = slicesx.Include(masters, a.Source.String())

@@ -138,12 +138,12 @@ var segmentFaults = []fault{
 	{
 		"a virtual address here and elsewhere", outlook(master), "dr",
 		func(w *ward) { w.station(otherDirector+"/24", "192.0.2.100/24") },
-		[]string{"duplicate-vip"}, "2 stations have 192.0.2.100", "stations on eth0: this host and ",
+		[]string{"duplicate-vip"}, "2 hosts have 192.0.2.100", "hosts on eth0: this host and ",
 	},
 	{
 		"a virtual address of IPv6 here and elsewhere", outlook(master), "dr",
 		func(w *ward) { w.station(otherDirector+"/24", "2001:db8::100/64") },
-		[]string{"duplicate-vip"}, "2 stations have 2001:db8::100", "stations on eth0: this host and ",
+		[]string{"duplicate-vip"}, "2 hosts have 2001:db8::100", "hosts on eth0: this host and ",
 	},
 	{
 		"a real server that answers for the virtual address", outlook(director), "dr",
@@ -154,8 +154,8 @@ var segmentFaults = []fault{
 		[]string{"vip-answered-by-real-server", "vip-answered-by-real-server"}, "real server 192.0.2.11 answers for 192.0.2.100", "(real server 192.0.2.11) answers for 192.0.2.100",
 	},
 	{
-		"no station has the addresses", outlook(director), "dr", func(*ward) {},
-		[]string{"vip-unanswered", "vip-unanswered"}, "no station has 192.0.2.100", "no station on eth0 answered for 192.0.2.100 within 1s",
+		"no host has the addresses", outlook(director), "dr", func(*ward) {},
+		[]string{"vip-unanswered", "vip-unanswered"}, "no host has 192.0.2.100", "no host on eth0 answered for 192.0.2.100 within 1s",
 	},
 	{
 		"an entry of the neighbour table that is wrong", outlook(bystander), "dr",

@@ -86,7 +86,7 @@ func TestFindingsOnTheSegment(t *testing.T) {
 	}{
 		{"the peer has it", onSegment(nothing), status("backup"), answered(peerMAC), nil, ""},
 		{"this host has it", onSegment(holdsVIP), status("master"), answered(), nil, ""},
-		{"nobody has it", onSegment(nothing), status("backup"), answered(), []string{"vip-unanswered"}, "no station on eth0 answered"},
+		{"nobody has it", onSegment(nothing), status("backup"), answered(), []string{"vip-unanswered"}, "no host on eth0 answered"},
 		{"nobody was asked", onSegment(nothing), status("backup"), &facts.Segment{}, nil, ""},
 		{"two have it", onSegment(nothing), status("backup"), answered(peerMAC, net.HardwareAddr{2, 0, 0, 0, 0, 9}), []string{"duplicate-vip"},
 			"02:00:00:00:00:03 and 02:00:00:00:00:09"},
@@ -159,7 +159,7 @@ func TestStationThatAnswersForThisHostIsNoDuplicate(t *testing.T) {
 	cloud := net.HardwareAddr{0x12, 0x34, 0x56, 0x78, 0x9a, 0xbc}
 	in := Input{Host: onSegment(holdsVIP), Config: cluster("dr"), Status: status("master"), Segment: answered(cloud)}
 	if got := ids(Examine(in)); len(got) != 1 || got[0] != "duplicate-vip" {
-		t.Errorf("findings with a second station = %v", got)
+		t.Errorf("findings with a second host = %v", got)
 	}
 	in.Segment.Owners[Look(in).Own[0]] = []arp.Answer{{MAC: cloud}}
 	if got := ids(Examine(in)); len(got) > 0 {
@@ -279,7 +279,7 @@ func TestFindingsFromReportsOfTheOtherDirector(t *testing.T) {
 		{"it heard no announcement", time.Minute, func(d *api.DirectorStatus) { d.Heard = nil }, []string{"announcements-unheard"}},
 		{"it may not have said so yet", time.Second, func(d *api.DirectorStatus) { d.Heard = nil }, nil},
 		{"it does not say all", time.Minute, func(d *api.DirectorStatus) { d.Heard, d.Partial = nil, true }, nil},
-		{"it heard another station", time.Minute, func(d *api.DirectorStatus) { d.Heard[0].MAC = "02:00:00:00:00:09" }, []string{"announcements-unheard"}},
+		{"it heard another host", time.Minute, func(d *api.DirectorStatus) { d.Heard[0].MAC = "02:00:00:00:00:09" }, []string{"announcements-unheard"}},
 		{"it heard the virtual MAC", time.Minute, func(d *api.DirectorStatus) { d.Heard[0].MAC = "00:00:5e:00:01:33" }, nil},
 		{"it is elsewhere", time.Minute, func(d *api.DirectorStatus) { d.Heard, d.Interface = nil, "eth1" }, nil},
 	}

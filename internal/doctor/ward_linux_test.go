@@ -142,7 +142,7 @@ func (w *ward) collide() {
 	a := parse(w.t, address)
 	a.Flags = 0 // with duplicate address detection
 	w.link("eth0", func(l netlink.Link) error { return netlink.AddrAdd(l, a) })
-	testenv.Await(w.t, "the kernel found the other station", func() bool {
+	testenv.Await(w.t, "the kernel found the other host", func() bool {
 		refused := false
 		w.link("eth0", func(l netlink.Link) error {
 			for _, is := range testenv.List(w.t, func() ([]netlink.Addr, error) { return netlink.AddrList(l, netlink.FAMILY_V6) }) {

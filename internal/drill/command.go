@@ -10,8 +10,8 @@ import (
 )
 
 var failover = Fault{
-	Name: "failover", Short: "Hand over to the other director, then take the role back",
-	What:  "This node hands over to the other director, as haldir failover does.",
+	Name: "failover", Short: "Hand over to the other node, then take the role back",
+	What:  "This node hands over to the other node, as haldir failover does.",
 	Moves: true, MasterOnly: true,
 	do: func(ctx context.Context, n *Node, _ Record) error {
 		result, err := n.Client.Failover(ctx, api.FailoverRequest{})

@@ -48,7 +48,7 @@ var Faults = []Fault{
 	upgrade,
 	death(supervisor.Checker, "Until its restart real servers keep their health status."),
 	death(supervisor.Director, "Addresses and connections stay."),
-	death(supervisor.Speaker, "Its successor sends adverts before the other director would take over."),
+	death(supervisor.Speaker, "Its successor sends adverts before the other node would take over."),
 	server,
 	link,
 	silence,

@@ -55,7 +55,7 @@ func NewPlan(f Fault, target []string, lasts time.Duration, t Timers, s api.Stat
 		p.Notice = api.Of(t.Crash)
 	}
 	if p.Breaks = f.Breaks; f.Moves && p.Master && t.Forgets {
-		p.Breaks = "open connections are cut, because the other director does not know them"
+		p.Breaks = "open connections are cut, because the other node does not know them"
 	}
 	for _, name := range masterOf(s) {
 		if f.Moves && t.Stays[config.Block(name)] {
@@ -87,7 +87,7 @@ func Unfit(s api.Status) error {
 	case !s.Pair.Well():
 		return fmt.Errorf("the pair is not healthy, so a drill could interrupt the service: solve this first (see haldir status)\n%s", strings.Join(s.Pair.Lines, "\n"))
 	case !slices.ContainsFunc(s.Directors, func(d api.DirectorStatus) bool { return !d.Silent }):
-		return errors.New("no other director can take over: a drill needs a pair")
+		return errors.New("no other node can take over: a drill needs a pair")
 	case s.Config.Until != nil:
 		return errors.New("the running configuration is not confirmed yet: run haldir confirm to keep it, or haldir rollback")
 	case s.Config.RolledBack != nil:
@@ -102,7 +102,7 @@ func Unfit(s api.Status) error {
 	}
 	for _, p := range s.Processes {
 		if p.PID == 0 {
-			return fmt.Errorf("the %s is not running: wait until haldir status shows it again", p.Role)
+			return fmt.Errorf("the %s process is not running: wait until haldir status shows it again", p.Role)
 		}
 	}
 	return nil

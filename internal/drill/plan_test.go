@@ -39,7 +39,7 @@ func TestPlanRefusesUnhealthyPair(t *testing.T) {
 		"to be confirmed":     {func(s *api.Status) { s.Config.Until = &begin }, "haldir confirm"},
 		"rolled back":         {func(s *api.Status) { s.Config.RolledBack = &begin }, "haldir reload"},
 		"partly unknown":      {func(s *api.Status) { s.Unknown = []string{"the IPVS table"} }, "the IPVS table"},
-		"without a director":  {func(s *api.Status) { s.Processes[0].PID = 0 }, "the director is not running"},
+		"without a director":  {func(s *api.Status) { s.Processes[0].PID = 0 }, "the director process is not running"},
 		"backup":              {func(s *api.Status) { s.Routers[0].State, s.Pair.By = "backup", []string{"lvs2"} }, "on lvs2, which is master"},
 	} {
 		s := well()

@@ -63,7 +63,7 @@ func Encode(m Message) ([][]byte, error) {
 		m.Partial = m.Partial || p.full
 		data, err := marshal(page{Version: Version, Page: i, Pages: len(p.pages), Message: m})
 		if err != nil {
-			return nil, fmt.Errorf("encoding a message to other directors: %w", err)
+			return nil, fmt.Errorf("encoding a message to other nodes: %w", err)
 		}
 		datagrams[i] = data
 	}

@@ -38,7 +38,7 @@ func open(ctx context.Context, ifi net.Interface, isIPv6 bool) (*socket, error) 
 	config := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error { return bindTo(c, ifi.Name) }}
 	conn, err := config.ListenPacket(ctx, network, ":"+strconv.Itoa(Port))
 	if err != nil {
-		return nil, fmt.Errorf("opening the socket for messages between directors on %s: %w", ifi.Name, err)
+		return nil, fmt.Errorf("opening the socket for messages between nodes on %s: %w", ifi.Name, err)
 	}
 	s := &socket{conn: conn, ifi: ifi}
 	if isIPv6 {
@@ -54,7 +54,7 @@ func open(ctx context.Context, ifi net.Interface, isIPv6 bool) (*socket, error) 
 			s.v4.SetControlMessage(ipv4.FlagTTL, true), s.v4.JoinGroup(&ifi, &net.UDPAddr{IP: group4.AsSlice()}))
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("preparing the socket for messages between directors on %s: %w", ifi.Name, err), conn.Close())
+		return nil, errors.Join(fmt.Errorf("preparing the socket for messages between nodes on %s: %w", ifi.Name, err), conn.Close())
 	}
 	return s, nil
 }
@@ -176,7 +176,7 @@ func (r *sockets) of(ctx context.Context, p Path, interfaces []net.Interface) (*
 	}
 	i := slices.IndexFunc(interfaces, func(ifi net.Interface) bool { return ifi.Name == p.Interface })
 	if i < 0 {
-		return nil, fmt.Errorf("sending to other directors on %s: there is no such interface", p.Interface)
+		return nil, fmt.Errorf("sending to other nodes on %s: there is no such interface", p.Interface)
 	}
 	s, err := open(ctx, interfaces[i], p.IPv6)
 	if err != nil {

@@ -56,7 +56,7 @@ func (u *UDP) Run(ctx context.Context, sink func(Datagram)) error {
 			return nil
 		case beacon := <-u.beacons:
 			if err := beacon.send(); err != nil {
-				u.log.Debug("cannot send a beacon through the gateway", "to", beacon.to, "error", err)
+				u.log.Debug("cannot send to other nodes through the gateway", "to", beacon.to, "error", err)
 			}
 		case <-u.wake:
 		}

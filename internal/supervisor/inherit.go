@@ -108,7 +108,7 @@ func (s *supervisor) adopt() (bool, error) {
 		}
 		process, err := os.FindProcess(c.PID)
 		if err != nil {
-			return false, fmt.Errorf("taking over the %s: %w", c.Role, err)
+			return false, fmt.Errorf("taking over the %s process: %w", c.Role, err)
 		}
 		s.children[c.Role].Child, s.children[c.Role].process, s.children[c.Role].program = c, process, program
 		s.await(c.Role, func() error {

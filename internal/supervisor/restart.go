@@ -76,7 +76,7 @@ func (s *supervisor) launch(role Role, environment []string) (cmd *exec.Cmd, ref
 		err = cmd.Start()
 	}
 	if err != nil {
-		return nil, nil, fmt.Errorf("starting the %s: %w", role, err)
+		return nil, nil, fmt.Errorf("starting the %s process: %w", role, err)
 	}
 	return cmd, refused, nil
 }
@@ -143,7 +143,7 @@ func (s *supervisor) handleExit(e exit) error {
 	}
 	life := s.recordExit(e)
 	if c.program != 0 && c.program == s.program {
-		s.undo(fmt.Errorf("the %s of the new program died: %s", c.Role, c.LastExit))
+		s.undo(fmt.Errorf("the %s process of the new program died: %s", c.Role, c.LastExit))
 	}
 	return s.restart(c, life)
 }
@@ -168,7 +168,7 @@ func (s *supervisor) recordExit(e exit) time.Duration {
 func (s *supervisor) restart(c *child, life time.Duration) error {
 	delay, looping := c.backoff.died(life)
 	if looping && c.Role != Checker {
-		return fmt.Errorf("the %s died %d times in a row (last: %s): %w", c.Role, c.backoff.unsettledLives, c.LastExit, ErrCrashLoop)
+		return fmt.Errorf("the %s process died %d times in a row (last: %s): %w", c.Role, c.backoff.unsettledLives, c.LastExit, ErrCrashLoop)
 	}
 	if delay > 0 {
 		s.Log.Warn("process keeps dying", "role", c.Role, "restart_in", delay)

@@ -64,7 +64,7 @@ type Inherited struct {
 // Inherit opens the descriptors that a child of role was started with.
 func Inherit(role Role, log *slog.Logger) (*Inherited, error) {
 	if os.Getenv(roleVariable) != string(role) {
-		return nil, fmt.Errorf("inheriting the links of the %s: %w", role, ErrNotInherited)
+		return nil, fmt.Errorf("inheriting the links of the %s process: %w", role, ErrNotInherited)
 	}
 	orphaned := make(chan struct{})
 	in := &Inherited{Orphaned: orphaned, Links: make(map[Role]*Conn), deposit: inheritedFile(depositVariable)}

@@ -19,7 +19,7 @@ var ErrCrashLoop = errors.New("crash loop")
 
 // ErrRefused is returned by Run if the first director exited with the status Refused. Nothing
 // was changed on the host.
-var ErrRefused = errors.New("the director refuses to start")
+var ErrRefused = errors.New("the director process refuses to start")
 
 // Refused is the exit status of a director that has reported why it does not start.
 const Refused = 78 // EX_CONFIG of sysexits.h
@@ -131,7 +131,7 @@ func (s *supervisor) open() (err error) {
 	for _, peer := range peers[Director] {
 		a, b, err := socketPair()
 		if err != nil {
-			return fmt.Errorf("connecting director and %s: %w", peer, err)
+			return fmt.Errorf("connecting the director process and %s: %w", peer, err)
 		}
 		s.ends[Director][peer], s.ends[peer][Director] = a, b
 	}
@@ -153,7 +153,7 @@ func (s *supervisor) openMemory() descriptor {
 	if s.memory == 0 {
 		fd, err := newMemory("haldir-director")
 		if err != nil {
-			s.Log.Warn("secrets are read from their files again if the director dies", "error", err)
+			s.Log.Warn("secrets are read from their files again if the director process dies", "error", err)
 			return 0
 		}
 		s.memory = descriptor(fd)
@@ -194,7 +194,7 @@ func (s *supervisor) childStates() []Child {
 func (s *supervisor) sendChildren() {
 	state := Children{Supervisor: os.Getpid(), Since: s.began, Problem: s.problem, Children: s.childStates()}
 	if err := s.director.Send(KindChildren, "", state); err != nil {
-		s.Log.Warn("sending the state of the processes to the director failed", "error", err)
+		s.Log.Warn("sending the state of the processes to the director process failed", "error", err)
 	}
 }
 

@@ -33,7 +33,7 @@ var nodeFamilies = []family{
 	node.gauge("haldir_maintenance", "1 while an operator keeps this node from becoming master.", func(s *api.Status) float64 { return boolean(s.Maintenance != nil) }),
 	passed.gauge("haldir_drill_last_passed_timestamp_seconds", "When a drill last passed on this node; absent if none did.", func(d *api.DrillStatus) float64 { return timestamp(d.Passed) }),
 	drills.gauge("haldir_drill_failed", "1 if a drill failed and was not accepted yet; absent if there was no drill.", func(d *api.DrillStatus) float64 { return boolean(d.Failed != nil) }),
-	digest.gauge("haldir_config_info", "Always 1. The digest is equal on directors with the same configuration.", one),
+	digest.gauge("haldir_config_info", "Always 1. The digest is equal on nodes with the same configuration.", one),
 	node.gauge("haldir_config_loaded_timestamp_seconds", "When the running configuration was loaded.", func(s *api.Status) float64 { return timestamp(s.Config.Loaded) }),
 	node.gauge("haldir_config_reload_refused", "1 if the last reload was refused.", func(s *api.Status) float64 {
 		return boolean(s.Config.LastReload != nil && !s.Config.LastReload.Applied)
@@ -43,8 +43,8 @@ var nodeFamilies = []family{
 	processes.gauge("haldir_process_up", "1 while the process runs.", func(p *api.ProcessStatus) float64 { return boolean(p.PID != 0) }),
 	processes.counter("haldir_process_restarts_total", "Restarts of the process after it died.", func(p *api.ProcessStatus) float64 { return float64(p.Restarts) }),
 	node.counter("haldir_events_lost_total", "Events that were not written to disk.", func(s *api.Status) float64 { return float64(s.EventsLost) }),
-	peers.gauge("haldir_peer_last_message_seconds", "Age of the last message of another director.", func(d *api.DirectorStatus) float64 { return seconds(d.Age) }),
-	heard.gauge("haldir_peer_same_config", "1 if the other director has the same configuration.", func(d *api.DirectorStatus) float64 { return boolean(d.SameConfig) }),
+	peers.gauge("haldir_peer_last_message_seconds", "Age of the last message of another node.", func(d *api.DirectorStatus) float64 { return seconds(d.Age) }),
+	heard.gauge("haldir_peer_same_config", "1 if the other node has the same configuration.", func(d *api.DirectorStatus) float64 { return boolean(d.SameConfig) }),
 }
 
 func one(*api.Status) float64 { return 1 }

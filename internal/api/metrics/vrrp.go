@@ -46,7 +46,7 @@ var vrrpFamilies = []family{
 	droppedOnInterface.counter("haldir_vrrp_interface_packets_dropped_total", "Packets of all VRIDs that failed a receive check, by reason; only one packet per minute is examined for each VRID that is not configured.", number),
 	adverts.gauge("haldir_vrrp_peer_advert_age_seconds", "Age of the last valid advert from another node; absent if there was none.", func(p *api.PeerStatus) float64 { return seconds(p.Age) }),
 	live.gauge("haldir_vrrp_split_brain", "1 while another node is also master, according to its adverts or ARP.", func(r *api.RouterStatus) float64 { return boolean(r.SplitBrain != nil) }),
-	live.counter("haldir_vrrp_split_brains_total", "Split brains since the director started.", func(r *api.RouterStatus) float64 { return float64(r.SplitBrains) }),
+	live.counter("haldir_vrrp_split_brains_total", "Split brains since the director process started.", func(r *api.RouterStatus) float64 { return float64(r.SplitBrains) }),
 	live.gauge("haldir_vrrp_timer_lateness_max_seconds", "Greatest delay in handling a timer of the virtual router.", func(r *api.RouterStatus) float64 { return seconds(r.MaxLate) }),
 	{"haldir_vrrp_advert_lateness_seconds", "histogram", "Delay of adverts after the time when they were due.", nil, latenessHistogram},
 	lateness.gauge("haldir_vrrp_advert_lateness_max_seconds", "Greatest delay of an advert.", func(l *api.LatenessStatus) float64 { return seconds(l.Max) }),

@@ -174,7 +174,7 @@ function nodeNotes(router, node) {
   return together(
     node.maintenance ? `in maintenance${reason ? `: ${reason}` : ""}` : node.hindrance || (here && router.priority_reason),
     node.silent_ms && `silent for ${duration(node.silent_ms)}`,
-    missing.length && `lacks ${missing.join(", ")}`,
+    missing.length && `does not have ${missing.join(", ")}`,
     here && router.split_brain && `${router.split_brain.with} is master too`,
     node.awaits_failback && "preferred; waits for haldir failback",
     node.advert_from && "known only from its adverts",

@@ -47,7 +47,7 @@ func (o Ownership) Names() string {
 	if o.Here {
 		list = slices.Insert(list, 0, "this host")
 	}
-	return cmp.Or(strings.Join(list, " and "), "no station")
+	return cmp.Or(strings.Join(list, " and "), "no host")
 }
 
 func (s Station) named() string { return s.MAC + phrase.InParentheses(s.Name) }
@@ -68,13 +68,13 @@ func Owners(o Ownership, p Paint) string {
 		fmt.Fprintf(&b, "%s  this host has it on %s\n", o.Address, o.Interface)
 	}
 	for _, a := range o.Answers {
-		fmt.Fprintf(&b, "%s  is at %s  %s  %s\n", o.Address, p.head(a.MAC), cmp.Or(a.Name, p.faint("unknown machine")), p.faint("after "+a.After.Duration().Round(10*time.Microsecond).String()))
+		fmt.Fprintf(&b, "%s  is at %s  %s  %s\n", o.Address, p.head(a.MAC), cmp.Or(a.Name, p.faint("unknown host")), p.faint("after "+a.After.Duration().Round(10*time.Microsecond).String()))
 	}
 	switch n := o.Count(); {
 	case n == 0:
-		fmt.Fprintf(&b, "%s\n", p.bad(fmt.Sprintf("no station on %s has %s", o.Interface, o.Address)))
+		fmt.Fprintf(&b, "%s\n", p.bad(fmt.Sprintf("no host on %s has %s", o.Interface, o.Address)))
 	case n > 1:
-		fmt.Fprintf(&b, "%s\n", p.bad(fmt.Sprintf("%d stations have %s", n, o.Address)))
+		fmt.Fprintf(&b, "%s\n", p.bad(fmt.Sprintf("%d hosts have %s", n, o.Address)))
 	}
 	return b.String()
 }

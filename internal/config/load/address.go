@@ -15,7 +15,7 @@ const (
 	vipLegal    = `an address with its prefix length, as in "192.0.2.100/24" or "2001:db8::100/64"`
 	listenLegal = `an address and a port, as in "192.0.2.100:80" or "[2001:db8::100]:80"`
 	realLegal   = `an address, which may have a port for NAT: "192.0.2.11", "192.0.2.11:8080", "[2001:db8::11]:8080"; or "local" for the director itself`
-	peerLegal   = `a director's own address: "192.0.2.2", "2001:db8::2", "fe80::2"`
+	peerLegal   = `a node's own address: "192.0.2.2", "2001:db8::2", "fe80::2"`
 )
 
 // parseVIP reads a virtual address. Host bits are kept.
@@ -155,7 +155,7 @@ func parseReal(text string) (netip.AddrPort, problem) {
 	case what.message != "":
 		return netip.AddrPort{}, what
 	case addr.IsLoopback():
-		return netip.AddrPort{}, problem{"a loopback address is a different host on each director", realLegal, strconv.Quote(config.Local)}
+		return netip.AddrPort{}, problem{"a loopback address is a different host on each node", realLegal, strconv.Quote(config.Local)}
 	case !isHost(addr):
 		return netip.AddrPort{}, problem{"no host can have this address", realLegal, ""}
 	case addr.Is6() && addr.IsLinkLocalUnicast():

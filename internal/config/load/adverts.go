@@ -50,8 +50,8 @@ func (doc *document) checkPeers(b *vrrpBlock) {
 	for _, f := range b.peers {
 		if doc.host.vips[f.is] {
 			doc.report.add(f.place, problem{
-				message: fmt.Sprintf("%s is a virtual address, which moves between the directors", f.is),
-				legal:   "the director's own address",
+				message: fmt.Sprintf("%s is a virtual address, which moves between the nodes", f.is),
+				legal:   "the node's own address",
 			})
 		}
 	}
@@ -79,7 +79,7 @@ func (doc *document) checkOwnPeer(b *vrrpBlock) {
 		if len(here) == 0 || slices.ContainsFunc(peers, func(p listed[netip.Addr]) bool { return slices.Contains(here, p.is) }) {
 			continue
 		}
-		const consequence = "the other directors drop its adverts, so there are several masters"
+		const consequence = "the other nodes drop its adverts, so there are several masters"
 		legal := fmt.Sprintf("this node's address on %s: %s", b.VRRP.Interface, syntax.Shorten(list(sortedText(here, netip.Addr.Compare))))
 		if i := slices.IndexFunc(peers, func(p listed[netip.Addr]) bool { return where[p.is] != "" }); i >= 0 {
 			doc.report.fault(peers[i].place, problem{
@@ -88,7 +88,7 @@ func (doc *document) checkOwnPeer(b *vrrpBlock) {
 			})
 		} else if nodes := len(b.Priorities.ByNode); nodes > 0 && len(peers) >= nodes {
 			doc.report.fault(peers[0].place, problem{
-				message: "there is a peer for each director, but none of them is this node: " + consequence,
+				message: "there is a peer for each node, but none of them is this node: " + consequence,
 				legal:   legal,
 			})
 		}

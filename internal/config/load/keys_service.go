@@ -140,11 +140,11 @@ var serviceKeys = newSection("[[service]]",
 	},
 	key{
 		name: "load", kind: either{"master", "always"}, preset: `"master"`, sample: `"always"`, traits: brief, in: in(func(s *config.Service) *bool { return &s.LoadAlways }),
-		help: `Which directors have the service in their kernel: "master", only the master, so that a backup can be a real server at the same time; or "always", all directors, so that connections from [connection_sync] find their real server.`,
+		help: `Which directors have the service in their kernel: "master", only the master, so that a backup can be a real server at the same time; or "always", all nodes, so that connections from [connection_sync] find their real server.`,
 	},
 	key{
 		name: "stateless", kind: boolean{}, preset: "false", traits: brief, in: in(func(s *config.Service) *bool { return &s.Stateless }),
-		help: "Whether either director can continue any connection without having seen it, because only the client's address selects the real server. Needs the scheduler mh, which becomes the default, or sh. Not with nat or `persistence`. See docs/connections.md.",
+		help: "Whether either node can continue any connection without having seen it, because only the client's address selects the real server. Needs the scheduler mh, which becomes the default, or sh. Not with nat or `persistence`. See docs/connections.md.",
 	},
 	key{
 		name: "check", kind: special("[service.check]"), traits: brief | secretive, value: valueOf(func(s *config.Service) any { return canonicalChecks(s.Checks) }),

@@ -20,7 +20,7 @@ func (doc *document) warnLacking(at place, name, consequence string) {
 	}
 	if address, err := netip.ParseAddr(name); err == nil {
 		if doc.host.unlisted == nil && doc.host.lacks(address) {
-			doc.report.warn(at, problem{message: "this host does not have this address: " + consequence, legal: "the name of an interface, which works on all directors"})
+			doc.report.warn(at, problem{message: "this host does not have this address: " + consequence, legal: "the name of an interface, which works on all nodes"})
 		}
 	} else if !slices.Contains(doc.interfaces, name) {
 		doc.report.warn(at, problem{

@@ -63,7 +63,7 @@ func (doc *document) warnNetworks(b *vrrpBlock) {
 		if near := with(networks, p.is); len(near) > 0 && !slices.ContainsFunc(near, on(b.VRRP.Interface)) {
 			doc.report.warn(p.place, problem{
 				message: fmt.Sprintf("the network of this peer is on %s, but adverts are sent on %s and do not reach it", near[0].Interface.Name, b.VRRP.Interface),
-				legal:   "the address of the other director on " + b.VRRP.Interface,
+				legal:   "the address of the other node on " + b.VRRP.Interface,
 			})
 		}
 	}

@@ -30,7 +30,7 @@ func (doc *document) warnNodes() {
 			}
 		}
 		if len(listed) == 1 {
-			doc.report.warn(b.at("priority"), problem{message: "this lists only " + listed[0] + ", so no node can take over from it", legal: "a priority for each director: { lvs1 = 150, lvs2 = 100 }"})
+			doc.report.warn(b.at("priority"), problem{message: "this lists only " + listed[0] + ", so no node can take over from it", legal: "a priority for each node: { lvs1 = 150, lvs2 = 100 }"})
 		}
 	}
 	if len(doc.report) == before {

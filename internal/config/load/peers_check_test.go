@@ -13,12 +13,12 @@ func TestPeersWithoutThisNodeAreAFault(t *testing.T) {
 		{"the other alone", "{ lvs1 = 150, lvs2 = 100 }", `"192.0.2.2"`, ""},
 		{"nobody knows how many there are", "100", `"192.0.2.2", "192.0.2.3"`, ""},
 		{"another node's affair", "{ lvs3 = 150, lvs2 = 100 }", `"192.0.2.2", "192.0.2.3"`, ""},
-		{"one for each director", "{ lvs1 = 150, lvs2 = 100 }", `"192.0.2.3", "192.0.2.2"`,
-			`:6:10: vrrp "edge" peers[0] = "192.0.2.3": there is a peer for each director, but none of them is this node: ` +
-				`the other directors drop its adverts, so there are several masters (legal: this node's address on eth0: 192.0.2.1)`},
+		{"one for each node", "{ lvs1 = 150, lvs2 = 100 }", `"192.0.2.3", "192.0.2.2"`,
+			`:6:10: vrrp "edge" peers[0] = "192.0.2.3": there is a peer for each node, but none of them is this node: ` +
+				`the other nodes drop its adverts, so there are several masters (legal: this node's address on eth0: 192.0.2.1)`},
 		{"on another interface", "100", `"10.1.0.1", "10.1.0.2"`,
 			`:6:22: vrrp "edge" peers[1] = "10.1.0.2": this node has this address on eth10, but sends adverts on eth0: ` +
-				`the other directors drop its adverts, so there are several masters (legal: this node's address on eth0: 192.0.2.1)`},
+				`the other nodes drop its adverts, so there are several masters (legal: this node's address on eth0: 192.0.2.1)`},
 	} {
 		opt := testHost()
 		opt.RequireDirector = false

@@ -112,7 +112,7 @@ func (l *loader) decodePriority(t *table, b *vrrpBlock) bool {
 	case v.node.Kind != syntax.Table:
 		v.mismatch("a number or a table of nodes", "1 to 255, or { lvs1 = 150, lvs2 = 100 }", "")
 	case len(v.node.Children) == 0:
-		v.found.add(v.place, problem{message: "an empty table", legal: "a priority for each director: { lvs1 = 150, lvs2 = 100 }"})
+		v.found.add(v.place, problem{message: "an empty table", legal: "a priority for each node: { lvs1 = 150, lvs2 = 100 }"})
 	case !v.dotted():
 		return l.decodePriorities(v.table(), b)
 	}

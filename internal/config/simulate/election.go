@@ -189,7 +189,7 @@ func (p *plan) nameOf(i int) string { return cmp.Or(p.names[i], "one node") }
 
 // allPeers describes a correct list of peers.
 func (p *plan) allPeers() string {
-	return fmt.Sprintf("the addresses of all %d directors, including this one; use the same list on each", len(p.names))
+	return fmt.Sprintf("the addresses of all %d nodes, including this one; use the same list on each", len(p.names))
 }
 
 // split describes an election that ends with several masters.

@@ -51,10 +51,10 @@ func Run(ctx context.Context, director supervisor.Link, pulse *supervisor.Pulse,
 			if !ok {
 				cancel()
 				<-ended
-				return fmt.Errorf("receiving from the director: %w", supervisor.ErrClosed)
+				return fmt.Errorf("receiving from the director process: %w", supervisor.ErrClosed)
 			}
 			if err := s.handle(loop, m); err != nil {
-				log.Warn("invalid message from the director", "kind", m.Kind, "error", err)
+				log.Warn("invalid message from the director process", "kind", m.Kind, "error", err)
 			}
 		}
 	}
@@ -98,6 +98,6 @@ func (s *server) handle(ctx context.Context, m supervisor.Message) error {
 
 func (s *server) send(kind, key string, body any) {
 	if err := s.director.Send(kind, key, body); err != nil {
-		s.log.Warn("sending a message to the director failed", "kind", kind, "error", err)
+		s.log.Warn("sending a message to the director process failed", "kind", kind, "error", err)
 	}
 }

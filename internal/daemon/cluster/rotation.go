@@ -125,7 +125,7 @@ func (t *Table) KeyProblem(unsaved error, now time.Time) string {
 		return "adverts are signed with the previous key, and the next start of haldir will be refused: " + k.unread.Error()
 	case !k.signsNew():
 		lacking, _, _ := k.compare(t.otherNodes(now))
-		nodes := cmp.Or(strings.Join(lacking, " and "), "the other director")
+		nodes := cmp.Or(strings.Join(lacking, " and "), "the other node")
 		return fmt.Sprintf("adverts are signed with the previous pair key, because the new one has not been shown by %s (remedy: copy pair.key to %s)", nodes, nodes)
 	case unsaved != nil:
 		return "do not replace the pair key now, because a restart would forget the previous one: " + unsaved.Error()

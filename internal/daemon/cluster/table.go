@@ -199,6 +199,6 @@ func (t *Table) IgnoredProblems(now time.Time) []string {
 				"(remedy: open UDP port %d there; haldir check --director shows how)", p.Node, from, peer.Port)
 		}
 		return fmt.Sprintf("messages from %s in the name of %s are ignored, because they are not signed with the pair key "+
-			"(remedy: if that is a director, check its pair.key and hmac)", from, p.Node)
+			"(remedy: if that is a node, check its pair.key and hmac)", from, p.Node)
 	}))
 }

@@ -51,7 +51,7 @@ func TestDirectorsGetNoNewConnectionsDuringAHandover(t *testing.T) {
 			map[netip.Addr]uint32{own: 5, peer: 0}, now.Add(time.Second)},
 		{"the peer is the only real server", pool(peer), since(0), []netip.Addr{peer},
 			map[netip.Addr]uint32{peer: 5}, now.Add(5 * time.Second)},
-		{"no other director", pool(own, peer), since(0), nil,
+		{"no other node", pool(own, peer), since(0), nil,
 			map[netip.Addr]uint32{own: 5, peer: 5}, time.Time{}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

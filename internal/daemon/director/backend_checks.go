@@ -34,7 +34,7 @@ func (b backend) Checks(ctx context.Context, real string) (api.ChecksReport, err
 		targets = d.health.probes.TargetsOfAddress(d.roles.effective(), wanted)
 	})
 	if err != nil {
-		return api.ChecksReport{}, fmt.Errorf("asking the director: %w", err)
+		return api.ChecksReport{}, fmt.Errorf("asking the director process: %w", err)
 	}
 	if len(targets) == 0 {
 		return api.ChecksReport{}, fmt.Errorf("%w: no service checks a real server %s", api.ErrInvalid, real)

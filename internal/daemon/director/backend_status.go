@@ -26,7 +26,7 @@ func (b backend) Status(ctx context.Context) (api.Status, error) {
 	v := status.View{Path: d.Path, Release: d.Release}
 	var paths []peer.Path
 	if err := d.do(ctx, func() { paths = b.viewLoop(&v) }); err != nil {
-		return api.Status{}, fmt.Errorf("asking the director: %w", err)
+		return api.Status{}, fmt.Errorf("asking the director process: %w", err)
 	}
 	history, partners := d.reloader.State(), d.pair.Report()
 	v.UndoneAt, v.RolledBack, v.Reload = history.Until, history.RolledBack, history.Last

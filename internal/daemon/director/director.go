@@ -232,7 +232,7 @@ func (d *Director) prepare(c *config.Config) {
 		Connect: d.Streams, Keys: d.Keys, Reloader: d.reloader, Maintenance: d.handover.Maintenance,
 		Shared: []partner.Shared{sharedNumbers{d}}, StateFolder: f.state,
 	}, d.env)
-	d.splitBrain = splitbrain.New(f.directors.Load("directors get no beacons until they were heard"), d.Log)
+	d.splitBrain = splitbrain.New(f.directors.Load("other nodes are not looked for through the gateway until they were heard"), d.Log)
 	d.hooks.open(d.Options, f.run, d.record)
 }
 

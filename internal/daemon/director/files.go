@@ -50,7 +50,7 @@ func newFiles(runDir, stateDir string, p *problems.Set) files {
 	return files{
 		run: run, state: state,
 		removed:   statefile.NewFile[[]desired.RemovedDest](run, "leaving.json", unsaved(slog.LevelError, "which removed servers still drain")),
-		lacks:     statefile.NewFile[map[string]track.Lack](run, "lacks.json", unsaved(slog.LevelError, "what this host lacks")),
+		lacks:     statefile.NewFile[map[string]track.Lack](run, "lacks.json", unsaved(slog.LevelError, "why this node cannot serve")),
 		taken:     statefile.NewFile[map[string]resource.Taken](run, "taken.json", unsaved(slog.LevelError, "which addresses of a cloud are here")),
 		offers:    statefile.NewFile[anycast.Offers](run, "anycast.json", unsaved(slog.LevelError, "which anycast addresses are offered")),
 		records:   statefile.NewFile[desired.Overrides](state, "orders.json", unsaved(slog.LevelError, "the orders for other directors")),

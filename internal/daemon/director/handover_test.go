@@ -110,7 +110,7 @@ func TestFailoverWithoutSuccessorChangesNothing(t *testing.T) {
 		defer n.end()
 		result, err := n.director.backend.Failover(t.Context(), api.FailoverRequest{})
 		if err != nil || result.Done || len(result.Handovers) != 1 ||
-			result.Handovers[0].Problem != "no other director took over within 4s: this node stays master" {
+			result.Handovers[0].Problem != "no other node took over within 4s: this node stays master" {
 			t.Errorf("result %+v, %v", result, err)
 		}
 		settle(10 * time.Second)

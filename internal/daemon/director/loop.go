@@ -34,7 +34,7 @@ func (d *Director) loop(ended <-chan error) error {
 			c.run()
 		case err := <-ended:
 			// This is a crash, not a stop. The speaker continues, and the next director adopts its roles.
-			return errors.Join(errors.New("a part of the director ended unexpectedly"), err)
+			return errors.Join(errors.New("a part of the director process ended unexpectedly"), err)
 		}
 		now = time.Now()
 		if d.Pulse != nil { // in each turn, so that the next one seldom needs a wake-up of its own

@@ -94,7 +94,7 @@ func TestWaitingMaintenance(t *testing.T) {
 				}
 				settle(time.Minute)
 				for _, want := range []string{
-					"lvs1 will go into maintenance as soon as it can be reached: alice on lvs2 ordered that 1m",
+					"lvs1 will go into maintenance as soon as it can be reached: alice on lvs2 requested that 1m",
 					"ago (haldir maintenance off lvs1 replaces that)",
 				} {
 					if got := two.problems(); !strings.Contains(got, want) {

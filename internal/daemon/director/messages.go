@@ -63,7 +63,7 @@ func (r *requests[T]) await(ctx context.Context, l *eventLoop, process string, t
 		r.waiting[id] = to
 	})
 	if err != nil {
-		return answer, fmt.Errorf("asking the director: %w", err)
+		return answer, fmt.Errorf("asking the director process: %w", err)
 	}
 	select {
 	case answer = <-to:

@@ -49,7 +49,7 @@ func TestServicesAndRealServersAreReported(t *testing.T) {
 		n.killDirector()
 		n.startDirector()
 		judge(healthcheck.Down, healthcheck.Up)
-		n.wantSome("under a new director")
+		n.wantSome("under a new director process")
 	})
 }
 

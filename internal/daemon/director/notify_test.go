@@ -203,7 +203,7 @@ func TestNotificationsOutliveTheDirector(t *testing.T) {
 		n.killDirector()
 		n.startDirector()
 		settle(2 * election)
-		n.wantPrograms("the same state under a new director")
+		n.wantPrograms("the same state under a new director process")
 		n.mu.Lock()
 		n.takes = time.Hour
 		n.mu.Unlock()

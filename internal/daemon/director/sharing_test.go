@@ -240,8 +240,8 @@ func TestDirectorsWithoutTheKeyShareNothing(t *testing.T) {
 			keys []secret.Key // of lvs2
 			want string       // in the problems of lvs1
 		}{
-			{"without a key there", nil, "lvs2 does not share the orders of operators: it does not accept connections on TCP port 9513"},
-			{"with another key", []secret.Key{{ID: 1, Secret: "old"}}, "lvs2 does not share the orders of operators: it has a different pair key"},
+			{"without a key there", nil, "lvs2 does not share overrides: it does not accept connections on TCP port 9513"},
+			{"with another key", []secret.Key{{ID: 1, Secret: "old"}}, "lvs2 does not share overrides: it has a different pair key"},
 		} {
 			p.lines.setKeys("192.0.2.1", pairKey)
 			p.lines.setKeys("192.0.2.2", step.keys...)
@@ -270,7 +270,7 @@ func TestDirectorsWithoutTheKeyShareNothing(t *testing.T) {
 		if got := one.problems(); !strings.Contains(got, "other users can read it") {
 			t.Errorf("problems %q, want why the key is not used", got)
 		}
-		if got := two.problems(); !strings.Contains(got, "lvs1 does not share the orders of operators: it has no usable pair key") {
+		if got := two.problems(); !strings.Contains(got, "lvs1 does not share overrides: it has no usable pair key") {
 			t.Errorf("problems of the other node: %q", got)
 		}
 		_, reload := one.director.backend.Reconfigure(t.Context(), api.ReconfigureRequest{Pair: true})

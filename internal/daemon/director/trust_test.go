@@ -44,7 +44,7 @@ func TestForgedMessageExpires(t *testing.T) {
 		link.hear(t, peer.Message{Node: "lvs2", Run: "x", Seq: 1, Serves: []netip.Addr{c.Services[0].Real[0].Address}})
 		settle(5 * time.Second)
 		if weight() != 0 {
-			t.Error("the other director is a real server, has the table too, and gets new connections")
+			t.Error("the other node is a real server, has the table too, and gets new connections")
 		}
 		settle(silentTimeout)
 		if weight() == 0 {
@@ -67,7 +67,7 @@ func TestForgedMessageDoesNotPreventHandover(t *testing.T) {
 			result, err := n.director.backend.Failover(t.Context(), api.FailoverRequest{})
 			testenv.Must(t, err)
 			// If nothing speaks against an attempt, it fails, because there is no second speaker.
-			return slicesx.Filter(result.Handovers, func(h api.Handover) bool { return !strings.HasPrefix(h.Problem, "no other director took over") })
+			return slicesx.Filter(result.Handovers, func(h api.Handover) bool { return !strings.HasPrefix(h.Problem, "no other node took over") })
 		}
 		link.hearFrom(t, "192.0.2.2", peer.Message{Node: "lvs2", Run: "a", Seq: 1, Routers: []peer.Router{{Name: "edge", State: "backup", Priority: 100}}})
 		if got := says("192.0.2.66", "b", 1, "init", "made up"); len(got) > 0 {

@@ -97,7 +97,7 @@ func TestDecisionsOfAFailover(t *testing.T) {
 		{name: "a resource does not stop", why: "db still runs: this node stays master", prepare: func(f *fakeMaster) {
 			f.state.Resources = map[string]resource.Report{"edge": {Unstopped: "db still runs"}}
 		}},
-		{name: "no successor", resigns: true, why: "no other director took over", prepare: func(f *fakeMaster) {
+		{name: "no successor", resigns: true, why: "no other node took over", prepare: func(f *fakeMaster) {
 			f.next = desired.Role{State: vrrp.Master, Reason: vrrp.ReasonHandoverTimeout}
 		}},
 		{name: "the address stays", resigns: true, why: "192.0.2.100/24 is still on eth0", prepare: func(f *fakeMaster) {

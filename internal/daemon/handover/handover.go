@@ -151,7 +151,7 @@ func (p *Procedures) readBack(ctx context.Context, routers []config.VRRP, roles 
 func whyNotHandedOver(v config.VRRP, r desired.Role, present []netif.PresentAddress) string {
 	switch {
 	case r.State == vrrp.Master && r.Reason == vrrp.ReasonHandoverTimeout:
-		return fmt.Sprintf("no other director took over within %v: this node stays master", vrrp.HandoverBound(v.Interval))
+		return fmt.Sprintf("no other node took over within %v: this node stays master", vrrp.HandoverBound(v.Interval))
 	case r.State != vrrp.Backup:
 		return fmt.Sprintf("this node is %s: %s", r.State, r.Reason)
 	}
@@ -174,7 +174,7 @@ func (p *Procedures) whyUnanswered(ctx context.Context, v config.VRRP) string {
 		}
 		who, err := p.host.Claimants(ctx, ifname, []netip.Addr{prefix.Addr()}, splitbrain.MaxQueryTimeout)
 		if err == nil && who[prefix.Addr()] == "" {
-			return fmt.Sprintf("the other director is master, but no host answers for %s", prefix.Addr())
+			return fmt.Sprintf("the other node is master, but no host answers for %s", prefix.Addr())
 		}
 	}
 	return ""

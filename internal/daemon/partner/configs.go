@@ -67,7 +67,7 @@ func newConfigs(r *reload.Reloader, state *statefile.Folder, env node.Env, wake 
 	file := statefile.NewFile[api.Confirmed](state, ConfirmedFile, problems.Kind{Log: "cannot save the confirmed change", Level: slog.LevelError, Quiet: true})
 	c := &configs{
 		reloader: r, env: env, wake: wake, known: newAcquaintances(state), different: make(map[string]otherConfig),
-		file: file, confirmed: file.Load("a director that was away may keep its old configuration"),
+		file: file, confirmed: file.Load("a node that was away may keep its old configuration"),
 	}
 	if c.confirmed.Digest != "" && c.confirmed.Digest != r.State().Settled() { // this node has started with other files
 		c.confirmed = api.Confirmed{Stamp: c.confirmed.Stamp}

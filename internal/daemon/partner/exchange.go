@@ -74,7 +74,7 @@ func (p *Pair) exchangeOnce() []api.Partnership {
 	before := p.last.Swap(&next)
 	for _, r := range next.results {
 		if !slices.Contains(before.results, r) {
-			p.env.Log.Info("sharing orders", "node", r.Node, "problem", r.Problem)
+			p.env.Log.Info("sharing overrides", "node", r.Node, "problem", r.Problem)
 		}
 	}
 	return next.results
@@ -163,7 +163,7 @@ func (p *Pair) export(ctx context.Context, theirs api.Exchange) (api.Exchange, e
 
 func (p *Pair) merge(ctx context.Context, from string, theirs api.Exchange, answered bool) error {
 	if name := p.name(); theirs.Node != from || from == name {
-		return api.Invalid("the director that answers is called %q, and this one %q", theirs.Node, name)
+		return api.Invalid("the node that answers is called %q, and this one %q", theirs.Node, name)
 	}
 	for _, s := range p.Shared {
 		if err := s.Merge(ctx, theirs, answered); err != nil {

@@ -72,7 +72,7 @@ func (p *Pair) OrderMaintenance(ctx context.Context, request api.MaintenanceRequ
 		case v.Stopping:
 			return node.ErrStopping
 		case !p.Keyed():
-			return api.Invalid("the order has to be given on %s, because %s", request.Node, p.whyNoKey("this node has no pair key"))
+			return api.Invalid("the command has to be run on %s, because %s", request.Node, p.whyNoKey("this node has no pair key"))
 		case request.Force:
 			return api.Invalid("force is possible only on %s itself", request.Node)
 		case !slices.Contains(v.Nodes, request.Node):

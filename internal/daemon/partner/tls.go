@@ -66,7 +66,7 @@ func (l *tlsLink) UseKeys(keys []secret.Key) error {
 	}
 	listener, err := l.streams.Listen()
 	if err != nil {
-		return fmt.Errorf("other directors cannot share their orders with this node: %w", err)
+		return fmt.Errorf("other nodes cannot share their overrides with this node: %w", err)
 	}
 	serving, stop := context.WithCancel(l.env.Background)
 	l.close = stop
@@ -77,7 +77,7 @@ func (l *tlsLink) UseKeys(keys []secret.Key) error {
 		defer l.serving.Store(false)
 		defer stop()
 		if err := api.ServePartner(serving, secured, l.server, l.env.Log); err != nil {
-			l.env.Log.Error("cannot answer other directors; retrying", "error", err)
+			l.env.Log.Error("cannot answer other nodes; retrying", "error", err)
 		}
 	})
 	return nil

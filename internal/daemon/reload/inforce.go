@@ -123,5 +123,5 @@ func (l lastConfig) save(path string) error {
 		data, e = lastConfig{saved.running, saved.host, Rollback{RolledBack: time.Now()}}.encode()
 		err = errors.Join(err, e, statefile.Overwrite(path, data))
 	}
-	return fmt.Errorf("if the director crashes now, an earlier configuration returns: %w", err)
+	return fmt.Errorf("if the director process crashes now, an earlier configuration returns: %w", err)
 }

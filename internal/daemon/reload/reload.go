@@ -253,7 +253,7 @@ func othersOf(pair status.Pair, digest string) map[string]desired.Others {
 			}
 		}
 		if r.Unnamed && len(r.On) < 2 {
-			others.Able, others.Behind = []string{"any other director"}, []string{"any other director"}
+			others.Able, others.Behind = []string{"any other node"}, []string{"any other node"}
 		}
 		all[r.Name] = others
 	}

@@ -67,17 +67,17 @@ func Run(ctx context.Context, director supervisor.Link, network vrrp.Network, bo
 		case <-orphaned:
 			orphaned, grace = nil, time.After(orphanGrace)
 		case <-grace:
-			log.Error("the supervisor is gone and the director did not end the node: handing over")
+			log.Error("the supervisor is gone and the director process did not end the node: handing over")
 			return leave()
 		case m, ok := <-director.Receive():
 			if !ok {
 				// If only the director dies, the supervisor keeps the link open.
-				log.Error("supervisor and director are gone: handing over")
-				return errors.Join(fmt.Errorf("receiving from the director: %w", supervisor.ErrClosed), leave())
+				log.Error("supervisor and director process are gone: handing over")
+				return errors.Join(fmt.Errorf("receiving from the director process: %w", supervisor.ErrClosed), leave())
 			}
 			s.handling.Store(new(time.Now()))
 			if err := s.handle(loop, m); err != nil {
-				log.Warn("invalid message from the director", "kind", m.Kind, "error", err)
+				log.Warn("invalid message from the director process", "kind", m.Kind, "error", err)
 			}
 			s.handling.Store(nil)
 		}
@@ -104,7 +104,7 @@ func beatEvery(routers []vrrp.RouterConfig) time.Duration {
 
 // errNewDirector ends a speaker that has handed over for one director and gets messages from the
 // next one.
-var errNewDirector = errors.New("a new director has started after this speaker handed over")
+var errNewDirector = errors.New("a new director process has started after this speaker handed over")
 
 type server struct {
 	speaker     *vrrp.Speaker
@@ -222,6 +222,6 @@ func (s *server) transition(t vrrp.Transition) {
 
 func (s *server) send(kind, key string, body any) {
 	if err := s.director.Send(kind, key, body); err != nil {
-		s.log.Warn("sending a message to the director failed", "kind", kind, "key", key, "error", err)
+		s.log.Warn("sending a message to the director process failed", "kind", kind, "key", key, "error", err)
 	}
 }

@@ -199,7 +199,7 @@ func (v *Pair) unreportedMaster(block config.VRRP, name string, role desired.Rol
 		if r.Server.IsValid() {
 			return "real server " + r.Server.String()
 		}
-		return "the station " + r.With
+		return "the host " + r.With
 	}
 	if slices.ContainsFunc(v.Peers, func(p peer.Peer) bool { return p.From.String() == r.With && !p.Silent(v.Now) }) {
 		return ""

@@ -55,12 +55,12 @@ func TestVerdictNamesAForeignDevice(t *testing.T) {
 		priorities config.Priorities
 		want       string
 	}{
-		{"a printer", "02:00:00:00:00:07", time.Minute, 0, config.Priorities{}, "Another station has 192.0.2.101: clients may reach the MAC address 02:00:00:00:00:07 instead of lvs1."},
-		{"without names", "02:00:00:00:00:07", time.Minute, 0, config.Priorities{All: 100}, "Another station has 192.0.2.101: clients may reach the MAC address 02:00:00:00:00:07 instead of lvs1."},
-		{"lvs2 may be about to report it", "02:00:00:00:00:07", time.Second, 0, config.Priorities{}, "Two masters: lvs1 and the station 02:00:00:00:00:07 are master."},
-		{"perhaps lvs2", "02:00:00:00:00:07", time.Minute, time.Minute, config.Priorities{}, "Two masters: lvs1 and the station 02:00:00:00:00:07 are master."},
-		{"perhaps an unnamed node", "02:00:00:00:00:07", time.Minute, time.Minute, config.Priorities{All: 100}, "Two masters: lvs1 and the station 02:00:00:00:00:07 are master."},
-		{"a virtual MAC address", "00:00:5e:00:01:33", time.Minute, 0, config.Priorities{}, "Two masters: lvs1 and the station 00:00:5e:00:01:33 are master."},
+		{"a printer", "02:00:00:00:00:07", time.Minute, 0, config.Priorities{}, "Another host has 192.0.2.101: clients may reach the MAC address 02:00:00:00:00:07 instead of lvs1."},
+		{"without names", "02:00:00:00:00:07", time.Minute, 0, config.Priorities{All: 100}, "Another host has 192.0.2.101: clients may reach the MAC address 02:00:00:00:00:07 instead of lvs1."},
+		{"lvs2 may be about to report it", "02:00:00:00:00:07", time.Second, 0, config.Priorities{}, "Two masters: lvs1 and the host 02:00:00:00:00:07 are master."},
+		{"perhaps lvs2", "02:00:00:00:00:07", time.Minute, time.Minute, config.Priorities{}, "Two masters: lvs1 and the host 02:00:00:00:00:07 are master."},
+		{"perhaps an unnamed node", "02:00:00:00:00:07", time.Minute, time.Minute, config.Priorities{All: 100}, "Two masters: lvs1 and the host 02:00:00:00:00:07 are master."},
+		{"a virtual MAC address", "00:00:5e:00:01:33", time.Minute, 0, config.Priorities{}, "Two masters: lvs1 and the host 00:00:5e:00:01:33 are master."},
 	} {
 		c := configtest.Pair("lvs1")
 		if test.priorities.All != 0 {

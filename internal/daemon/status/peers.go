@@ -118,14 +118,14 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 		if d.Silent {
 			// Without a key this is no problem, because keepalived might have replaced haldir on that node.
 			if d.Sharing != nil && d.Age.Duration() > startTime && slices.ContainsFunc(slices.Collect(maps.Values(v.heard)), func(a netip.Addr) bool { return AddressText(a) == d.Address }) {
-				addf("the adverts of %s arrive, but its messages do not, so orders are not shared (remedy: open UDP port %d; haldir check --director shows how)", d.Node, peer.Port)
+				addf("the adverts of %s arrive, but its messages do not, so overrides are not shared (remedy: open UDP port %d; haldir check --director shows how)", d.Node, peer.Port)
 			}
 			continue
 		}
 		if d.Node == v.Config.Node {
-			addf("another director at %s is also called %s: node names must be unique", d.Address, d.Node)
+			addf("another node at %s is also called %s: node names must be unique", d.Address, d.Node)
 		} else if other := namesake(directors[:i], d); other != "" {
-			addf("the directors at %s and %s are both called %s: node names must be unique", other, d.Address, d.Node)
+			addf("the nodes at %s and %s are both called %s: node names must be unique", other, d.Address, d.Node)
 		}
 		holders := slicesx.Filter(trusted, func(p peer.Peer) bool { return p.Node == d.Node })
 		at := func(p peer.Peer) bool { return AddressText(p.From) == d.Address }
@@ -143,7 +143,7 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 			}
 		}
 		if d.Sharing != nil && d.Sharing.Problem != "" && d.Known.Duration() > startTime {
-			addf("%s does not share the orders of operators: %s", d.Node, d.Sharing.Problem)
+			addf("%s does not share overrides: %s", d.Node, d.Sharing.Problem)
 		}
 		for _, j := range d.Judgements {
 			addf("%s finds %s %s, here it is %s", d.Node, j.Target, j.Theirs, j.Ours)
@@ -160,7 +160,7 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 			addf("the override %q of real server %s of service %q is set %s: a takeover changes it (remedy: %s)", o.What, o.Real, o.Service, where, remedy)
 		}
 		for _, address := range v.unheard(d) {
-			addf("%s has not heard the announcements of %s: check whether the network between the directors filters them", d.Node, address)
+			addf("%s has not heard the announcements of %s: check whether the network between the nodes filters them", d.Node, address)
 		}
 	}
 }
@@ -176,7 +176,7 @@ func (v *View) waitingOrders(addf func(string, ...any)) {
 		if o.Revoked {
 			what = "end its maintenance"
 		}
-		addf("%s will %s as soon as it can be reached: %s ordered that %s ago (%s replaces that)",
+		addf("%s will %s as soon as it can be reached: %s requested that %s ago (%s replaces that)",
 			o.Real, what, o.By, v.Now.Sub(o.At).Round(time.Second), api.MaintenanceCommand(o.Revoked, o.Real))
 	}
 }

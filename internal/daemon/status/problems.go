@@ -29,7 +29,7 @@ func (v *View) problems(s *api.Status) []string {
 	}
 	for _, p := range s.Processes {
 		if p.PID == 0 {
-			addf("the %s is not running (last exit: %s)", p.Role, p.LastExit)
+			addf("the %s process is not running (last exit: %s)", p.Role, p.LastExit)
 		}
 	}
 	addIf := func(format string, texts ...string) {

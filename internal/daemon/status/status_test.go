@@ -190,7 +190,7 @@ func TestStatusNamesEveryProblem(t *testing.T) {
 		spoil func(*View)
 		want  string
 	}{
-		"process": {func(v *View) { v.Children.Children[2].PID = 0 }, "the checker is not running"},
+		"process": {func(v *View) { v.Children.Children[2].PID = 0 }, "the checker process is not running"},
 		"address missing": {func(v *View) { v.Addresses.Value = nil },
 			`virtual router "edge" is master, but 192.0.2.100/24 is not on eth0`},
 		"address left": {func(v *View) { v.Speaker.Value.Routers[0].State = vrrp.Backup },
@@ -331,7 +331,7 @@ func TestPeersDifferencesAreProblems(t *testing.T) {
 	}{
 		"configuration":          {func(_ *View, p *peer.Peer) { p.Config = "0123456789" }, "lvs2 has a different configuration (01234567"},
 		"of an independent pair": {func(_ *View, p *peer.Peer) { p.Node, p.Config = "db1", "0123456789" }, ""},
-		"same name":              {func(_ *View, p *peer.Peer) { p.Node = "lvs1" }, "another director at 192.0.2.2 is also called lvs1"},
+		"same name":              {func(_ *View, p *peer.Peer) { p.Node = "lvs1" }, "another node at 192.0.2.2 is also called lvs1"},
 		"order here": {func(v *View, _ *peer.Peer) {
 			v.Overrides = desired.Overrides{{Service: "web", Real: "192.0.2.11", Override: api.Override{What: "drain", At: noon.Add(-time.Minute)}}}
 		}, `the override "drain" of real server 192.0.2.11 of service "web" is set here but not on lvs2`},

@@ -30,7 +30,7 @@ func (f Facts) remedy(state State, r Router) string {
 	case state == TwoMasters && r.Server != "":
 		return fmt.Sprintf("run haldir realserver apply on %s, which keeps the address there but stops its answers to ARP", r.Server)
 	case state == TwoMasters && r.Station != "":
-		return fmt.Sprintf("find that station with haldir arp %s and remove the address there, or choose a different one for this pair", r.Address)
+		return fmt.Sprintf("find that host with haldir arp %s and remove the address there, or choose a different one for this pair", r.Address)
 	case state == TwoMasters && r.Isolated:
 		return "the nodes reach each other only through the gateway: check the switches between them, for example for port isolation"
 	case state == TwoMasters && f.CopyKey != "":
@@ -44,7 +44,7 @@ func (f Facts) remedy(state State, r Router) string {
 	case state == TwoMasters && f.stray(r) != "":
 		return fmt.Sprintf("the address was probably added by hand on %s; haldir status there shows how to remove it", f.stray(r))
 	case state == TwoMasters:
-		return compare + "run haldir doctor on both nodes: it finds what drops adverts, and other stations with the address"
+		return compare + "run haldir doctor on both nodes: it finds what drops adverts, and other hosts with the address"
 	case state == Differs && f.Keyed && f.Unconfirmed:
 		return "run haldir confirm to keep the last change on all nodes, or haldir rollback to undo it"
 	case state == Differs && f.Keyed:

@@ -281,9 +281,9 @@ func (f Facts) compare(r Router, masters []On) (State, string) {
 	case master.Untaken != "":
 		return NotServed, master.Node + " " + master.Untaken
 	case len(r.On) == 1 && r.Unnamed:
-		return Unknown, serving + ", and no other director has been heard"
+		return Unknown, serving + ", and no other node has been heard"
 	case len(r.On) == 1:
-		return OK, serving + "; no other director is configured"
+		return OK, serving + "; no other node is configured"
 	}
 	best, why, ready := NotServed, []string{}, ""
 	for _, on := range r.On {
@@ -335,7 +335,7 @@ func (f Facts) standby(on On, unserved []string) (State, string) {
 	case n.Heard.IsZero() && f.Now.Sub(f.Since) < f.Silence:
 		return Unknown, fmt.Sprintf("%s has not been heard yet", n.Name)
 	case n.Heard.IsZero():
-		return Unknown, fmt.Sprintf("%s has not been heard since this director started %s ago: it does not run haldir, or UDP port 9513 is filtered", n.Name, short(f.Now.Sub(f.Since)))
+		return Unknown, fmt.Sprintf("%s has not been heard since this node started %s ago: it does not run haldir, or UDP port 9513 is filtered", n.Name, short(f.Now.Sub(f.Since)))
 	case silent > f.Silence && n.Maintenance:
 		return NotRedundant, fmt.Sprintf("%s, and has been silent for %s", n.inMaintenance(), short(silent))
 	case n.Stopped && !n.Maintenance:
@@ -391,7 +391,7 @@ func (g finding) sentence(routers []Router, named bool) string {
 	addresses := list(slicesx.Map(routers, func(r Router) string { return r.Address }))
 	switch {
 	case g.state == TwoMasters && g.holder != "":
-		return fmt.Sprintf("Another station has %s: %s.", addresses, g.text)
+		return fmt.Sprintf("Another host has %s: %s.", addresses, g.text)
 	case g.state == NotServed && g.holder != "":
 		return fmt.Sprintf("Not served: %s has %s, but %s there.", g.holder, addresses, g.text)
 	case g.state == NotServed:

@@ -40,7 +40,7 @@ func TestVerdict(t *testing.T) {
 		{"the standby is dead", func(f *Facts) { f.Nodes[1].Heard = now.Add(-40 * time.Second) }, NotRedundant,
 			[]string{"Not redundant: lvs1 serves, but lvs2 has been silent for 40 s."}},
 		{"the standby was never heard", func(f *Facts) { f.Nodes[1].Heard = time.Time{} }, Unknown,
-			[]string{"Unknown whether another node can take over: lvs1 serves, but lvs2 has not been heard since this director started 1 h ago: it does not run haldir, or UDP port 9513 is filtered."}},
+			[]string{"Unknown whether another node can take over: lvs1 serves, but lvs2 has not been heard since this node started 1 h ago: it does not run haldir, or UDP port 9513 is filtered."}},
 		{"haldir has just begun", func(f *Facts) { f.Nodes[1].Heard, f.Since = time.Time{}, now.Add(-time.Second) }, Unknown,
 			[]string{"Unknown whether another node can take over: lvs1 serves, but lvs2 has not been heard yet."}},
 		{"the standby is in maintenance", func(f *Facts) { f.Nodes[1].Maintenance, f.Nodes[1].Reason = true, "new kernel" }, NotRedundant,
@@ -104,7 +104,7 @@ func TestVerdict(t *testing.T) {
 		{"two masters", func(f *Facts) { f.Routers[0].On[1].Master = true }, TwoMasters,
 			[]string{"Two masters (edge): lvs1 and lvs2 are master.", "OK (inside): lvs1 serves, lvs2 can take over."}},
 		{"a printer has an address", func(f *Facts) { f.Routers[1].Station = "02:00:00:00:00:07" }, TwoMasters,
-			[]string{"Another station has 192.0.2.101: clients may reach the MAC address 02:00:00:00:00:07 instead of lvs1.", "OK (edge): lvs1 serves, lvs2 can take over."}},
+			[]string{"Another host has 192.0.2.101: clients may reach the MAC address 02:00:00:00:00:07 instead of lvs1.", "OK (edge): lvs1 serves, lvs2 can take over."}},
 		{"nobody", func(f *Facts) {
 			f.Nodes[0].Maintenance = true
 			for i := range f.Routers {
@@ -136,9 +136,9 @@ func TestVerdict(t *testing.T) {
 		}, NotRedundant,
 			[]string{"Not redundant: lvs1 has the address, but lvs1 and lvs2 no longer hear each other on eth1."}},
 		{"a real server answers ARP", func(f *Facts) { f.Routers = f.Routers[:1]; f.Routers[0].Server = "192.0.2.11" }, TwoMasters,
-			[]string{"Another station has 192.0.2.100: real server 192.0.2.11 answers for it, so clients may bypass lvs1."}},
+			[]string{"Another host has 192.0.2.100: real server 192.0.2.11 answers for it, so clients may bypass lvs1."}},
 		{"a node alone", func(f *Facts) { f.Routers = f.Routers[:1]; f.Routers[0].On = f.Routers[0].On[:1] }, OK,
-			[]string{"OK: lvs1 serves; no other director is configured."}},
+			[]string{"OK: lvs1 serves; no other node is configured."}},
 		{"the best of several counts", func(f *Facts) {
 			f.Nodes = append(f.Nodes, Node{Name: "lvs3", Heard: now.Add(-time.Hour)})
 			for i := range f.Routers {

@@ -45,7 +45,7 @@ func LookAround(ctx context.Context, want Look) *Segment {
 			if err == nil {
 				s.Owners[q] = answers
 			}
-			unknown("which station has "+q.Address.String(), err)
+			unknown("which host has "+q.Address.String(), err)
 		})
 	}
 	for _, name := range want.Listen {

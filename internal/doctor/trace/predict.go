@@ -79,21 +79,21 @@ func (r *route) director() bool {
 			continue
 		}
 		r.mac, r.ifname = answers[0].MAC, q.Interface
-		r.journey.Director = cmp.Or(r.Directory.Name(r.mac), r.mac.String(), "an unknown station")
+		r.journey.Director = cmp.Or(r.Directory.Name(r.mac), r.mac.String(), "an unknown host")
 		if len(answers) > 1 {
-			r.unknown("which of %d stations gets the packet: all of them answer for %s (see haldir arp %s)", len(answers), vip, vip)
+			r.unknown("which of %d hosts gets the packet: all of them answer for %s (see haldir arp %s)", len(answers), vip, vip)
 		}
 		return true
 	}
 	if len(segment.Unknown) > 0 {
-		r.journey.Ends = fmt.Sprintf("this host could not find out which station has %s", vip)
+		r.journey.Ends = fmt.Sprintf("this host could not find out which host has %s", vip)
 		return false
 	}
 	protocol := "ARP"
 	if vip.Is6() {
 		protocol = "neighbour discovery"
 	}
-	r.journey.Ends = fmt.Sprintf("no station that this host can reach by %s has %s", protocol, vip)
+	r.journey.Ends = fmt.Sprintf("no host that this host can reach by %s has %s", protocol, vip)
 	return false
 }
 

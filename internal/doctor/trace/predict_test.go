@@ -192,13 +192,13 @@ func TestJourneysThatEnd(t *testing.T) {
 		change func(*Input)
 		want   string
 	}{
-		{"no station has the address", func(in *Input) { in.Host.Addresses = in.Host.Addresses[:1] }, "no station that this host can reach by ARP has 192.0.2.100"},
-		{"no station has the IPv6 address", func(in *Input) { in.Target = at("[2001:db8::100]:80") },
-			"no station that this host can reach by neighbour discovery has 2001:db8::100"},
-		{"no station could be queried", func(in *Input) {
+		{"no host has the address", func(in *Input) { in.Host.Addresses = in.Host.Addresses[:1] }, "no host that this host can reach by ARP has 192.0.2.100"},
+		{"no host has the IPv6 address", func(in *Input) { in.Target = at("[2001:db8::100]:80") },
+			"no host that this host can reach by neighbour discovery has 2001:db8::100"},
+		{"no host could be queried", func(in *Input) {
 			in.Host.Addresses = in.Host.Addresses[:1]
 			in.Segment = &facts.Segment{Unknown: []facts.Unknown{{What: "who has 192.0.2.100", Reason: "operation not permitted"}}}
-		}, "this host could not find out which station has 192.0.2.100"},
+		}, "this host could not find out which host has 192.0.2.100"},
 		{"no service", func(in *Input) { in.Target = at("192.0.2.100:81") }, "IPVS has no service for tcp 192.0.2.100:81"},
 		{"another protocol", func(in *Input) { in.Protocol = ipvsctl.UDP }, "IPVS has no service for udp 192.0.2.100:80"},
 		{"no real server", func(in *Input) { in.Host.Table[0].Dests = nil }, "no real server accepts new connections"},

@@ -90,7 +90,7 @@ func newStream(t Target, timeout time.Duration, begin time.Time) (*stream, error
 		return nil, err
 	}
 	if source == t.Address.Addr() && !source.IsLoopback() {
-		return nil, fmt.Errorf("this machine has %s itself: run the probe on a client machine, or on the backup", source)
+		return nil, fmt.Errorf("this machine has %s itself: run the probe on a client, or on the backup", source)
 	}
 	return newStreamFrom([]netip.Addr{source}, t, timeout, begin)
 }

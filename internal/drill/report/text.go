@@ -153,7 +153,7 @@ func (p *page) clients(c Clients, origin time.Time) {
 		}
 	}
 	for _, b := range Blindness(c.Blind) {
-		p.add("  Blind", 20, b.Text()+": "+b.Why)
+		p.add("  Not measured", 20, b.Text()+": "+b.Why)
 	}
 	for _, u := range c.Untested {
 		p.add("  Not probed", 20, u)

@@ -92,7 +92,7 @@ func readKeys(dir string) ([]Key, error) {
 	var keys []Key
 	if err == nil {
 		if keys, err = parseKeys(string(text)); err != nil {
-			err = fmt.Errorf("%s: %w (remedy: copy the file from the other director)", path, err)
+			err = fmt.Errorf("%s: %w (remedy: copy the file from the other node)", path, err)
 		}
 	}
 	return keys, err
