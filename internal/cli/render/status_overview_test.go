@@ -53,7 +53,7 @@ func TestOverviewLayouts(t *testing.T) {
 		},
 		"takeover": func(s *api.Status) {
 			s.Pair = api.PairStatus{State: "not redundant", Served: true, Lines: []string{"Not redundant: lvs1 serves, but lvs2 has been silent for 40 s."},
-				Remedy: "start lvs2, or haldir there; if it runs, check the network, and the firewalls by haldir check --director"}
+				Remedy: "make sure that lvs2 is on, connected and runs haldir; if it is, haldir check --director tests the firewall of each node"}
 			s.Routers[0].Nodes[1], s.Directors[0].Age = api.NodeRole{Node: "lvs2", State: "unknown", Silent: 40000}, 40000
 			s.Sync = &api.SyncStatus{Connections: &api.SyncConnections{Learned: 12}}
 		},

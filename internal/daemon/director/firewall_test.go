@@ -23,7 +23,7 @@ func TestBothNodesNameTheFirewallThatDropsAdverts(t *testing.T) {
 		report(vrrp.Blocked{In: true})
 		const verdict, remedy = "Redundant with a difference: lvs1 has the address, lvs2 can take over, but the firewall of lvs2 drops VRRP adverts (IP protocol 112).", "open [{eth0 false false}]"
 		p.want("the firewall drops adverts", map[string]string{"lvs1": verdict, "lvs2": verdict})
-		for name, want := range map[string]string{"lvs1": "accept VRRP in this firewall; haldir status on that node has the command", "lvs2": remedy} {
+		for name, want := range map[string]string{"lvs1": "accept VRRP in that firewall; haldir status on its node prints the command", "lvs2": remedy} {
 			if s, err := p.nodes[name].director.backend.Status(t.Context()); err != nil || s.Pair.Remedy != want {
 				t.Errorf("the remedy on %s is %q, %v, want %q", name, s.Pair.Remedy, err, want)
 			}

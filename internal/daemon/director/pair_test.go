@@ -286,7 +286,7 @@ func TestVerdictRightAfterTheEndOfANode(t *testing.T) {
 		dead := p.nodes["lvs1"]
 		dead.killSpeaker()
 		dead.killDirector()
-		wants("lvs2", "Not redundant: lvs2 has the address, but lvs1 has been silent for 4", "start lvs1, or haldir there")
+		wants("lvs2", "Not redundant: lvs2 has the address, but lvs1 has been silent for 4", "make sure that lvs1 is on")
 	})
 }
 

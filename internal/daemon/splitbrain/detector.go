@@ -6,14 +6,18 @@
 package splitbrain
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
+	"net/netip"
+	"strings"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -23,6 +27,7 @@ const clockFormat = "15:04:05.000"
 // Detector owns what this node knows of second masters. Its methods record evidence, and Advance returns what follows from it.
 type Detector struct {
 	log     *slog.Logger
+	lines   []line                  // not logged yet
 	others  map[string]*otherMaster // by the name of the virtual router
 	queries int                     // the number of running queries
 	beacons beacons
@@ -73,6 +78,11 @@ func (d *Detector) Advance(v node.View) Work {
 	if node.Reached(d.beacons.due, v.Now) {
 		d.watchBeacons(v)
 	}
+	for _, l := range d.lines {
+		addresses := strings.Join(slicesx.Map(v.InForce(l.router).VIPs(), netip.Addr.String), ",")
+		d.log.With("address", addresses, "router", l.router, "node", v.Config.Node).Log(context.Background(), l.level, l.message, l.attrs...)
+	}
+	d.lines = nil
 	work := d.work
 	d.work, d.workSince = Work{}, time.Time{}
 	return work
@@ -127,6 +137,18 @@ func (d *Detector) Report() map[string]status.OtherMaster {
 	return all
 }
 
+// line is a line of the log about a virtual router.
+type line struct {
+	level           slog.Level
+	router, message string
+	attrs           []any
+}
+
+// note keeps a line for Advance, which knows the addresses. The event that belongs to the line makes Advance due.
+func (d *Detector) note(level slog.Level, router, message string, attrs ...any) {
+	d.lines = append(d.lines, line{level, router, message, attrs})
+}
+
 func (d *Detector) record(e journal.Event, now time.Time) {
 	d.work.Events, d.workSince = append(d.work.Events, e), now
 }
@@ -145,7 +167,7 @@ func (d *Detector) reannounce(v node.View, needs func(desired.Role) bool) {
 }
 
 func (d *Detector) began(router string, r *otherMaster, now time.Time) {
-	d.log.Error("split brain: another host has the virtual addresses too", "router", router, "with", r.With, "evidence", r.Evidence)
+	d.note(slog.LevelError, router, "split brain: another host has the virtual addresses too", "with", r.With, "evidence", r.Evidence)
 	d.record(journal.Event{
 		At: r.Since, Kind: journal.KindSplitBrain, Subject: router, To: "began", Reason: r.Evidence, Detail: "with " + r.With,
 	}, now)
@@ -167,7 +189,7 @@ func (d *Detector) endIfOver(router string, r *otherMaster, role desired.Role, n
 		d.changeRole(router, desired.RoleEvent{Reannounce: true}, now)
 		d.work.Won = append(d.work.Won, router)
 	}
-	d.log.Info("split brain is over", "router", router, "outcome", outcome)
+	d.note(slog.LevelInfo, router, "split brain is over", "outcome", outcome)
 	lasted := max(0, ended.Sub(began)).Round(time.Millisecond)
 	d.record(journal.Event{
 		At: now, Kind: journal.KindSplitBrain, Subject: router, To: "over", Reason: outcome,

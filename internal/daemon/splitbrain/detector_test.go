@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -164,5 +166,18 @@ func TestQueriesAreLimited(t *testing.T) {
 	r.Answer(r.v, Answer{Query: first[0]})
 	if rest := r.after(t, 0).Queries; len(rest) != 1 || len(rest[0].Addresses) != 1 {
 		t.Errorf("queries %+v, want one for the remaining router", rest)
+	}
+}
+
+func TestLogNamesAddressAndNode(t *testing.T) {
+	var text strings.Builder
+	r := newRig(configtest.Pair("lvs1"))
+	r.log = slog.New(slog.NewTextHandler(&text, nil))
+	r.hearRival()
+	r.after(t, 0)
+	want := fmt.Sprintf(`level=ERROR msg="split brain: another host has the virtual addresses too" address=%s router=edge node=lvs1 with=192.0.2.2 evidence=adverts`,
+		strings.Join(slicesx.Map(r.v.Routers[0].VIPs(), netip.Addr.String), ","))
+	if !strings.Contains(text.String(), want) {
+		t.Errorf("the log is\n%s\nwant %s", &text, want)
 	}
 }

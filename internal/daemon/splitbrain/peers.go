@@ -2,6 +2,7 @@ package splitbrain
 
 import (
 	"fmt"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -92,7 +93,7 @@ func (d *Detector) reportOverlap(router, other string, overlap time.Duration, no
 		return
 	}
 	overlap = overlap.Round(time.Millisecond)
-	d.log.Warn("split brain, discovered after its end: another node was master too", "router", router, "with", other, "for", overlap)
+	d.note(slog.LevelWarn, router, "split brain, discovered after its end: another node was master too", "with", other, "for", overlap)
 	d.record(journal.Event{
 		At: now, Kind: journal.KindSplitBrain, Subject: router, To: "over", Reason: "this node gave way when it heard of it",
 		Detail: fmt.Sprintf("with %s, it lasted %v", other, overlap),

@@ -38,7 +38,7 @@ func (f Facts) remedy(state State, r Router) string {
 	case state == CutOff:
 		return "check the cable and the network of this node; the status of the other node shows whether it serves"
 	case (state == TwoMasters || state == Differs) && drops != "":
-		return compare + "accept VRRP in this firewall; haldir status on that node has the command"
+		return compare + "accept VRRP in that firewall; haldir status on its node prints the command"
 	case state == TwoMasters && f.abandoned(r) != "":
 		return fmt.Sprintf("start haldir on %s, or run haldir cleanup there; if haldir runs there, run haldir doctor on both nodes", f.abandoned(r))
 	case state == TwoMasters && f.stray(r) != "":
@@ -65,7 +65,7 @@ func (f Facts) remedy(state State, r Router) string {
 			if n.Maintenance {
 				start = append(start, fmt.Sprintf("when the work is done, start haldir on %s and run haldir maintenance off there", n.Name))
 			} else if !n.Heard.IsZero() || f.Now.Sub(f.Since) > f.Silence {
-				start = append(start, fmt.Sprintf("start %s, or haldir there; if it runs, check the network, and the firewalls by haldir check --director", n.Name))
+				start = append(start, fmt.Sprintf("make sure that %s is on, connected and runs haldir; if it is, haldir check --director tests the firewall of each node", n.Name))
 			}
 		case n.Maintenance:
 			ready = append(ready, fmt.Sprintf("run haldir maintenance off on %s when the work is done", n.Name))

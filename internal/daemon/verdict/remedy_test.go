@@ -20,7 +20,7 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 		want   string // begins the remedy
 	}{
 		"healthy":                {func(*Facts) {}, ""},
-		"silent standby":         {silent, "start lvs2"},
+		"silent standby":         {silent, "make sure that lvs2 is on"},
 		"standby not heard yet":  {func(f *Facts) { f.Nodes[1].Heard, f.Since = time.Time{}, now }, ""},
 		"standby in maintenance": {func(f *Facts) { f.Nodes[1].Maintenance = true }, "run haldir maintenance off on lvs2"},
 		"haldir was stopped": {func(f *Facts) {
@@ -81,7 +81,7 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 		"two masters with different files": {func(f *Facts) {
 			f.Routers[0].On[1].Master, f.Nodes[1].OtherConfig = true, true
 		}, "compare the configuration files of the nodes, such as their router_id; if two masters remain, run haldir doctor"},
-		"no master, one silent":           {func(f *Facts) { nobody(f); silent(f) }, "start lvs2"},
+		"no master, one silent":           {func(f *Facts) { nobody(f); silent(f) }, "make sure that lvs2 is on"},
 		"other configuration, with a key": {func(f *Facts) { f.Nodes[1].OtherConfig, f.Keyed = true, true }, "run haldir reload --pair"},
 		"other configuration, not confirmed": {func(f *Facts) {
 			f.Nodes[1].OtherConfig, f.Keyed, f.Unconfirmed = true, true, true
