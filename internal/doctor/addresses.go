@@ -18,7 +18,7 @@ var addressKinds = []Kind{
 	{"vip-mask", Fault, "the kernel treats the whole network as local, so this host cannot reach its neighbours"},
 	{"vip-on-segment", Fault, "this host answers ARP for the address instead of the director, so clients bypass the director"},
 	{"vip-missing", Fault, "the kernel drops the packets that the director forwards, because this host does not have their destination address"},
-	{"vip-left-behind", Fault, "two machines have the address as soon as the other director takes over"},
+	{"vip-left-behind", Fault, "two hosts have the address as soon as the other node takes over"},
 	{"anycast-interface", Fault, "the routing daemon does not announce the addresses, so this node gets no clients"},
 	{"anycast-stuck", Fault, "the routing daemon may announce the address even while this node cannot serve"},
 	{"dad-failed", Fault, "the kernel neither answers for the address nor sends from it"},

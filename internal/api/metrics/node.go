@@ -27,8 +27,8 @@ var (
 var nodeFamilies = []family{
 	release.gauge("haldir_info", "Always 1.", one),
 	node.gauge("haldir_problems", "Number of problems that haldir status shows.", func(s *api.Status) float64 { return float64(len(s.Problems)) }),
-	connected.gauge("haldir_served", "1 while every virtual address is held by a director whose trackers of servers are up, and every service has enough real servers; absent if this node is cut off or has only anycast addresses.", func(s *api.Status) float64 { return boolean(s.Pair.Served) }),
-	judged.gauge("haldir_redundant", "1 if another director can take over, 0 if none can; absent if that is unknown.", redundant),
+	connected.gauge("haldir_served", "1 while every virtual address is held by a node whose trackers of servers are up, and every service has enough real servers; absent if this node is cut off or has only anycast addresses.", func(s *api.Status) float64 { return boolean(s.Pair.Served) }),
+	judged.gauge("haldir_redundant", "1 if another node can take over, 0 if none can; absent if that is unknown.", redundant),
 	node.gauge("haldir_unknown", "Number of parts of the status that could not be read.", func(s *api.Status) float64 { return float64(len(s.Unknown)) }),
 	node.gauge("haldir_maintenance", "1 while an operator keeps this node from becoming master.", func(s *api.Status) float64 { return boolean(s.Maintenance != nil) }),
 	passed.gauge("haldir_drill_last_passed_timestamp_seconds", "When a drill last passed on this node; absent if none did.", func(d *api.DrillStatus) float64 { return timestamp(d.Passed) }),

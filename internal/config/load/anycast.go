@@ -114,7 +114,7 @@ func (b *serviceBlock) offerAt(block string) {
 	b.Stateless = b.Stateless || b.child("stateless") == nil
 	if b.NAT() {
 		b.found.add(b.at("forward"), problem{
-			message: "at an anycast address the answers of the real servers may reach another director, which cannot translate them",
+			message: "at an anycast address the answers of the real servers may reach another node, which cannot translate them",
 			legal:   `"dr" or "tun"; or an address of a [[vrrp]] block`,
 		})
 		b.Stateless = false
@@ -128,7 +128,7 @@ func (b *serviceBlock) offerAt(block string) {
 func (b *serviceBlock) unlessDefault(what problem) problem {
 	if b.child("stateless") == nil {
 		what.message += ", and a service at an anycast address is stateless by default"
-		what.legal += "; or stateless = false, with which connections break when the routers choose another director"
+		what.legal += "; or stateless = false, with which connections break when the routers choose another node"
 	}
 	return what
 }

@@ -52,7 +52,7 @@ func (doc *document) checkHeld(b *serviceBlock) {
 			if len(doc.anycast) > 0 {
 				what.message = fmt.Sprintf("no [[anycast]] or [[vrrp]] block has the address %s", f.at.Addr())
 			} else if len(doc.vrrp) == 0 {
-				what.legal = fmt.Sprintf("a [[vrrp]] block with addresses = [%q], or an [[anycast]] block if all directors have the address at the same time", netip.PrefixFrom(f.at.Addr(), f.at.Addr().BitLen()))
+				what.legal = fmt.Sprintf("a [[vrrp]] block with addresses = [%q], or an [[anycast]] block if all nodes have the address at the same time", netip.PrefixFrom(f.at.Addr(), f.at.Addr().BitLen()))
 			}
 			if near := spelling.Nearest(f.at.Addr().String(), all); near != "" && len(all) > 1 {
 				what.suggestion = strconv.Quote(net.JoinHostPort(near, strconv.Itoa(int(f.at.Port()))))

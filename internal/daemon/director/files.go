@@ -53,9 +53,9 @@ func newFiles(runDir, stateDir string, p *problems.Set) files {
 		lacks:     statefile.NewFile[map[string]track.Lack](run, "lacks.json", unsaved(slog.LevelError, "why this node cannot serve")),
 		taken:     statefile.NewFile[map[string]resource.Taken](run, "taken.json", unsaved(slog.LevelError, "which addresses of a cloud are here")),
 		offers:    statefile.NewFile[anycast.Offers](run, "anycast.json", unsaved(slog.LevelError, "which anycast addresses are offered")),
-		records:   statefile.NewFile[desired.Overrides](state, "orders.json", unsaved(slog.LevelError, "the orders for other directors")),
-		overrides: statefile.NewFile[desired.Overrides](state, "overrides.json", unsaved(slog.LevelError, "the orders of operators")),
-		directors: statefile.NewFile[map[string]splitbrain.Location](state, "directors.json", unsaved(slog.LevelWarn, "the addresses of the other directors")),
+		records:   statefile.NewFile[desired.Overrides](state, "orders.json", unsaved(slog.LevelError, "the overrides for other nodes")),
+		overrides: statefile.NewFile[desired.Overrides](state, "overrides.json", unsaved(slog.LevelError, "the overrides")),
+		directors: statefile.NewFile[map[string]splitbrain.Location](state, "directors.json", unsaved(slog.LevelWarn, "the addresses of the other nodes")),
 		keys:      statefile.NewFile[cluster.SavedKeys](state, "advert-keys.json", unsaved(slog.LevelError, "the keys for adverts")),
 		health:    statefile.NewFile[healthCache](state, "health.json", unsaved(slog.LevelWarn, "the health of the real servers")),
 	}
