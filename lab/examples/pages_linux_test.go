@@ -2,8 +2,6 @@ package examples
 
 import (
 	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -32,38 +30,6 @@ func TestCommandsEncryptAndExtendThePairKey(t *testing.T) {
 	h.run("cd /run\n" + testenv.Commands(t, "docs/security.md", "systemd-creds encrypt") + testenv.Commands(t, "docs/security.md", "systemd-creds decrypt"))
 	if got := h.run("test ! -e /etc/haldir/pair.key; systemd-creds decrypt --name=pair.key /etc/haldir/pair.key.cred 2>/dev/null"); got != want {
 		t.Errorf("the credential has\n%s\nwant\n%s", got, want)
-	}
-}
-
-// TestPagesNameOnlyExistingCommands asks the program for the help of each command in a page, and finds its flags there.
-func TestPagesNameOnlyExistingCommands(t *testing.T) {
-	s := newSite(t)
-	pages, err := filepath.Glob(testenv.Path(t, "docs/*.md"))
-	testenv.Must(t, err)
-	below, err := filepath.Glob(testenv.Path(t, "docs/*/*.md"))
-	testenv.Must(t, err)
-	pages = append(pages, below...)
-	commands := regexp.MustCompile("(?m)(?:`|^ {4,}(?:\\w+# +)?)haldir ([a-z]+(?: [a-z]+)?)([^`#|&;\n]*)")
-	flags := regexp.MustCompile(` (--[a-z-]+)`)
-	helps := make(map[string]string)
-	for _, page := range append(pages, testenv.Path(t, "README.md")) {
-		text, err := os.ReadFile(page)
-		testenv.Must(t, err)
-		for _, m := range commands.FindAllStringSubmatch(string(text), -1) {
-			words := strings.Fields(m[1])
-			if helps[m[1]] == "" {
-				out, _ := exec.Command(s.haldir, append(words, "--help")...).CombinedOutput() // the usage is checked below
-				helps[m[1]] = string(out)
-			}
-			for _, want := range append([][]string{{"", "Usage:\n  haldir " + words[0]}}, flags.FindAllStringSubmatch(m[2], -1)...) {
-				if !strings.Contains(helps[m[1]], want[1]) {
-					t.Errorf("%s: %s: the help lacks %q", page, m[0], want[1])
-				}
-			}
-		}
-	}
-	if len(helps) < 20 {
-		t.Errorf("found only %d commands", len(helps))
 	}
 }
 

@@ -1,9 +1,12 @@
 package examples
 
 import (
+	"errors"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -18,6 +21,7 @@ type site struct {
 	*testing.T
 	switches *testenv.Machine
 	haldir   string // the path of the program
+	hosts    map[string]host
 }
 
 // host is a machine of a site.
@@ -30,7 +34,7 @@ type host struct {
 // newSite returns a site without machines. It builds haldir, unless HALDIR_BINARY names it.
 func newSite(t *testing.T) *site {
 	testenv.Long(t)
-	s := &site{t, testenv.NewMachine(t, testenv.NewNetns(t)), os.Getenv("HALDIR_BINARY")}
+	s := &site{t, testenv.NewMachine(t, testenv.NewNetns(t)), os.Getenv("HALDIR_BINARY"), make(map[string]host)}
 	if s.haldir == "" {
 		s.haldir = filepath.Join(t.TempDir(), "haldir")
 		if out, err := exec.Command("go", "build", "-o", s.haldir, testenv.Path(t, "cmd/haldir")).CombinedOutput(); err != nil {
@@ -44,8 +48,9 @@ func newSite(t *testing.T) *site {
 func (s *site) host(name string) host {
 	h := host{testenv.NewMachine(s, testenv.NewNetns(s), "/etc"), s, name}
 	h.run("hostname " + name + "; echo 127.0.1.1 " + name + " >>/etc/hosts; rm -rf /etc/haldir; mkdir /etc/haldir\n" +
-		"for folder in /var/lib /var/log /usr/local/sbin; do mount -t tmpfs -o mode=755 empty $folder; done\n" +
+		"for folder in /var/lib /var/log /usr/local/sbin; do mount --mkdir -t tmpfs -o mode=755 empty $folder; done\n" +
 		"ln -s '" + s.haldir + "' /usr/local/sbin/haldir")
+	s.hosts[name] = h
 	return h
 }
 
@@ -54,10 +59,15 @@ func (h host) plug(ifname, lan, address string) host {
 	s, port := h.site, h.name+"."+ifname
 	s.switches.Do(s, func() {
 		attrs := netlink.NewLinkAttrs()
-		attrs.Name = port
+		attrs.Name, attrs.Flags = lan, net.FlagUp
+		if err := netlink.LinkAdd(&netlink.Bridge{LinkAttrs: attrs}); !errors.Is(err, os.ErrExist) {
+			testenv.Must(s, err)
+		}
+		bridge, err := netlink.LinkByName(lan)
+		testenv.Must(s, err)
+		attrs.Name, attrs.MasterIndex = port, bridge.Attrs().Index
 		testenv.Must(s, netlink.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: ifname, PeerNamespace: netlink.NsFd(h.Fd())}))
 	})
-	s.switches.Run(s, "ip link show "+lan+" || ip link add "+lan+" up type bridge; ip link set "+port+" master "+lan+" up")
 	h.Do(s, func() { testenv.Must(s, testenv.SetUp(ifname, address)) })
 	return h
 }
@@ -73,15 +83,21 @@ func (h host) direct(example string) {
 // await waits until a script succeeds, and its output begins with a text.
 func (h host) await(script, beginning string) {
 	h.site.Helper()
-	ticker := time.NewTicker(200 * time.Millisecond)
-	defer ticker.Stop()
-	for limit := time.Now().Add(testenv.Patience); ; <-ticker.C {
+	h.until(script, strconv.Quote(beginning), func(out string, err error) bool { return err == nil && strings.HasPrefix(out, beginning) })
+}
+
+// until repeats a script until its result is good. want describes such a result.
+func (h host) until(script, want string, good func(out string, err error) bool) {
+	h.site.Helper()
+	for start := time.Now(); ; {
+		began := time.Now()
 		out, err := h.Try(script)
-		if err == nil && strings.HasPrefix(out, beginning) {
+		if good(out, err) {
 			return
 		}
-		if time.Now().After(limit) {
-			h.site.Fatalf("%s: %s: %v, want %q, got\n%s", h.name, script, err, beginning, out)
+		if time.Since(start) > 2*testenv.Patience { // several steps of a whole pair, also in the guest
+			h.site.Fatalf("%s# %s: %v, want %s, got\n%s", h.name, script, err, want, out)
 		}
+		<-time.After(max(200*time.Millisecond, time.Since(began))) // leave the processor to the daemons half of the time
 	}
 }

@@ -19,8 +19,8 @@ const required = "HALDIR_TEST_REQUIRE=root,ipvs"
 var ErrNoTests = errors.New("no test files")
 
 // TestStep builds a package's tests in dir and adds them to the guest's files, with the
-// package's testdata and the module's etc/examples. It returns the step that runs them like go test, in the package's
-// directory.
+// package's testdata and the module's examples, units and manual. It returns the step that runs them like go test, in the
+// package's directory.
 func TestStep(ctx context.Context, progress Progress, files Files, pkg, dir string, flags []string) (Step, error) {
 	listed, err := run(ctx, "", "go", "list", "-f", "{{.ImportPath}}\n{{.Dir}}\n{{with .Module}}{{.Path}}\n{{.Dir}}{{end}}", pkg)
 	if err != nil {
@@ -41,8 +41,10 @@ func TestStep(ctx context.Context, progress Progress, files Files, pkg, dir stri
 	if data := filepath.Join(source, "testdata"); isDir(data) {
 		files[at+"/testdata"] = data
 	}
-	if examples := filepath.Join(root, "etc", "examples"); isDir(examples) {
-		files[sourceDir+"/"+module+"/etc/examples"] = examples
+	for _, name := range []string{"etc/examples", "etc/systemd", "docs", "README.md"} {
+		if file := filepath.Join(root, name); root != "" && (isDir(file) || isFile(file)) {
+			files[sourceDir+"/"+module+"/"+name] = file
+		}
 	}
 	return Step{
 		Name: path,

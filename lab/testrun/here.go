@@ -16,7 +16,7 @@ import (
 )
 
 // required lists what this machine provides, so that tests cannot skip for lack of it.
-const required = "HALDIR_TEST_REQUIRE=root,keepalived,frr,bird,guest,firewall,nginx,haproxy,systemd,unbound,redis-server,postfix,mariadbd,postgres,pgbouncer,prometheus,chromium,curl,patroni,conntrackd,man"
+const required = "HALDIR_TEST_REQUIRE=root,keepalived,frr,bird,guest,firewall,nginx,haproxy,systemd,unbound,redis-server,postfix,mariadbd,postgres,pgbouncer,prometheus,chromium,curl,patroni,conntrackd,man,jq,tcpdump,arping"
 
 // bound limits how long the tests of one package can run.
 const bound = 30 * time.Minute

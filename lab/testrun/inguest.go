@@ -28,6 +28,9 @@ var (
 	guestEnv       = []string{"HALDIR_BINARY=/data/haldir", "HALDIR_TEST_REQUIRE=root,ipvs,ipvsadm,vlan,suspension"}
 )
 
+// machinePrograms are also copied for the long tests, which follow the manual on machines with a shell.
+var machinePrograms = []string{"bash", "nsenter", "mount", "mkdir", "mktemp", "cp", "rm", "ln", "cat", "tail", "sleep", "hostname", "sysctl", "curl", "nginx"}
+
 // inGuest runs tests in a guest with a kernel of this series.
 type inGuest struct {
 	kernel string
@@ -43,7 +46,7 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 	files := guest.Files{"/data/haldir": binary}
 	programs := guestPrograms
 	if !g.short {
-		programs = slices.Concat(programs, routingDaemons)
+		programs = slices.Concat(programs, routingDaemons, machinePrograms)
 	}
 	for _, program := range programs {
 		if err := files.AddProgram(program); err != nil {

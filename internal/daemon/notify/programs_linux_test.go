@@ -41,8 +41,7 @@ func TestMailProgramQueuesItsMail(t *testing.T) {
 	testenv.Long(t)
 	testenv.Program(t, "postfix", "postfix")
 	m := testenv.NewMachine(t, testenv.NewNetns(t), "/var/spool/postfix", "/etc/postfix")
-	_, program, _ := strings.Cut(testenv.Page(t, "docs/notify.md"), "```sh\n")
-	program, _, _ = strings.Cut(program, "```")
+	program := testenv.Commands(t, "docs/notify.md", "sendmail")
 	m.Run(t, "echo 'myhostname = web2.example.org' >/etc/postfix/main.cf; cat >/run/mail <<'END'\n"+program+"END\nchmod 755 /run/mail")
 	e := Event{Subject: Subject{Name: "edge"}, Node: "web2", State: Master, Reason: "master silent"}
 	args := slices.Concat([]string{"/usr/bin/env"}, m.Enter(), []string{"setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups", "/run/mail"})

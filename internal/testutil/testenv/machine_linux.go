@@ -2,7 +2,9 @@ package testenv
 
 import (
 	"bufio"
+	"os"
 	"os/exec"
+	"path"
 	"strconv"
 	"strings"
 	"syscall"
@@ -46,6 +48,16 @@ func (m *Machine) Crash() { m.off() }
 // Enter returns the command that runs its further arguments on the machine.
 func (m *Machine) Enter() []string {
 	return []string{"nsenter", "--target", strconv.Itoa(m.init.Process.Pid), "--mount", "--net", "--pid", "--uts"}
+}
+
+// Write writes a file on the machine, and makes its folder. It starts no process, which is slow in the guest.
+func (m *Machine) Write(tb testing.TB, name, text string, mode os.FileMode) {
+	tb.Helper()
+	root, err := os.OpenRoot("/proc/" + strconv.Itoa(m.init.Process.Pid) + "/root") // a link must not lead to our own files
+	Must(tb, err)
+	defer root.Close()
+	Must(tb, root.MkdirAll(path.Dir("."+name), 0o755))
+	Must(tb, root.WriteFile("."+name, []byte(text), mode))
 }
 
 // Try runs a script on the machine, and returns its output. The script ends at the first error.

@@ -1,0 +1,71 @@
+package cli
+
+import (
+	"errors"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/pflag"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// Every command of the manual is accepted. A sentence may name a command without its arguments, or with placeholders.
+func TestManualNamesOnlyValidCommands(t *testing.T) {
+	inBlock := regexp.MustCompile(`(?m)(?:^|^[\w,]+# +|[|&;] |exec \S+ )haldir ([^#|&;<>\n]+)`)
+	inSentence := regexp.MustCompile("`haldir\\s([^`#|&;<>\\\\]+)")
+	found := 0
+	check := func(page, text string, pattern *regexp.Regexp) {
+		for _, m := range pattern.FindAllStringSubmatch(text, -1) {
+			found++
+			if err := accepts(m[1], pattern == inBlock); err != nil {
+				t.Errorf("%s: haldir %s: %v", page, m[1], err)
+			}
+		}
+	}
+	for _, page := range testenv.UserPages(t) {
+		check(page, testenv.Page(t, page), inSentence)
+		for _, b := range testenv.Blocks(t, page) {
+			if b.IsCommands() {
+				check(page, b.Text, inBlock)
+			}
+		}
+	}
+	if found < 100 {
+		t.Errorf("found only %d commands", found)
+	}
+	for _, wrong := range []string{"stats", "status --al", "realserver aply", "reload --confirm soon", "drain", "failback web now"} {
+		if accepts(wrong, true) == nil {
+			t.Errorf("haldir %s is accepted", wrong)
+		}
+	}
+}
+
+// accepts parses the arguments of haldir without running the command. An incomplete line may lack arguments and values.
+func accepts(line string, complete bool) error {
+	root := New("1.2.3", io.Discard, io.Discard)
+	root.InitDefaultHelpCmd()
+	root.InitDefaultCompletionCmd()
+	cmd, args, err := root.Find(regexp.MustCompile(`"[^"]*"|'[^']*'|\S+`).FindAllString(line, -1))
+	if err != nil {
+		return err
+	}
+	cmd.InitDefaultHelpFlag()
+	cmd.InitDefaultVersionFlag()
+	if err = cmd.ParseFlags(args); err == nil {
+		err = cmd.ValidateArgs(cmd.Flags().Args())
+	}
+	if err == nil || complete {
+		return err
+	}
+	_, noValue := errors.AsType[*pflag.ValueRequiredError](err)
+	value, badValue := errors.AsType[*pflag.InvalidValueError](err)
+	placeholder := badValue && strings.Trim(value.GetValue(), "ABCDEFGHIJKLMNOPQRSTUVWXYZ…") == ""
+	if noValue || placeholder || slices.Contains(args, "…") || strings.HasPrefix(err.Error(), "missing argument") {
+		return nil
+	}
+	return err
+}

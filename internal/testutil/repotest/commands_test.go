@@ -1,0 +1,42 @@
+package repotest
+
+import (
+	"bytes"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// Each block of commands in a page for users is run by a test, or the page says that it is not tested. This also finds
+// the long tests whose block is gone, without running them.
+func TestBlocksOfCommandsAreTestedOrSaySo(t *testing.T) {
+	sources := testenv.Page(t, "scripts/test-install")
+	for _, f := range tree(t) {
+		if f.test && bytes.Contains(f.source, []byte(`.md"`)) {
+			sources += string(f.source)
+		}
+	}
+	// A test takes one block by its page and a text in it, or follows a whole page.
+	taken := make(map[string][]string)
+	for _, m := range regexp.MustCompile(`(?:Commands\(\w+, |\.printed\(|\(commands )"?([\w/-]+\.md)(?:",)? "([^"]+)"`).FindAllStringSubmatch(sources, -1) {
+		taken[m[1]] = append(taken[m[1]], testenv.Commands(t, m[1], m[2]))
+	}
+	if len(taken) < 10 {
+		t.Fatalf("tests take blocks of only %d pages", len(taken))
+	}
+	for _, page := range testenv.UserPages(t) {
+		if strings.Contains(sources, `.follow("`+page+`")`) {
+			continue
+		}
+		for _, b := range testenv.Blocks(t, page) {
+			const runsTheTests = "make test\n"
+			if b.IsCommands() && !b.Untested() && !slices.Contains(taken[page], b.Text) && !strings.HasSuffix(b.Text, runsTheTests) {
+				t.Errorf("%s:%d: no test runs these commands: take them with testenv.Commands, or write \"not tested\" next to them. "+
+					"If they are no commands, fence them as text\n%s", page, b.Line, b.Text)
+			}
+		}
+	}
+}

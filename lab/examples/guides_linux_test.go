@@ -1,0 +1,126 @@
+package examples
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// each runs the lines of a block without prompts. Each one must succeed.
+func (h host) each(block string) {
+	h.site.Helper()
+	for line := range strings.Lines(block) {
+		h.expect(strings.TrimSpace(line), nil)
+	}
+}
+
+// TestCommandsOfTheGuidesWorkOnAPair runs the commands that need no IPVS on the master of a pair with a key.
+func TestCommandsOfTheGuidesWorkOnAPair(t *testing.T) {
+	t.Parallel()
+	testenv.Long(t)
+	for _, program := range []string{"haproxy", "jq", "tcpdump", "arping"} {
+		testenv.Program(t, program, program)
+	}
+	s := newSite(t)
+	lvs1, lvs2 := s.server("lvs1").plug("eth0", "lan", "192.0.2.2/24"), s.server("lvs2").plug("eth0", "lan", "192.0.2.3/24")
+	configure := func(h host, interval int) {
+		example := strings.NewReplacer("web1", "lvs1", "web2", "lvs2", `interval = "100ms"`, fmt.Sprintf(`interval = "%dms"`, interval))
+		h.Write(t, "/etc/haldir/haldir.toml", example.Replace(testenv.Page(t, "etc/examples/proxy-pair.toml")), 0o644)
+	}
+	lvs1.each(testenv.Commands(t, "docs/security.md", "haldir pair key"))
+	lvs2.Write(t, "/etc/haldir/pair.key", lvs1.run("cat /etc/haldir/pair.key")+"\n", 0o600)
+	for _, h := range []host{lvs1, lvs2} {
+		configure(h, 300)
+		h.Write(t, "/etc/haproxy/haproxy.cfg", "frontend web\n mode http\n bind *:80\n http-request return status 200\n", 0o644)
+		h.run("systemctl start haproxy; systemctl start haldir")
+	}
+	healthy := func() {
+		t.Helper()
+		lvs1.await("haldir status --check", "OK: lvs1 serves, lvs2 can take over.")
+		lvs2.await("haldir status --check", "OK: lvs1 serves, lvs2 can take over.")
+	}
+
+	for _, block := range []string{
+		testenv.Commands(t, "docs/troubleshooting.md", "haldir doctor"),
+		testenv.Commands(t, "docs/operation.md", "haldir status"),
+		testenv.Commands(t, "docs/operation.md", "haldir failover"),
+		testenv.Commands(t, "docs/operation.md", "haldir maintenance"),
+		testenv.Commands(t, "docs/operation.md", "haldir events"),
+		testenv.Commands(t, "docs/metrics.md", "haldir status --check"),
+		testenv.Commands(t, "docs/doctor.md", "haldir doctor"),
+		testenv.Commands(t, "docs/doctor.md", "haldir arp"),
+		testenv.Commands(t, "docs/reference/findings.md", "haldir doctor --json"),
+		testenv.Commands(t, "docs/drills.md", "--dry-run"),
+		testenv.Commands(t, "docs/compatibility.md", "haldir upgrade"),
+	} {
+		healthy()
+		lvs1.each(block)
+	}
+
+	healthy()
+	lvs1.run(testenv.InSentence(t, "docs/reference/host.md", "ip -d address") + testenv.InSentence(t, "docs/reference/host.md", "ip route show"))
+	for command, want := range map[string]string{
+		testenv.InSentence(t, "docs/troubleshooting.md", "tcpdump"):     "192.0.2.2 > 224.0.0.18: VRRP",
+		testenv.InSentence(t, "docs/reference/realserver.md", "arping"): "reply from 192.0.2.100",
+	} {
+		lvs2.until("timeout 2 "+command, want, func(out string, _ error) bool { return strings.Contains(out, want) })
+	}
+
+	// The pair is healthy only if both nodes have loaded the edited file.
+	for i, block := range []string{
+		testenv.Commands(t, "docs/configuration.md", "haldir reload --dry-run"),
+		testenv.Commands(t, "docs/configuration.md", "haldir reload --confirm"),
+	} {
+		healthy()
+		for _, h := range []host{lvs2, lvs1} {
+			configure(h, 310+10*i)
+			h.each(block)
+		}
+	}
+	healthy()
+	configure(lvs1, 400)
+	lvs1.each(testenv.Commands(t, "docs/configuration.md", "haldir reload --pair"))
+	lvs2.await("grep -o 400ms /etc/haldir/haldir.toml", "400ms")
+	healthy()
+}
+
+// followGuidesForServices runs the commands that need IPVS on the machines of the tutorial for direct routing.
+func (s *site) followGuidesForServices() {
+	for _, block := range []string{
+		testenv.Commands(s, "docs/healthchecks.md", "haldir check --probe"),
+		testenv.Commands(s, "docs/doctor.md", "haldir trace"),
+		testenv.Commands(s, "docs/operation.md", "haldir connections"),
+		testenv.Commands(s, "docs/operation.md", "haldir drain"),
+	} {
+		s.hosts["lvs1"].each(block)
+	}
+}
+
+func TestCommandsTranslateKeepalivedFiles(t *testing.T) {
+	h := newSite(t).host("lvs1").plug("eth0", "lan", "192.0.2.2/24")
+	const instance = "vrrp_instance VI_1 {\n interface eth0\n virtual_router_id 51\n priority %d\n virtual_ipaddress {\n  192.0.2.100/24\n }\n}\n"
+	h.Write(t, "/etc/keepalived/keepalived.conf", fmt.Sprintf(instance, 150), 0o644)
+	h.Write(t, "/run/lvs2/keepalived.conf", fmt.Sprintf(instance, 100), 0o644)
+	h.run("cd /run\n" + testenv.Commands(t, "docs/keepalived.md", "haldir import") + "grep 'lvs1 = 150, lvs2 = 100' haldir.toml")
+}
+
+// Package realserver compares these commands with what haldir sets. Here the programs and the kernel must accept them.
+func TestCommandsSetUpARealServerByHand(t *testing.T) {
+	testenv.Long(t)
+	testenv.IPVS(t) // such a kernel also has tunnels, and nftables for ARP
+	newSite(t).host("rs1").plug("eth0", "lan", "192.0.2.11/24").run(
+		testenv.Commands(t, "docs/reference/realserver.md", "table 100") +
+			testenv.Commands(t, "docs/reference/realserver.md", "accept_redirects") +
+			testenv.Commands(t, "docs/reference/realserver.md", "ip route del") +
+			testenv.Commands(t, "docs/reference/realserver.md", "dev lo") +
+			testenv.Commands(t, "docs/reference/realserver.md", "redirect to") +
+			testenv.Commands(t, "docs/reference/realserver.md", "tunl0") +
+			testenv.Commands(t, "docs/reference/realserver.md", "maxseg") +
+			testenv.Commands(t, "docs/reference/realserver.md", "arp saddr") +
+			testenv.InSentence(t, "docs/reference/realserver.md", "ip address add 2001") + "modprobe fou\n" +
+			testenv.InSentence(t, "docs/reference/realserver.md", "ip fou add port 6080 gue") +
+			testenv.InSentence(t, "docs/reference/realserver.md", "ip fou add port 6080 gue -6") +
+			testenv.InSentence(t, "docs/reference/realserver.md", "ip -6 tunnel change"))
+}

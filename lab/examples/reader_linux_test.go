@@ -1,0 +1,147 @@
+package examples
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+var (
+	// prompt matches a command with the machines that run it, as "lvs1,lvs2# haldir status".
+	prompt = regexp.MustCompile(`^([a-z][a-z0-9,]*)# +(.*)`)
+	// fileHeading matches the first line of a file, as "# /etc/haldir/haldir.toml on lvs1, lvs2 and rs1".
+	fileHeading = regexp.MustCompile(`^# (/\S+) on (.*)`)
+	// looking matches commands that change nothing. Like a reader, the test repeats them until the output is right.
+	looking = regexp.MustCompile(`^(curl|ip -brief|haldir (check|status|arp|connections|doctor|events|trace|realserver (status|verify)))\b`)
+	// varying matches the parts of an output that differ between runs: MAC addresses, times, ports of clients and durations.
+	varying = regexp.MustCompile(`\b(\w\w(:\w\w){5}|\d\d:\d\d:\d\d(\.\d+)?|\d{5}|(\d[\d.]* ?(µs|ms|s|m))+)\b`)
+)
+
+// follow does what a page tells its reader to do: it writes the files and runs the commands, in their order.
+func (s *site) follow(page string) {
+	s.Helper()
+	for _, b := range testenv.Blocks(s, page) {
+		if m := fileHeading.FindStringSubmatch(b.Text); m != nil {
+			for _, h := range s.named(m[2]) {
+				h.Write(s, m[1], b.Text, 0o644)
+			}
+		} else if b.Language == "console" {
+			s.play(b.Text)
+		} else if !b.Untested() {
+			s.Fatalf("%s:%d: this block is neither a file nor commands with prompts", page, b.Line)
+		}
+	}
+}
+
+// named returns the machines of a list such as "lvs1, lvs2 and rs1".
+func (s *site) named(list string) (hosts []host) {
+	for _, name := range regexp.MustCompile(`, ?| and `).Split(list, -1) {
+		h, found := s.hosts[name]
+		if !found {
+			s.Fatalf("there is no machine %q", name)
+		}
+		hosts = append(hosts, h)
+	}
+	return hosts
+}
+
+// play runs the commands of a block with prompts. The lines after a command are its expected output.
+func (s *site) play(block string) {
+	s.Helper()
+	lines := strings.Split(strings.TrimSpace(block), "\n")
+	for len(lines) > 0 {
+		m, end := prompt.FindStringSubmatch(lines[0]), 1
+		if m == nil {
+			s.Fatalf("%q has no prompt", lines[0])
+		}
+		for end < len(lines) && !prompt.MatchString(lines[end]) {
+			end++
+		}
+		for _, h := range s.named(m[1]) {
+			h.expect(m[2], lines[1:end])
+		}
+		lines = lines[end:]
+	}
+}
+
+// asOnTerminal stops curl from mixing a progress meter into its output, and from using a proxy of the environment.
+const asOnTerminal = `set -o pipefail; curl() { command curl --no-progress-meter --noproxy '*' "$@"; }; `
+
+// expect runs a command, whose output must have the given lines. If there are none, it must succeed.
+func (h host) expect(command string, want []string) {
+	h.site.Helper()
+	start := time.Now()
+	h.until(asOnTerminal+command, "success, or the lines\n"+strings.Join(want, "\n"), func(out string, err error) bool {
+		good := len(missingLines(out, want)) == 0 && (err == nil || len(want) > 0)
+		if good {
+			h.site.Logf("%s# %s (%.1f s)\n%s", h.name, command, time.Since(start).Seconds(), out)
+		} else if !looking.MatchString(command) {
+			h.site.Fatalf("%s# %s: %v, want %q, got\n%s", h.name, command, err, want, out)
+		}
+		return good
+	})
+}
+
+// missingLines returns the wanted lines that an output lacks. It ignores their order, the width of spaces, and the parts
+// that vary. In a wanted line, … stands for any text.
+func missingLines(out string, want []string) (missing []string) {
+	essence := func(line string) string {
+		return varying.ReplaceAllString(strings.Join(strings.Fields(line), " "), "~")
+	}
+	got := strings.Split(out, "\n")
+	for _, line := range want {
+		pattern := regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(essence(line)), "…", ".*") + "$")
+		switch i := slices.IndexFunc(got, func(line string) bool { return pattern.MatchString(essence(line)) }); {
+		case line == "" || line == "…":
+		case i < 0:
+			missing = append(missing, line)
+		default:
+			got = slices.Delete(got, i, i+1)
+		}
+	}
+	return missing
+}
+
+// systemctl stands in for systemd, which cannot run in the guest. It runs the ExecStart line of a unit in /etc/units.
+const systemctl = `#!/bin/bash
+unit=${!#}
+case $1 in enable | start | stop | restart) ;; *) exit 2 ;; esac
+if [[ $1 == stop || $1 == restart ]] && [ -s /run/$unit.main ]; then
+	read -r pid </run/$unit.main
+	kill $pid
+	while [ -e /proc/$pid ]; do sleep 0.3; done
+	: >/run/$unit.main
+fi
+[[ $1 == stop || $1 == enable && $2 != --now || -s /run/$unit.main ]] && exit
+while IFS== read -r key command; do
+	[ "$key" = ExecStart ] || continue
+	eval "exec ${command#/usr/sbin/}" >>/run/services.log 2>&1 </dev/null &
+	echo $! >/run/$unit.main
+done </etc/units/$unit.service
+`
+
+// server adds a machine that has systemctl, with the units of haldir and of the web servers.
+func (s *site) server(name string) host {
+	h := s.host(name)
+	h.Write(s, "/usr/local/sbin/systemctl", systemctl, 0o755)
+	for name, text := range map[string]string{
+		"/etc/units/haldir.service":            testenv.Page(s, "etc/systemd/haldir.service"),
+		"/etc/units/haldir-realserver.service": testenv.Page(s, "etc/systemd/haldir-realserver.service"),
+		"/etc/units/haproxy.service":           "ExecStart=haproxy -db -f /etc/haproxy/haproxy.cfg\n",
+		"/etc/units/nginx.service":             "ExecStart=nginx -g 'daemon off;'\n",
+		"/var/lib/nginx/.keep":                 "",
+		"/var/log/nginx/error.log":             "",
+	} {
+		h.Write(s, name, text, 0o644)
+	}
+	s.Cleanup(func() {
+		if s.Failed() {
+			out, _ := h.Try("tail -n 25 /run/services.log")
+			s.Logf("%s:\n%s", name, out)
+		}
+	})
+	return h
+}

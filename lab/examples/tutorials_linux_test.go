@@ -1,0 +1,85 @@
+package examples
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// The tests build the network in the picture of a tutorial. Everything else comes from the page.
+
+func TestProxyTutorial(t *testing.T) {
+	t.Parallel()
+	testenv.Long(t)
+	testenv.Program(t, "haproxy", "haproxy")
+	testenv.Program(t, "curl", "curl")
+	s := newSite(t)
+	s.host("client").plug("eth0", "lan", "192.0.2.7/24")
+	s.server("web1").plug("eth0", "lan", "192.0.2.2/24")
+	s.server("web2").plug("eth0", "lan", "192.0.2.3/24")
+	s.follow("docs/tutorials/proxy.md")
+}
+
+func TestDRTutorial(t *testing.T) {
+	s := newLVSSite(t)
+	s.host("client").plug("eth0", "lan", "192.0.2.7/24")
+	s.server("rs1").plug("eth0", "lan", "192.0.2.11/24")
+	s.server("rs2").plug("eth0", "lan", "192.0.2.12/24")
+	s.follow("docs/tutorials/dr.md")
+	s.followGuidesForServices()
+}
+
+func TestNATTutorial(t *testing.T) {
+	s := newLVSSite(t)
+	s.host("client").plug("eth0", "lan", "192.0.2.7/24")
+	s.hosts["lvs1"].plug("eth1", "inner", "10.1.0.2/24")
+	s.hosts["lvs2"].plug("eth1", "inner", "10.1.0.3/24")
+	s.server("rs1").plug("eth0", "inner", "10.1.0.11/24")
+	s.server("rs2").plug("eth0", "inner", "10.1.0.12/24")
+	s.follow("docs/tutorials/nat.md")
+}
+
+func TestTUNTutorial(t *testing.T) {
+	s := newLVSSite(t)
+	// The router and the real servers filter strictly, as many distributions do.
+	const strict = "echo 1 >/proc/sys/net/ipv4/conf/all/rp_filter; "
+	s.host("router").plug("eth0", "lan", "192.0.2.1/24").plug("eth1", "far", "203.0.113.1/24").plug("eth2", "outside", "198.51.100.1/24").
+		run(strict + "echo 1 >/proc/sys/net/ipv4/ip_forward")
+	s.host("client").plug("eth0", "outside", "198.51.100.7/24").run("ip route add default via 198.51.100.1")
+	s.hosts["lvs1"].run("ip route add default via 192.0.2.1")
+	s.hosts["lvs2"].run("ip route add default via 192.0.2.1")
+	s.server("rs1").plug("eth0", "far", "203.0.113.11/24").run(strict + "ip route add default via 203.0.113.1")
+	s.server("rs2").plug("eth0", "far", "203.0.113.12/24").run(strict + "ip route add default via 203.0.113.1")
+	s.follow("docs/tutorials/tun.md")
+}
+
+// newLVSSite returns a site with the two directors.
+func newLVSSite(t *testing.T) *site {
+	testenv.Long(t)
+	testenv.IPVS(t)
+	testenv.Program(t, "nginx", "nginx")
+	testenv.Program(t, "curl", "curl")
+	s := newSite(t)
+	s.server("lvs1").plug("eth0", "lan", "192.0.2.2/24")
+	s.server("lvs2").plug("eth0", "lan", "192.0.2.3/24")
+	return s
+}
+
+func TestOnlyEssentialsOfAnOutputAreCompared(t *testing.T) {
+	const out = "OK: lvs1 serves since 1m3s.\nweb   192.0.2.7:40123  up"
+	for want, matches := range map[string]bool{
+		"web 192.0.2.7:51000 up\n\nOK: lvs1 serves since 8 s.": true,
+		"OK: …\n…":                   true,
+		"OK: …\nOK: …":               false,
+		"OK: lvs2 serves since 8 s.": false,
+		"OK: lvs1 serves":            false,
+		"OK: … up":                   false,
+		"web 192.0.2.8:40123 up":     false,
+		"web 192.0.2.7:80 up":        false,
+	} {
+		if missing := missingLines(out, strings.Split(want, "\n")); (len(missing) == 0) != matches {
+			t.Errorf("%q: missing lines: %q", want, missing)
+		}
+	}
+}
