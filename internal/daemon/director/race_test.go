@@ -8,5 +8,5 @@ import "runtime"
 // processor too, because it compares the order of accesses, not their times.
 func init() { runtime.GOMAXPROCS(1) }
 
-// The race detector makes a sequence ten times slower.
-func init() { manySequences = 40 }
+// The race detector makes a sequence five times slower.
+func init() { manySequences = 100 }

@@ -360,6 +360,7 @@ func (s *simulation) reinstall(n *simulatedNode) {
 		n.state = s.TempDir()
 	}
 	n.runDir = s.TempDir()
+	n.maintenanceKnown = n.maintenanceKnown && !n.other.slow // it refuses a maintenance while the other node cannot serve
 	s.forgetPromises()
 	s.editOften(n)
 	s.boot(n)

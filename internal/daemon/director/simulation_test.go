@@ -48,7 +48,7 @@ func TestSimulatedPairs(t *testing.T) {
 	count := *sequences
 	if count == 0 {
 		if count = manySequences; testing.Short() {
-			count = 150
+			count = 200
 		}
 	}
 	if memory, err := os.MkdirTemp("/dev/shm", "haldir"); err == nil { // fsync costs nothing there
