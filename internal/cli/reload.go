@@ -168,7 +168,9 @@ func (c *reloadCommand) reload(ctx context.Context, request api.ReconfigureReque
 		}
 	case refused:
 		last := "haldir: refused; nothing was changed"
-		if !request.Previous {
+		if request.DryRun {
+			last = "haldir: this would be refused"
+		} else if !request.Previous {
 			last += "; the next start will read the files as they are now"
 		}
 		fmt.Fprintln(c.stderr, strings.Join(append(result.Errors, last), "\n"))

@@ -14,6 +14,10 @@ func Reload(request api.ReconfigureRequest, result api.ReloadResult) string {
 	var b strings.Builder
 	for _, n := range result.Nodes { // in the order of the changes
 		result.Changes = append(result.Changes, n.Changes...)
+		if n.Later != "" && len(result.Changes) == 0 { // the nodes that are away come last
+			fmt.Fprintf(&b, "%s was not asked: %s\n", n.Node, n.Later)
+			continue
+		}
 		if n.Later != "" {
 			fmt.Fprintf(&b, "%s will follow once the change is confirmed and it can be reached: %s\n", n.Node, n.Later)
 			continue

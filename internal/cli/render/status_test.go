@@ -41,10 +41,11 @@ func TestRenderStatus(t *testing.T) {
 
 func TestOverviewShowsThePairKey(t *testing.T) {
 	s := api.Status{Directors: []api.DirectorStatus{
-		{Node: "lvs2", Sharing: &api.Partnership{Node: "lvs2"}}, {Node: "lvs3", Sharing: &api.Partnership{Node: "lvs3", Problem: "it is silent"}},
+		{Node: "lvs2", Sharing: &api.Partnership{Node: "lvs2"}}, {Node: "lvs3", Sharing: &api.Partnership{Node: "lvs3", Problem: "it has a different pair key"}},
+		{Node: "lvs4", Sharing: &api.Partnership{Node: "lvs4", Problem: api.PartnerSilent}},
 	}}
 	got := Overview(s, false)
-	for _, want := range []string{"lvs2 was heard 0s ago: different configuration, pair key in use.\n", ", pair key not in use.\n"} {
+	for _, want := range []string{"lvs2 was heard 0s ago: different configuration, pair key in use.\n", ", pair key not in use.\n", "lvs4 was heard 0s ago: different configuration.\n"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%s\nwant %q in it", got, want)
 		}

@@ -35,8 +35,11 @@ func TestMaintenanceOfTheOtherNode(t *testing.T) {
 		if m := one.director.maintenance; m == nil || m.By.User != "alice on lvs2" || m.Reason != "disk" || time.Until(m.Until) < 59*time.Minute {
 			t.Errorf("the maintenance is %+v, want the one by alice", m)
 		}
-		if r := one.maintain(api.MaintenanceRequest{On: true, Node: "lvs2"}); r.Done || r.Refused != handover.StillNeeded || !two.holds() {
+		if r := one.maintain(api.MaintenanceRequest{On: true, Node: "lvs2"}); r.Done || !strings.HasPrefix(r.Refused, handover.StillNeeded+" (edge: ") || !two.holds() {
 			t.Errorf("the last node in the election: %+v, want it refused", r)
+		}
+		if events, _ := one.events(0); !strings.Contains(strings.Join(events, "\n"), "maintenance of lvs2: refused there") {
+			t.Errorf("events %q do not show the refusal", events)
 		}
 		if r := two.maintain(api.MaintenanceRequest{Node: "lvs1"}); !r.Done || one.director.maintenance != nil {
 			t.Errorf("off: %+v, and the maintenance is %+v", r, one.director.maintenance)

@@ -95,7 +95,7 @@ func (p *pairOfNodes) wantWeights(when, one, two string) {
 func (p *pairOfNodes) confirm(name string) {
 	p.Helper()
 	result, err := p.nodes[name].director.backend.Confirm(as(p.Context(), "alice"))
-	if err != nil || slices.ContainsFunc(result.Others, func(o api.Partnership) bool { return o.Problem != "" }) {
+	if err != nil || slices.ContainsFunc(result.Others, func(o api.Partnership) bool { return o.Problem != "" && o.Problem != api.PartnerSilent }) {
 		p.Errorf("confirm: %+v, %v", result, err)
 	}
 }
@@ -186,8 +186,8 @@ func TestNodeThatReturnsGetsTheConfiguration(t *testing.T) {
 				if dies != "before" {
 					reboot()
 				}
-				if kept, err := one.director.backend.Confirm(as(t.Context(), "alice")); err != nil || (len(kept.Others) == 0) != (dies == "before") {
-					t.Errorf("confirm: %+v, %v, want lvs2 named only if it had the change", kept, err)
+				if kept, err := one.director.backend.Confirm(as(t.Context(), "alice")); err != nil || len(kept.Others) != 1 || kept.Others[0].Problem == "" {
+					t.Errorf("confirm: %+v, %v, want it to name lvs2", kept, err)
 				}
 				// The disk of the other node is full when it returns.
 				obstacle := filepath.Join(two.path+".new", "in the way")

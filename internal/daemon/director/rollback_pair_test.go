@@ -10,6 +10,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/partner"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // An operator has reloaded the change on one node first, so only the other one changes. Only that one returns if it is not confirmed.
@@ -102,6 +103,9 @@ func TestCorrectedFileIsNoProblem(t *testing.T) {
 		if got := one.problems(); !strings.Contains(got, fileDiffers) || !strings.Contains(got, "haldir reload --pair applies the file on both nodes") {
 			t.Errorf("problems %q, want how to apply the file", got)
 		}
+		if _, err := one.director.backend.Confirm(t.Context()); err == nil || !strings.Contains(err.Error(), "the last one was undone at") {
+			t.Errorf("a late confirmation: %v, want it to name the rollback", err)
+		}
 		disk := make(chan struct{})
 		one.mu.Lock()
 		one.disk = disk
@@ -151,5 +155,39 @@ func TestMissedConfirmationArrivesBeforeTheDeadline(t *testing.T) {
 		p.lines.setCut(false)
 		settle(3 * partner.ExchangeInterval)
 		p.wantWeights("once the nodes talk again", "7 7", "7 7")
+	})
+}
+
+func TestNodeThatHasJustStoppedIsAway(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startWithFiles(t)
+		defer p.end()
+		one := p.nodes["lvs1"]
+		testenv.Must(t, p.nodes["lvs2"].stopDirector())
+		settle(time.Second / 10)
+		one.write(fileWith(51, 7))
+		if result := one.reconfigure(api.ReconfigureRequest{Pair: true}); !result.Applied || result.Nodes[1].Later == "" {
+			t.Errorf("%+v, want lvs2 to follow later", result)
+		}
+	})
+}
+
+// The node had a configuration of its own, and has returned to it by a reboot.
+func TestNodeThatDiesBeforeTheConfirmationFollows(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startWithFiles(t)
+		defer p.end()
+		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		two.write(fileWith(51, 3))
+		two.reconfigure(api.ReconfigureRequest{})
+		one.write(fileWith(51, 7))
+		one.reconfigure(api.ReconfigureRequest{Pair: true})
+		p.kill("lvs2")
+		two.restarted = false
+		settle(3 * partner.ExchangeInterval)
+		p.confirm("lvs1")
+		p.start("lvs2")
+		settle(3 * partner.ExchangeInterval)
+		p.wantWeights("after its return", "7 7", "7 7")
 	})
 }

@@ -111,6 +111,7 @@ func (b *Book) Merge(v node.View, theirs api.Exchange) (events []journal.Event, 
 	if len(news) == 0 {
 		return nil, false
 	}
+	events = b.refusals(v, news)
 	b.active, b.records = next.Split()
 	b.revision++
 	for _, o := range news {

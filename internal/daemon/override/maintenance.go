@@ -31,6 +31,19 @@ func (b *Book) RecordMaintenance(name string, on bool, o api.Override) int64 {
 	return record.Stamp
 }
 
+// refusals returns an event for each new record in which another node refuses a maintenance that still waits in this book.
+func (b *Book) refusals(v node.View, news desired.Overrides) (events []journal.Event) {
+	for _, o := range news {
+		if o.What != api.OverrideMaintenance || nodeOf(o) == v.Config.Node || o.Waits() || !o.Revoked || o.Reason == "" {
+			continue
+		}
+		if order := b.MaintenanceOf(nodeOf(o)); order.Waits() {
+			events = append(events, journal.Event{Kind: journal.KindOperator, Subject: "maintenance of " + nodeOf(o), To: "refused there", By: order.By, Detail: o.Reason})
+		}
+	}
+	return events
+}
+
 // SetKeys records the IDs of the pair keys. It drops the orders that still wait for another node but are no longer valid: their time
 // is over, or the key with which they were given is gone.
 func (b *Book) SetKeys(v node.View, keys []string) (events []journal.Event) {

@@ -93,12 +93,17 @@ func (c *configs) nextStamp() int64 {
 	return next
 }
 
-// replacing returns the digests from which a node may follow once a change of the configuration with this digest is confirmed.
-func (c *configs) replacing(digest string) []string {
+// replacing returns the digests from which a node may follow once a change of the configurations with these digests is confirmed.
+func (c *configs) replacing(digests ...string) []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	all := append(slices.Clone(c.confirmed.Replaced), digest)
+	all := slices.Concat(c.confirmed.Replaced, digests)
 	return all[max(0, len(all)-maxReplaced):]
+}
+
+// offersTo reports whether a partner would accept the present offer, with the configuration that it last ran.
+func (c *configs) offersTo(name string) bool {
+	return slices.Contains(c.replacing(), c.known.all()[name].Digest)
 }
 
 // others returns the configurations of the partners, by node.
@@ -214,7 +219,13 @@ func (c *configs) follow(from string, change api.Confirmed, files []config.Text,
 
 // installed records a confirmed change for directors that are away.
 func (c *configs) installed(change reload.Installed) {
-	replaced := c.replacing(change.Before)
+	before := []string{change.Before}
+	for _, other := range c.known.all() { // it returns to its own configuration if it stops before the confirmation reaches it
+		if other.Waits && other.Digest != "" && !slices.Contains(before, other.Digest) {
+			before = append(before, other.Digest)
+		}
+	}
+	replaced := c.replacing(before...)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.confirmed.Digest == change.Digest {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/daemon/override"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
@@ -113,6 +114,7 @@ func (p *Pair) exchangeWithAll(ctx context.Context) (results []api.Partnership, 
 		switch {
 		case slices.ContainsFunc(reached, func(r peer.Peer) bool { return r.Node == other.Node }):
 		// Other senders may have used the same name, such as a previous process.
+		case errs[i] != nil && stopped(other): // it counts as silent
 		case errs[i] != nil:
 			problems[other.Node] = reason(errs[i])
 		default:
@@ -123,6 +125,11 @@ func (p *Pair) exchangeWithAll(ctx context.Context) (results []api.Partnership, 
 		results = append(results, api.Partnership{Node: name, Problem: problems[name]})
 	}
 	return results, reached
+}
+
+// stopped reports whether a director has announced its stop.
+func stopped(other peer.Peer) bool {
+	return slices.ContainsFunc(other.Routers, func(r peer.Router) bool { return r.Why == desired.Stopped })
 }
 
 // exchangeWith sends the records of this node to another director, and merges those in its answer.

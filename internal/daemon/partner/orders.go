@@ -162,6 +162,9 @@ func (p *Pair) followMaintenance(v node.View, b *override.Book) {
 		if result.Refused == "" {
 			return
 		}
+		if stays, found := slicesx.Find(result.Handovers, func(h api.Handover) bool { return h.Problem != "" }); found {
+			result.Refused += fmt.Sprintf(" (%s: %s)", stays.Router, stays.Problem)
+		}
 		p.env.Log.Warn("maintenance refused", "by", o.By, "reason", result.Refused)
 		p.env.Record(journal.Event{Kind: journal.KindOperator, Subject: "maintenance", To: "refused", By: o.By, Detail: result.Refused})
 		_ = p.node.Visit(p.env.Background, func(v node.View, b *override.Book) error {

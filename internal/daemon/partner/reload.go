@@ -59,13 +59,13 @@ func (p *Pair) Reload(ctx context.Context, request api.ReconfigureRequest) (api.
 	for _, other := range p.last.Load().reached {
 		steps = append(steps, pairStep{api.NodeReload{Node: other.Node}, p.link.Client(other, by).Apply})
 	}
-	var away []api.NodeReload
+	var absent []api.NodeReload
 	result := api.ReloadResult{At: time.Now()}
 	for _, o := range others {
 		switch o.Problem {
 		case "":
 		case silent:
-			away = append(away, api.NodeReload{Node: o.Node, Later: o.Problem})
+			absent = append(absent, api.NodeReload{Node: o.Node, Later: o.Problem})
 			running := p.Reloader.State().Config
 			replaced := p.configs.replacing(running.Digest())
 			if running.Digest() == next.Config.Digest() { // nothing will be confirmed, so only the present offer counts
@@ -116,7 +116,7 @@ func (p *Pair) Reload(ctx context.Context, request api.ReconfigureRequest) (api.
 	for _, s := range steps {
 		result.Nodes = append(result.Nodes, s.NodeReload)
 	}
-	result.Nodes = append(result.Nodes, away...)
+	result.Nodes = append(result.Nodes, absent...)
 	return result, nil
 }
 
@@ -237,6 +237,7 @@ func (p *Pair) Confirm(ctx context.Context) (api.ConfirmResult, error) {
 	p.configs.confirming.Add(1)
 	defer p.Wake()
 	defer p.configs.confirming.Add(-1)
+	shared := p.Reloader.State().WaitsOnPair()
 	result, err := p.Reloader.Confirm(ctx, reload.ThisNode, p.configs.installed)
 	if err != nil && !errors.Is(err, api.ErrInvalid) {
 		return result, err
@@ -250,6 +251,12 @@ func (p *Pair) Confirm(ctx context.Context) (api.ConfirmResult, error) {
 		return err
 	})
 	p.markSilent(result.Others)
+	for _, o := range p.last.Load().results { // those that were away all the time
+		named := slices.ContainsFunc(result.Others, func(other api.Partnership) bool { return other.Node == o.Node })
+		if err == nil && shared && o.Problem == silent && !named && p.configs.offersTo(o.Node) {
+			result.Others = append(result.Others, o)
+		}
+	}
 	if err == nil || len(result.Others) == 0 {
 		return result, err
 	}
@@ -264,11 +271,11 @@ func (p *Pair) Confirm(ctx context.Context) (api.ConfirmResult, error) {
 	return result, nil
 }
 
-// markSilent gives the partners that were not reached the problem silent, if they send no messages either.
+// markSilent gives the partners that were not reached the problem silent, if they are away.
 func (p *Pair) markSilent(others []api.Partnership) {
 	_ = p.node.Visit(p.env.Background, func(v node.View, _ *override.Book) error {
 		for i, o := range others {
-			if o.Problem != "" && !slices.ContainsFunc(v.Alive(), func(other peer.Peer) bool { return other.Node == o.Node }) {
+			if o.Problem != "" && !slices.ContainsFunc(v.Alive(), func(other peer.Peer) bool { return other.Node == o.Node && !stopped(other) }) {
 				others[i].Problem = silent
 			}
 		}

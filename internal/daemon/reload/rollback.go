@@ -73,6 +73,8 @@ func (r *Reloader) Confirm(ctx context.Context, scope Scope, installed func(Inst
 		return result, node.ErrStopping
 	case scope == AllNodes && s.From == "":
 		return result, api.Invalid("no change of the pair waits to be confirmed")
+	case s.Until.IsZero() && !s.RolledBack.IsZero():
+		return result, api.Invalid("no change waits to be confirmed: the last one was undone at %s", s.RolledBack.Local().Format(time.DateTime))
 	case s.Until.IsZero():
 		return result, fmt.Errorf("%w: no change waits to be confirmed", api.ErrInvalid)
 	}

@@ -133,7 +133,11 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 			continue
 		}
 		if !d.SameConfig {
-			addf("%s has a different configuration (%.8s, here %.8s)", d.Node, d.Digest, v.Config.Digest())
+			remedy := "install the same files on both nodes, and reload"
+			if d.Sharing != nil {
+				remedy = "run haldir reload --pair on the node that has the right files"
+			}
+			addf("%s has a different configuration (%.8s, here %.8s) (remedy: %s)", d.Node, d.Digest, v.Config.Digest(), remedy)
 			for i, line := range d.Differences {
 				if i == maxDifferences {
 					addf("%s differs from this node: %d more differences (haldir status --json has all)", d.Node, len(d.Differences)-i)
@@ -142,7 +146,7 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 				addf("%s differs from this node: %s", d.Node, line)
 			}
 		}
-		if d.Sharing != nil && d.Sharing.Problem != "" && d.Known.Duration() > startTime {
+		if d.Sharing != nil && d.Sharing.Problem != "" && d.Sharing.Problem != api.PartnerSilent && d.Known.Duration() > startTime {
 			addf("%s does not share overrides: %s", d.Node, d.Sharing.Problem)
 		}
 		for _, j := range d.Judgements {
