@@ -49,6 +49,9 @@ func (c *doctorCommand) run(cmd *cobra.Command) error {
 		return usage(err)
 	}
 	unknown = append(unknown, in.Host.Unknown...)
+	if in.Status != nil && len(in.Status.Anycast) > 0 {
+		unknown = append(unknown, facts.Unknown{What: "whether the routers have the anycast routes", Reason: `see birdc show protocols, or vtysh -c "show bgp summary"`})
+	}
 	if look := doctor.Look(in); !c.noProbe {
 		in.Segment = facts.LookAround(ctx, look)
 	} else {

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
@@ -27,6 +28,30 @@ func (p *examination) findOffers() []config.VRRP {
 // blocks returns the virtual routers and the [[anycast]] blocks that this host is a director of.
 func (p *examination) blocks() []config.VRRP { return slices.Concat(p.routers, p.offers) }
 
+// deafFamily returns an address of an [[anycast]] block, with the tracked port, if no client of its family finds a socket. Otherwise
+// the result is not valid.
+func (p *examination) deafFamily(v config.VRRP, s trackedServer) netip.AddrPort {
+	if !p.Config.IsAnycast(v.Name) {
+		return netip.AddrPort{}
+	}
+	ports := p.clientPorts(s)
+	answers := func(vip netip.Addr) bool {
+		return slices.ContainsFunc(ports, func(port uint16) bool { return p.listens(s.protocol, netip.AddrPortFrom(vip, port)) })
+	}
+	for _, is := range []func(netip.Addr) bool{netip.Addr.Is4, netip.Addr.Is6} {
+		if family := slicesx.Filter(v.VIPs(), is); len(family) > 0 && !slices.ContainsFunc(family, answers) {
+			return netip.AddrPortFrom(family[0], s.at.Port())
+		}
+	}
+	return netip.AddrPort{}
+}
+
+// needsDummy reports whether haldir still has to create the dummy on this host.
+func (p *examination) needsDummy() bool {
+	_, exists := p.Host.Link(config.AnycastDummy)
+	return len(p.offers) > 0 && !exists && slices.ContainsFunc(p.Config.Anycast, func(a config.Anycast) bool { return a.Interface == config.AnycastDummy })
+}
+
 // anycast checks that haldir controls the anycast addresses of this host, and that their interface works.
 func (p *examination) anycast() {
 	if len(p.offers) == 0 {
@@ -44,6 +69,8 @@ func (p *examination) anycast() {
 		for _, address := range block.Addresses {
 			for _, a := range p.Host.Has(address) {
 				switch evidence := fmt.Sprintf("ip -d address shows %s, with %s", a.Address, tag(a)); {
+				case !addedByHaldir(a) && !a.Prefix.IsSingleIP():
+					p.found("anycast-stuck", evidence, "give anycast "+block.Name+" an address that belongs to no host", "%s is this host's own address on %s", address, a.Interface)
 				case !addedByHaldir(a):
 					p.found("anycast-stuck", evidence, fmt.Sprintf("ip address del %s dev %s, and remove it from the system's network configuration", a.Prefix, a.Interface),
 						"%s is on %s, but haldir did not add it", address, a.Interface)

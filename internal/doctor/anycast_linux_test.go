@@ -16,6 +16,15 @@ func offerer(t *testing.T, ifname string) *ward {
 	return w
 }
 
+// proxyOfferer returns a node with a routing daemon, and a tracked server that listens at an address.
+func proxyOfferer(t *testing.T, at string) *ward {
+	w := offerer(t, "eth0")
+	w.cfg = load(t, "d1", "[[anycast]]\nname = 'edge'\naddresses = ['203.0.113.10', '2001:db8:a::10']\ninterface = 'eth0'\ntrack = [{ check = { port = 80 } }]\n")
+	w.listen(":179")
+	w.listen(at)
+	return w
+}
+
 var anycastFaults = []fault{
 	{"a node that offers its address", offerer, "eth0", func(w *ward) { w.hold(netip.MustParsePrefix("203.0.113.10/32")) }, nil, "", ""},
 	{
@@ -29,6 +38,19 @@ var anycastFaults = []fault{
 	{
 		"an address that another program added", offerer, "any0", func(w *ward) { w.address("any0", "203.0.113.10/32") },
 		[]string{"anycast-stuck"}, "203.0.113.10 is on any0, but haldir did not add it", "",
+	},
+	{
+		"the address of the host", offerer, "any0", func(w *ward) { w.address("eth0", "203.0.113.10/24") },
+		[]string{"anycast-stuck"}, "203.0.113.10 is this host's own address on eth0", "",
+	},
+	{"a server in both families", proxyOfferer, ":80", func(*ward) {}, nil, "", ""},
+	{
+		"a server without IPv6", proxyOfferer, "0.0.0.0:80", func(*ward) {},
+		[]string{"not-listening"}, "nothing listens on tcp [2001:db8:a::10]:80, but tracker tcp 127.0.0.1:80 checks that port", "0.0.0.0",
+	},
+	{
+		"a server only on loopback", proxyOfferer, "127.0.0.1:80", func(w *ward) { w.hold(netip.MustParsePrefix("203.0.113.10/32")) },
+		[]string{"not-listening"}, "nothing listens on tcp 203.0.113.10:80, but tracker tcp 127.0.0.1:80 checks that port", "127.0.0.1",
 	},
 }
 

@@ -156,8 +156,11 @@ func (p *examination) refusals() map[request]refusal {
 // mostPorts limits the test packets for one tracked server.
 const mostPorts = 32
 
-// sshPort is open on most hosts, whatever they serve.
-const sshPort = 22
+// These ports are open on many hosts, whatever they serve.
+const (
+	sshPort = 22
+	bgpPort = 179
+)
 
 // clientAddresses returns the addresses at which clients may look for the tracked servers of a block. The members of a
 // sync group share their trackers.
@@ -171,16 +174,21 @@ func (p *examination) clientAddresses(v config.VRRP) (all []netip.Addr) {
 	return slices.DeleteFunc(all, netip.Addr.IsLinkLocalUnicast)
 }
 
-// offered returns the requests for virtual addresses that find a socket: those for the tracked port, and those for other
-// ports. A TCP tracker may check a port for monitoring, while clients use another one.
-func (p *examination) offered(v config.VRRP, s trackedServer) (tracked, others []request) {
+// clientPorts returns the ports that clients may use, the tracked one first. A TCP tracker may check a port for monitoring,
+// while clients use another one.
+func (p *examination) clientPorts(s trackedServer) []uint16 {
 	ports := []uint16{s.at.Port()}
 	for _, l := range p.Host.Listeners {
-		if port := l.At.Port(); s.protocol == "tcp" && l.Protocol == "tcp" && port != sshPort && port != p.Config.API.Listen.Port() {
+		if port := l.At.Port(); s.protocol == "tcp" && l.Protocol == "tcp" && port != sshPort && port != bgpPort && port != p.Config.API.Listen.Port() {
 			ports = slicesx.Include(ports, port)
 		}
 	}
-	for _, port := range ports {
+	return ports
+}
+
+// offered returns the requests for virtual addresses that find a socket: those for the tracked port, and those for other ports.
+func (p *examination) offered(v config.VRRP, s trackedServer) (tracked, others []request) {
+	for _, port := range p.clientPorts(s) {
 		for _, vip := range p.clientAddresses(v) {
 			switch r := (request{s.protocol, netip.AddrPortFrom(vip, port)}); {
 			case len(tracked)+len(others) == mostPorts || !p.listens(r.protocol, r.to):
@@ -221,7 +229,11 @@ func (p *examination) entrance(v config.VRRP, s trackedServer, refusals map[requ
 	e, vips := examined{Entrance: Entrance{Router: v.Name}}, p.clientAddresses(v)
 	tracked, others := p.offered(v, s)
 	passes := func(r request) bool { return refusals[r] == refusal{} }
-	switch open := slices.IndexFunc(tracked, passes); {
+	switch open, deaf := slices.IndexFunc(tracked, passes), p.deafFamily(v, s); {
+	case open >= 0 && deaf.IsValid():
+		e.id, e.evidence, e.State = "not-listening", p.listenersAt(s.protocol, deaf.Port()), Closed
+		e.What, e.Remedy = fmt.Sprintf("nothing listens on %s %s", s.protocol, deaf), fmt.Sprintf("let the server that %s checks listen on IPv4 and IPv6", s.name)
+		return e
 	case open >= 0:
 		e.State, e.What = Open, fmt.Sprintf("a server listened on %s", tracked[open].to)
 		return e

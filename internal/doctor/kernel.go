@@ -55,6 +55,9 @@ func (p kernelRules) modulesFor() []need {
 			add("ip_vs_pe_"+engine, "module-missing", "persistence_engine "+engine+" of service "+s.Name)
 		}
 	}
+	if p.needsDummy() {
+		add("dummy", "module-missing", "the default interface of [[anycast]]")
+	}
 	for _, d := range p.duties {
 		if d.service.Forward != "tun" {
 			continue

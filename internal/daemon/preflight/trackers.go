@@ -164,7 +164,11 @@ func proposeTrackers(cfg *config.Config, servers []facts.Server) (found config.D
 		serves := func(s facts.Server) bool { return slices.ContainsFunc(v.VIPs(), s.Accepts) }
 		s, runs := slicesx.Find(servers, func(s facts.Server) bool { return usualServers[s.Program] && serves(s) })
 		if !runs { // a tracked program that clients do not reach
-			s, runs = slicesx.Find(servers, func(s facts.Server) bool { return tracked(s) && !s.At.Addr().IsLoopback() })
+			s, runs = slicesx.Find(servers, func(s facts.Server) bool { return tracked(s) && !s.At.Addr().IsLoopback() && s.At.Port() != bgpPort })
+		}
+		if !runs && cfg.IsAnycast(v.Name) {
+			text := `neither a service nor a tracker tells haldir whether this node serves: add a tracker of its server, such as { check = { port = 80 }, every = "300ms" }`
+			found = append(found, cfg.AboutVRRP(v.Name, text, ""))
 		}
 		if !runs {
 			continue
@@ -185,6 +189,9 @@ func proposeTrackers(cfg *config.Config, servers []facts.Server) (found config.D
 	}
 	return found
 }
+
+// bgpPort is where a routing daemon listens, which serves no clients.
+const bgpPort = 179
 
 var loopback = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 
