@@ -64,7 +64,7 @@ func parseAnycast(text string) (netip.Addr, problem) {
 
 func parseAnycastInterface(name string) (string, problem) {
 	if name == "lo" || slices.Contains(netif.TunnelDevices(), name) {
-		return name, problem{"this interface is reserved for the addresses of a real server", "another interface, or none for the dummy " + config.AnycastDummy, ""}
+		return name, problem{"haldir realserver manages the addresses on this interface, so a node leaves it alone", "another interface, or none for the dummy " + config.AnycastDummy, ""}
 	}
 	return name, checkInterface(name)
 }
@@ -94,16 +94,35 @@ func (doc *document) checkAnycast() {
 			taken := problem{message: f.is.String() + " is already a virtual address"}
 			if doc.holders[f.is] != nil {
 				doc.report.add(f.place, taken)
-			} else if near := with(doc.networks, f.is); seen.claim(f.is, f.place, &doc.report, taken) && len(near) > 0 {
-				doc.report.warn(f.place, problem{
-					message: fmt.Sprintf("this address is in the network of %s, so the hosts there look for it on the link, and do not follow the routes", near[0].Interface.Name),
-					legal:   "an address outside the networks of the nodes",
+			} else if seen.claim(f.is, f.place, &doc.report, taken) {
+				doc.checkOutside(f)
+			}
+		}
+		for _, tracked := range b.track {
+			if slices.Contains(b.Addresses, tracked.Address) {
+				doc.report.add(tracked.subject, problem{
+					message: "after a withdrawal another node answers at this address, so a dead node would offer it again",
+					legal:   `no address, or "::1", so that each node checks its own server`,
 				})
 			}
 		}
 		if b.Interface != config.AnycastDummy && b.isSet("interface") && doc.opt.RequireDirector && doc.opt.Interfaces != nil && doc.unlisted == nil {
 			doc.checkPresent(b.at("interface"), b.Interface)
 		}
+	}
+}
+
+// checkOutside checks that an anycast address is not in a network of this host.
+func (doc *document) checkOutside(f listed[netip.Addr]) {
+	const legal = "an address outside the networks of the nodes"
+	near := slicesx.Filter(with(doc.host.addresses, f.is), func(a HostAddress) bool { return !a.Prefix.IsSingleIP() })
+	switch {
+	case len(near) == 1 && near[0].Prefix.Addr() == f.is:
+		doc.report.add(f.place, problem{message: "this is the host's own address on " + near[0].Interface.Name, legal: legal})
+	case len(near) > 0:
+		doc.report.warn(f.place, problem{
+			message: fmt.Sprintf("this address is in the network of %s, so the hosts there look for it on the link, and do not follow the routes", near[0].Interface.Name), legal: legal,
+		})
 	}
 }
 

@@ -21,8 +21,10 @@ func TestAnycastMistakeGivesOneMessage(t *testing.T) {
 		{minimal + addresses("'192.0.2.100'"), "already a virtual address"},
 		{minimal + strings.Replace(anycastEdge, "routed", "edge", 1), "block has this name"},
 		{anycastEdge + addresses("'203.0.113.11'"), "block has this name"},
-		{anycastEdge + "interface = 'lo'", "addresses of a real server"},
+		{anycastEdge + "interface = 'lo'", "haldir realserver manages"},
 		{anycastEdge + "interface = 'any7'", `no interface "any7"`},
+		{addresses("'10.1.0.2'"), "the host's own address on eth10"},
+		{anycastEdge + "track = [{ check = { port = 80, address = '203.0.113.10' } }]", "another node answers at this address"},
 		{anycastEdge + "linger = '2m'", "out of range"},
 		{anycastEdge + "track = [{ process = 'bird', weight = -10 }]", "no election and no priority"},
 		{anycastEdge + "track = [{ service = 'nothing' }]", "nothing"},
@@ -47,5 +49,14 @@ func TestServiceAtAnycastAddressIsStatelessByDefault(t *testing.T) {
 		if s.Stateless != (line == "") || s.Scheduler != scheduler || !s.LoadAlways {
 			t.Errorf("with %q: stateless is %t, the scheduler %s, and always loaded %t", line, s.Stateless, s.Scheduler, s.LoadAlways)
 		}
+	}
+}
+
+func TestAnycastAddressInANetworkOfTheHostIsAWarning(t *testing.T) {
+	host := testHost()
+	host.RequireDirector = false // as in haldir check
+	c := load(t, write(t, "haldir.toml", strings.Replace(anycastEdge, "203.0.113.10", "10.1.0.100", 1)), host)
+	if len(c.Warnings) != 1 || !strings.Contains(c.Warnings[0].Message, "in the network of eth10") {
+		t.Errorf("got the warnings %v", c.Warnings)
 	}
 }

@@ -18,7 +18,7 @@ var anycastKeys = newSection("[[anycast]]",
 	key{
 		name: "interface", kind: parsed[string]{interfaceLegal, parseAnycastInterface}, preset: strconv.Quote(config.AnycastDummy),
 		sample: `"eth1"`, in: in(func(a *config.Anycast) *string { return &a.Interface }),
-		help: "The interface whose addresses the routing daemon announces. haldir creates the default as a dummy. Any other one has to exist.",
+		help: "The interface whose addresses the routing daemon announces. haldir creates the default as a dummy. Any other one has to exist, and cannot be lo.",
 	},
 	key{
 		name: "track", kind: special("[[anycast.track]]"), form: "a list of trackers", traits: brief | secretive, sample: `[{ process = "bird" }]`,

@@ -81,7 +81,7 @@ func (doc *document) checkDeferred() {
 
 func (doc *document) checkEmpty() {
 	if len(doc.vrrp)+len(doc.anycast) == 0 && len(doc.services) == 0 && !doc.readErrors {
-		doc.report.add(place{src: doc.main}, problem{message: "there is no [[vrrp]] block"})
+		doc.report.add(place{src: doc.main}, problem{message: "there is no [[vrrp]] or [[anycast]] block"})
 	}
 }
 
