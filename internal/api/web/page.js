@@ -215,7 +215,7 @@ const anycastIsWell = (block) => block.state === "offered" && !block.reason;
 
 function anycastCard(block) {
   const missing = block.state === "offered" ? block.addresses.filter((a) => a.present === false).map((a) => a.address) : [];
-  const notes = together(block.reason, missing.length && `lacks ${missing.join(", ")}`, block.lingers_ms && `still answers for ${duration(block.lingers_ms)}`);
+  const notes = together(block.reason, missing.length && `lacks ${missing.join(", ")}`, block.lingers_ms && `still accepts packets for ${duration(block.lingers_ms)}`);
   return make("article",
     make("div.title", make("h3", together(...block.addresses.map((a) => a.address.split("/")[0]))), make("span.note", `${block.name} on ${block.addresses[0].interface}`)),
     head(["Node", "State"], ["", "For"]),

@@ -69,8 +69,8 @@ func describeAnycast(cfg *config.Config, a config.Anycast) string {
 			causes = append(causes, "if all real servers are down")
 		}
 	}
-	return fmt.Sprintf("anycast %q\n  Each node puts %s on %s, for BIRD or FRR to announce.\n  It withdraws %s, and then still answers for %v.\n",
-		a.Name, safetext.List(slicesx.Map(a.Addresses, netip.Addr.String)), a.Interface, strings.Join(causes, ", "), a.Linger)
+	return fmt.Sprintf("anycast %q\n  Each node puts %s on %s, for BIRD or FRR to announce.\n  It withdraws %s, and then still accepts packets for %v.\n",
+		a.Name, safetext.List(slicesx.Map(a.Addresses, netip.Addr.String)), a.Interface, strings.Join(causes[:len(causes)-1], ", ")+" or "+causes[len(causes)-1], a.Linger)
 }
 
 // AnycastMaintenance returns what a maintenance, or its end, means for the anycast addresses of a node.

@@ -38,6 +38,9 @@ func Others(all []api.Partnership) string {
 // parameter meant is true if the operator asked for that.
 func OnlyHere(s api.Status, meant bool) string {
 	others := strings.Join(slicesx.Filter(s.Pair.Nodes, func(n string) bool { return n != s.Node }), " and ")
+	if others == "" && len(s.Anycast) > 0 && !meant {
+		return fmt.Sprintf("warning: this applies only to %s (remedy: repeat the command on each node that offers the address)\n", s.Node)
+	}
 	if others == "" {
 		return ""
 	}

@@ -146,7 +146,11 @@ func nodeRow(n api.NodeRole, s api.Status, p Paint) []string {
 
 // conditionTables shows the units and trackers of this node. Of many, it shows those that need attention.
 func conditionTables(s api.Status, named bool, p Paint) string {
-	units, trackers := newTable("", "UNIT", "ROUTER", "NODE", "STATE"), newTable("", "TRACKER", "ROUTER", "NODE", "STATE", "FOR", "NOTE")
+	owner := "ROUTER"
+	if len(s.Anycast) > 0 {
+		owner = "BLOCK"
+	}
+	units, trackers := newTable("", "UNIT", "ROUTER", "NODE", "STATE"), newTable("", "TRACKER", owner, "NODE", "STATE", "FOR", "NOTE")
 	seen, up := make(map[string]bool), 0
 	offers := slicesx.Map(s.Anycast, func(a api.AnycastStatus) api.RouterStatus {
 		return api.RouterStatus{Name: a.Name, Trackers: a.Trackers}

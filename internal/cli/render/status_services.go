@@ -27,9 +27,10 @@ func serviceTables(s api.Status, p Paint) string {
 	return sections(append(tables, folded.String(), serviceHints(s))...)
 }
 
-// isMaster reports whether this node is the master for the address of a service.
+// isMaster reports whether this node is the master for the address of a service, or has it as an anycast address.
 func isMaster(s api.Status, service api.ServiceStatus) bool {
-	return slices.ContainsFunc(s.Routers, func(r api.RouterStatus) bool { return r.Name == service.Router && r.State == "master" })
+	return slices.ContainsFunc(s.Anycast, func(a api.AnycastStatus) bool { return a.Name == service.Router }) ||
+		slices.ContainsFunc(s.Routers, func(r api.RouterStatus) bool { return r.Name == service.Router && r.State == "master" })
 }
 
 // serverRow is a real server in the overview, or several that were folded.

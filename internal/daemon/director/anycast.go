@@ -21,6 +21,7 @@ type offers struct {
 func (d *Director) deriveOffers(now time.Time) (changed bool) {
 	o := &d.offers
 	if len(d.index.Config.Anycast)+len(o.Blocks)+len(o.Addresses) == 0 {
+		o.due = time.Time{}
 		return false
 	}
 	v, before := d.view(now), o.Offers
@@ -69,7 +70,7 @@ func (h *hostFacts) findAnycastLack(block config.Anycast, late bool) (what strin
 	case !h.links.synced, name == config.AnycastDummy && !late:
 		return "", false
 	case h.links.exist[name]:
-		return name + " is down", true
+		return name + " is down or has no carrier", true
 	}
 	return name + " does not exist", true
 }

@@ -76,11 +76,26 @@ func (d *Director) syncHost() {
 
 // awaitHost waits until the host has the present desired state. It must not run on the loop.
 func (d *Director) awaitHost(ctx context.Context) (apply.Outcome, error) {
-	var generation uint64
-	if err := d.do(ctx, func() { generation = d.host.generation }); err != nil {
-		return apply.Outcome{}, err
+	outcome, offers, err := d.awaitGeneration(ctx)
+	if err != nil || !offers {
+		return outcome, err
 	}
-	return d.host.applier.Wait(ctx, generation)
+	// An anycast address is offered only after the host has its services.
+	if err := d.do(ctx, func() { d.offers.due = time.Now() }); err != nil {
+		return outcome, err
+	}
+	outcome, _, err = d.awaitGeneration(ctx)
+	return outcome, err
+}
+
+// awaitGeneration waits for the applier once. The result offers is true if there are [[anycast]] blocks.
+func (d *Director) awaitGeneration(ctx context.Context) (outcome apply.Outcome, offers bool, err error) {
+	var generation uint64
+	if err := d.do(ctx, func() { generation, offers = d.host.generation, len(d.offers.Blocks) > 0 }); err != nil {
+		return outcome, false, err
+	}
+	outcome, err = d.host.applier.Wait(ctx, generation)
+	return outcome, offers, err
 }
 
 // mightHave reports whether the host might have an address of a router. The host has none if the router was master so

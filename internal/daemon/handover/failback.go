@@ -56,7 +56,9 @@ func (s *Snapshot) misplacedRouters() (p plan) {
 			p.problems = append(p.problems, api.Handover{Router: v.Name, Problem: why})
 		}
 	}
-	if len(p.give)+len(p.take)+len(p.problems) == 0 {
+	if len(s.Routers) == 0 {
+		p.refused = onlyAnycast
+	} else if len(p.give)+len(p.take)+len(p.problems) == 0 {
 		p.refused = "nothing to do: as far as this node can tell, each virtual router is on its preferred node"
 	}
 	return p

@@ -70,6 +70,9 @@ func (p *Procedures) carryOut(ctx context.Context, e journal.Event, choose func(
 	return result, err
 }
 
+// onlyAnycast is the reason to refuse a failover or a failback on a node without virtual routers.
+const onlyAnycast = "this node has only anycast addresses, which have no master (remedy: haldir maintenance on withdraws them)"
+
 // mastersToHandOver returns the routers for which this node is master. If any names are given, it returns only those
 // routers. If they cannot be handed over, it returns the reason.
 func (s *Snapshot) mastersToHandOver(names []string) (masters []config.VRRP, refused string, err error) {
@@ -85,6 +88,8 @@ func (s *Snapshot) mastersToHandOver(names []string) (masters []config.VRRP, ref
 	switch {
 	case len(masters) == 0 && len(names) > 0:
 		return nil, fmt.Sprintf("this node is not master of %s: there is nothing to hand over", strings.Join(names, ", ")), nil
+	case len(s.Routers) == 0:
+		return nil, onlyAnycast, nil
 	case len(masters) == 0:
 		return nil, "this node is master of no virtual router: there is nothing to hand over", nil
 	case len(single) > 0:
