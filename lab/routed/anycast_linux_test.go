@@ -16,29 +16,26 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// proxyConfig is for nodes with a server of their own. The argument is the tracker of the routing daemon.
-const proxyConfig = `
-[[anycast]]
-name      = "edge"
-addresses = ["203.0.113.10", "2001:db8:a::10"]
-track     = [{ check = { port = 80 }, every = "300ms" }, { %s }]
-`
-
 // Requests are datagrams, because a router that chooses again breaks a connection that ends on a node.
 func TestRouterFollowsNodesWithServers(t *testing.T) {
+	t.Parallel()
 	for _, d := range daemons {
 		t.Run(d.name, func(t *testing.T) {
 			t.Parallel()
 			s := newSite(t)
-			lvs1, lvs2, lvs3 := s.threeNodes(d, func(h *host) { h.addIsland("haldir0") })
+			lvs1, lvs2, lvs3 := s.threeNodes()
+			for _, h := range []*host{lvs1, lvs2, lvs3} {
+				h.addIsland("haldir0")
+			}
+			s.startDaemons(d, lvs1, lvs2, lvs3)
 			stopServer, changes := lvs1.serve(), lvs3.watchAddresses()
 			lvs2.serve()
 			for _, h := range []*host{lvs1, lvs2, lvs3} {
-				h.run(fmt.Sprintf(proxyConfig, d.tracker(h)))
+				h.run(s.example("proxy-anycast.toml", `process = "bird"`, d.tracker(h)))
 			}
 			s.awaitRoutes(lvs1, lvs2)
-			client := s.startRequests("udp", 5*time.Millisecond)
-			lvs3.awaitVerdict("Withdrawn: lvs3 does not offer 203.0.113.10 and 2001:db8:a::10, because tcp 127.0.0.1:80 is down.")
+			client := s.startRequests("udp", 5*time.Millisecond, 20)
+			lvs3.awaitVerdict("Withdrawn: lvs3 does not offer 203.0.113.10 and 2001:db8:a::10, because tcp 127.0.0.1:80 is down, tcp [::1]:80 is down.")
 			lvs3.command("status --check", 2)
 			lvs1.command("status --check", 0, "OK: lvs1 offers 203.0.113.10 and 2001:db8:a::10 to the routers.")
 			if seen := changes(); len(seen) > 0 {
@@ -69,12 +66,14 @@ func TestRouterFollowsNodesWithServers(t *testing.T) {
 			s.awaitRoutes(lvs1, lvs2)
 			client.loseNone("a stop")
 
+			client.stop()
 			died := time.Now()
 			stopServer()
 			s.awaitRoutes(lvs2)
 			t.Logf("the router avoided the dead server after %v", time.Since(died))
-			client.phase()
+			client = s.startRequests("udp", 5*time.Millisecond, 20)
 			client.loseNone("the time after the withdrawal")
+			client.stop()
 
 			lvs2.signal(d.process, syscall.SIGKILL)
 			lvs2.awaitVerdict("Withdrawn: lvs2 does not offer 203.0.113.10 and 2001:db8:a::10, because process " + d.process)
@@ -123,6 +122,7 @@ func (h *host) wantLinger() {
 const otherBlock = "[[anycast]]\nname = 'other'\naddresses = ['203.0.113.99']\ninterface = 'any0'\n"
 
 func TestWithdrawnNodeStillAnswers(t *testing.T) {
+	t.Parallel()
 	for cause, withdraw := range map[string]func(*host){
 		"tracker": func(h *host) {
 			testenv.Must(h.T, os.Remove(filepath.Join(h.dir, "well")))
@@ -135,7 +135,7 @@ func TestWithdrawnNodeStillAnswers(t *testing.T) {
 		},
 		"stop": func(h *host) {
 			h.signal("haldir", syscall.SIGTERM)
-			h.awaitVerdict("Withdrawn: lvs1 does not offer 203.0.113.10 and 2001:db8:a::10, because haldir is stopping; it still answers for")
+			h.awaitVerdict("Withdrawn: lvs1 does not offer 203.0.113.10 and 2001:db8:a::10, because haldir is stopping; it still accepts packets for")
 		},
 		"death of the supervisor": func(h *host) { h.signal("haldir", syscall.SIGKILL) },
 		"reload, then a crash": func(h *host) {
@@ -170,10 +170,16 @@ func TestCrashesChangeNothingUntilCleanup(t *testing.T) {
 		h.crash(role)
 		h.awaitVerdict("OK: lvs1 offers")
 	}
+	h.write("haldir.toml", strings.Replace(fmt.Sprintf(loneConfig, h.dir), `addresses = [`, `addresses = ["203.0.113.11", `, 1))
+	h.command("reload", 0)
+	if has := h.ip("address show any0"); !strings.Contains(has, "203.0.113.11") {
+		t.Errorf("the reload has returned before the new address was offered:\n%s", has)
+	}
+	h.command("failover", 1, "haldir maintenance on withdraws them")
 	h.write("haldir.toml", strings.Replace(fmt.Sprintf(loneConfig, h.dir), "100ms", "200ms", 1)) // a new tracker has no result yet
 	h.command("reload", 0)
 	h.awaitVerdict("OK: lvs1 offers")
-	h.command("doctor", 0, "director of edge")
+	h.command("doctor", 0, "director of edge", "whether the routers have the anycast routes")
 	h.programs["haldir"].killAll()
 	if seen := changes(); len(seen) > 0 {
 		t.Errorf("the addresses have changed: %q", seen)

@@ -65,9 +65,10 @@ func (h *host) startBIRD() {
 	h.bird(h.example("anycast-bird.conf", "router id 192.0.2.2", "router id "+h.addresses()[0].String()))
 }
 
-// startFRR starts the daemons. Each takes its part of the one file, as vtysh would give it to them.
+// startFRR starts the daemons. Each takes its part of the one file, as vtysh would give it to them. The longer hold
+// time tolerates a busy machine.
 func (h *host) startFRR() {
-	config := h.write("frr.conf", h.example("anycast-frr.conf", "router-id 192.0.2.2", "router-id "+h.addresses()[0].String()))
+	config := h.write("frr.conf", h.example("anycast-frr.conf", "router-id 192.0.2.2", "router-id "+h.addresses()[0].String()+"\n timers bgp 60 180"))
 	programs := slicesx.Map([]string{"zebra", "bfdd", "bgpd"}, func(name string) string { return testenv.Program(h.T, "frr", "/usr/lib/frr/"+name) })
 	who, err := user.Lookup("frr")
 	testenv.Must(h.T, err)
@@ -141,16 +142,19 @@ func (s *site) awaitSessions(n int) {
 	}
 }
 
-// threeNodes returns three nodes that run a routing daemon, and starts the router.
-func (s *site) threeNodes(d daemon, prepare func(*host)) (lvs1, lvs2, lvs3 *host) {
+// threeNodes returns three nodes, and starts BIRD on the router with sessions for them.
+func (s *site) threeNodes() (lvs1, lvs2, lvs3 *host) {
 	nodes := []*host{s.member("lvs1", 2), s.member("lvs2", 3), s.member("lvs3", 4)}
 	s.startRouter(slices.Concat(slicesx.Map(nodes, (*host).addresses)...)...)
+	return nodes[0], nodes[1], nodes[2]
+}
+
+// startDaemons starts a routing daemon on each node, and waits for its sessions in both families.
+func (s *site) startDaemons(d daemon, nodes ...*host) {
 	for _, h := range nodes {
-		prepare(h)
 		d.start(h)
 	}
-	s.awaitSessions(6)
-	return nodes[0], nodes[1], nodes[2]
+	s.awaitSessions(len(nodes) * len(vips))
 }
 
 // watchAddresses returns a function that lists the changes of the anycast addresses on a host since the previous call.
@@ -200,7 +204,7 @@ func (h *host) wantNoTraces(after string) {
 
 func TestPageShowsTheExamplesThatTheTestsRun(t *testing.T) {
 	page := testenv.Page(t, "docs/anycast.md")
-	for _, name := range []string{"dr-anycast.toml", "anycast-bird.conf", "anycast-frr.conf", "routed-pair.toml"} {
+	for _, name := range []string{"dr-anycast.toml", "proxy-anycast.toml", "anycast-bird.conf", "anycast-frr.conf", "routed-pair.toml"} {
 		if !strings.Contains(page, testenv.Page(t, "etc/examples/"+name)) {
 			t.Errorf("docs/anycast.md does not contain etc/examples/%s as it is", name)
 		}

@@ -1,168 +1,179 @@
 package routed
 
 import (
+	"context"
+	"errors"
 	"io"
 	"net"
 	"net/netip"
 	"os/exec"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
+// All parts share the hosts, because each start takes long in the guest. The test never waits for the end of the linger, so that can
+// be long enough for the slowest machine.
 func TestRouterFollowsDirectors(t *testing.T) {
-	testenv.IPVS(t)
-	for _, d := range daemons {
-		t.Run(d.name, func(t *testing.T) {
-			s := newSite(t)
-			config := func(h *host) string {
-				// Port 81 has the long connections. The checks and the linger tolerate a slow machine.
-				return s.example("dr-anycast.toml", `process = "bird" }]`, d.tracker(h)+", every = '5s' }]\nlinger = '8s'",
-					`"203.0.113.10:80", "[2001:db8:a::10]:80"`, `"203.0.113.10:80-81", "[2001:db8:a::10]:80-81"`, `type = "tcp"`, `port = 80, every = "10s", timeout = "10s"`)
-			}
-			for _, h := range []*host{s.member("rs1", 11), s.member("rs2", 12)} {
-				h.write("haldir.toml", config(h))
-				h.command("realserver apply", 0)
-				h.serve()
-			}
-			lvs1, lvs2, lvs3 := s.threeNodes(d, func(*host) {})
-			for _, h := range []*host{lvs1, lvs2} {
-				h.run(config(h))
-				h.awaitVerdict("OK: " + h.name + " offers")
-			}
-			s.awaitRoutes(lvs1, lvs2)
-			client, downloads := s.startRequests("tcp", 100*time.Millisecond), s.startDownloads(6)
-			survives := func(what string, nodes ...*host) {
-				t.Helper()
-				s.awaitRoutes(nodes...)
-				client.loseNone(what)
-				downloads.goOn(what)
-			}
-
-			changes := lvs3.watchAddresses()
-			lvs3.run(strings.Replace(config(lvs3), "port = 80,", "port = 82,", 1))
-			lvs3.awaitVerdict("Withdrawn: lvs3 does not offer 203.0.113.10 and 2001:db8:a::10, because all real servers are down")
-			if seen := changes(); len(seen) > 0 {
-				t.Errorf("the node without real servers had addresses: %q", seen)
-			}
-			lvs3.write("haldir.toml", config(lvs3))
-			lvs3.command("reload", 0)
-			survives("an addition", lvs1, lvs2, lvs3)
-
-			// The router learns of the withdrawal only later, so the node has to forward without the addresses.
-			s.router.signal("bird", syscall.SIGSTOP)
-			var draining sync.WaitGroup
-			draining.Go(func() { lvs1.command("maintenance on", 0) })
-			lvs1.awaitWithdrawal()
-			client.loseNone("the linger")
-			s.router.signal("bird", syscall.SIGCONT)
-			draining.Wait()
-			survives("a drain", lvs2, lvs3)
-
-			changes = lvs2.watchAddresses()
-			lvs2.upgrade()
-			if survives("an upgrade", lvs2, lvs3); len(changes()) > 0 {
-				t.Error("an upgrade has changed the addresses")
-			}
-
-			lvs3.signal("haldir", syscall.SIGTERM)
-			lvs3.awaitEnd("haldir")
-			survives("a stop", lvs2)
-			lvs3.wantNoTraces("a stop")
-			if links := lvs3.ip("link show"); strings.Contains(links, "haldir0") {
-				t.Errorf("a stop has left the dummy:\n%s", links)
-			}
-		})
-	}
-}
-
-// downloads are long connections of the client.
-type downloads struct {
-	*site
-	conns []net.Conn
-	read  []atomic.Int64 // bytes; negative after an error
-}
-
-// startDownloads opens so many connections to each address.
-func (s *site) startDownloads(each int) *downloads {
-	d := &downloads{site: s, read: make([]atomic.Int64, each*len(vips))}
-	for i := range d.read {
-		conn, err := s.dial("tcp", netip.AddrPortFrom(vips[i%len(vips)], 81))
-		testenv.Must(s.T, err)
-		s.Cleanup(func() { _ = conn.Close() })
-		d.conns = append(d.conns, conn)
-		go func() {
-			for buffer := make([]byte, 4096); ; {
-				n, err := conn.Read(buffer)
-				if d.read[i].Add(int64(n)); err != nil {
-					d.read[i].Store(-1)
-					return
-				}
-			}
-		}()
-	}
-	return d
-}
-
-// goOn checks that every connection still carries data. That needs the client's acknowledgements, which pass a director,
-// once the data exceeds the first window of the server.
-func (d *downloads) goOn(after string) {
-	d.Helper()
-	goals := make([]int64, len(d.read))
-	for i := range goals {
-		goals[i] = d.read[i].Load() + 12*512
-	}
-	for i, conn := range d.conns {
-		testenv.Await(d.T, "data after "+after, func() bool { n := d.read[i].Load(); return n < 0 || n >= goals[i] })
-		if d.read[i].Load() < 0 {
-			d.Fatalf("%s broke the connection from %s", after, conn.LocalAddr())
-		}
-	}
-}
-
-// The router sends the packets of the client to one director, and its own errors to another one.
-func TestErrorsReachRealServerThroughAnyDirector(t *testing.T) {
+	testenv.Long(t)
 	testenv.IPVS(t)
 	s := newSite(t)
-	config, _, _ := strings.Cut(s.example("dr-anycast.toml", `track     = [{ process = "bird" }]`, "", `type = "tcp"`, `every = "10s", timeout = "10s"`), "[connection_sync]")
-	const size = 20000
+	config := s.example("dr-anycast.toml", `track     = [{ process = "bird" }]`, "linger = '1m'",
+		`:80"`, `:80-81"`, `type = "tcp"`, `port = 80, every = "20s", timeout = "20s"`)
 	for _, h := range []*host{s.member("rs1", 11), s.member("rs2", 12)} {
 		h.write("haldir.toml", config)
 		h.command("realserver apply", 0)
-		var listener net.Listener
-		var err error
-		h.Do(t, func() { listener, err = net.Listen("tcp", ":80") })
-		testenv.Must(t, err)
-		t.Cleanup(func() { _ = listener.Close() })
-		go func() {
-			for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
-				_, _ = conn.Write(make([]byte, size)) // a health check does not read it
-				_ = conn.Close()
+		h.serve()
+		h.echo()
+	}
+	lvs1, lvs2, lvs3 := s.threeNodes()
+	withoutSync, _, _ := strings.Cut(config, "[connection_sync]")
+	for _, h := range []*host{lvs1, lvs2} {
+		h.run(withoutSync)
+		h.awaitVerdict("OK: " + h.name + " offers")
+	}
+	s.wantErrorsThroughAnyDirector()
+	for _, h := range []*host{lvs1, lvs2} {
+		h.write("haldir.toml", config)
+		h.command("reload", 0)
+	}
+
+	changes := lvs3.watchAddresses()
+	lvs3.run(strings.Replace(config, "port = 80,", "port = 82,", 1))
+	lvs3.awaitVerdict("Withdrawn: lvs3 does not offer 203.0.113.10 and 2001:db8:a::10, because all real servers are down")
+	if seen := changes(); len(seen) > 0 {
+		t.Errorf("the node without real servers had addresses: %q", seen)
+	}
+	lvs3.programs["haldir"].killAll()
+
+	for _, d := range daemons {
+		s.startDaemons(d, lvs1, lvs2, lvs3)
+		s.awaitRoutes(lvs1, lvs2)
+		long := s.connect(8)
+		client := s.startRequests("tcp", 500*time.Millisecond, 3)
+		survives := func(what string, nodes ...*host) {
+			t.Helper()
+			s.awaitRoutes(nodes...)
+			client.loseNone(what + " with " + d.name)
+			if err := exchange(long, 1); err != nil {
+				t.Fatalf("%s with %s broke a connection: %v", what, d.name, err)
 			}
-		}()
+			t.Logf("survived %s with %s", what, d.name)
+		}
+
+		lvs3.run(config)
+		survives("an addition", lvs1, lvs2, lvs3)
+
+		// The router learns of the withdrawal only later, so the node has to forward without the addresses.
+		s.router.signal("bird", syscall.SIGSTOP)
+		ctx, cancel := context.WithCancel(t.Context())
+		var draining sync.WaitGroup
+		draining.Go(func() { _, _ = lvs1.api().Maintenance(ctx, api.MaintenanceRequest{On: true}) })
+		lvs1.awaitWithdrawal()
+		survives("the linger", lvs1, lvs2, lvs3)
+		s.router.signal("bird", syscall.SIGCONT)
+		survives("a drain", lvs2, lvs3)
+		cancel()
+		draining.Wait()
+
+		changes = lvs2.watchAddresses()
+		lvs2.upgrade()
+		if survives("an upgrade", lvs2, lvs3); len(changes()) > 0 {
+			t.Error("an upgrade has changed the addresses")
+		}
+
+		lvs3.signal("haldir", syscall.SIGTERM)
+		survives("a stop", lvs2)
+		client.stop()
+		lvs3.programs["haldir"].killAll()
+		lvs3.command("cleanup", 0)
+		lvs3.wantNoTraces("haldir cleanup")
+		lvs3.wantNoDummy("haldir cleanup")
+
+		lvs1.command("maintenance off", 0)
+		for _, h := range []*host{lvs1, lvs2, lvs3} {
+			h.programs[d.process].killAll()
+		}
+		s.awaitRoutes()
 	}
-	for _, h := range []*host{s.member("lvs1", 2), s.member("lvs2", 3)} {
-		h.run(config)
-		h.awaitVerdict("OK")
+
+	lvs2.write("haldir.toml", strings.Replace(withoutSync, "'1m'", "'0s'", 1))
+	lvs2.command("reload", 0)
+	lvs2.signal("haldir", syscall.SIGTERM)
+	lvs2.awaitEnd("haldir")
+	lvs2.wantNoTraces("a stop")
+	lvs2.wantNoDummy("a stop")
+}
+
+func (h *host) wantNoDummy(after string) {
+	h.Helper()
+	if links := h.ip("link show"); strings.Contains(links, "haldir0") {
+		h.Errorf("after %s, %s still has the dummy:\n%s", after, h.name, links)
 	}
-	s.router.ip("route add 203.0.113.10 via 192.0.2.3", "route add 2001:db8:a::10 via 2001:db8::3",
-		"route add 203.0.113.10 via 192.0.2.2 table 7", "route add 2001:db8:a::10 via 2001:db8::2 table 7",
-		"rule add from 198.51.100.7 lookup 7", "route add 198.51.100.7 dev wan mtu lock 1280", "route add 2001:db8:c::7 dev wan mtu lock 1280")
-	if out, status := s.router.try(exec.Command(testenv.Program(t, "root", "ip"), "-6", "rule", "add", "from", "2001:db8:c::7", "lookup", "7")); status != 0 {
-		t.Fatal(out)
+}
+
+// echo starts a server at port 81 that returns what it receives.
+func (h *host) echo() {
+	var listener net.Listener
+	var err error
+	h.Do(h.T, func() { listener, err = net.Listen("tcp", ":81") })
+	testenv.Must(h.T, err)
+	h.Cleanup(func() { _ = listener.Close() })
+	go func() {
+		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+			go func() {
+				defer conn.Close()
+				_, _ = io.Copy(conn, conn) // the client notices an error
+			}()
+		}
+	}()
+}
+
+// connect opens so many connections to the echo servers at each address.
+func (s *site) connect(each int) (conns []net.Conn) {
+	for i := range each * len(vips) {
+		conn, err := s.dial("tcp", netip.AddrPortFrom(vips[i%len(vips)], 81))
+		testenv.Must(s.T, err)
+		s.Cleanup(func() { _ = conn.Close() })
+		conns = append(conns, conn)
 	}
-	for _, vip := range vips {
-		conn, err := s.dial("tcp", netip.AddrPortFrom(vip, 80))
-		testenv.Must(t, err)
-		defer conn.Close()
-		testenv.Must(t, conn.SetDeadline(time.Now().Add(testenv.Patience)))
-		if n, err := io.Copy(io.Discard, conn); n != size {
-			t.Errorf("%d of %d bytes from %s: %v", n, size, vip, err)
+	return conns
+}
+
+// exchange sends so many bytes on each connection, and waits for their echo.
+func exchange(conns []net.Conn, size int) error {
+	data := make([]byte, size)
+	for _, conn := range conns {
+		errDeadline := conn.SetDeadline(time.Now().Add(testenv.Patience))
+		_, errWrite := conn.Write(data)
+		_, errRead := io.ReadFull(conn, data)
+		if err := errors.Join(errDeadline, errWrite, errRead); err != nil {
+			return err
 		}
 	}
+	return nil
+}
+
+// wantErrorsThroughAnyDirector puts the client behind a smaller MTU. The router sends the packets of the client to lvs1, and its own
+// errors to lvs2, which does not know the connections.
+func (s *site) wantErrorsThroughAnyDirector() {
+	routes := func(verb string) {
+		s.router.ip("route "+verb+" 203.0.113.10 via 192.0.2.3", "route "+verb+" 2001:db8:a::10 via 2001:db8::3",
+			"route "+verb+" 203.0.113.10 via 192.0.2.2 table 7", "route "+verb+" 2001:db8:a::10 via 2001:db8::2 table 7",
+			"route "+verb+" 198.51.100.7 dev wan mtu lock 1280", "route "+verb+" 2001:db8:c::7 dev wan mtu lock 1280")
+	}
+	routes("add")
+	s.router.ip("rule add from 198.51.100.7 lookup 7")
+	if out, status := s.router.try(exec.Command(testenv.Program(s.T, "root", "ip"), "-6", "rule", "add", "from", "2001:db8:c::7", "lookup", "7")); status != 0 {
+		s.Fatal(out)
+	}
+	if err := exchange(s.connect(1), 5000); err != nil {
+		s.Errorf("behind a smaller MTU: %v", err)
+	}
+	routes("del")
 }

@@ -1,6 +1,7 @@
 package routed
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"net/netip"
@@ -266,10 +267,10 @@ func (h *host) upgrade() {
 	}
 }
 
-// serve starts a server that answers with the name of the host: at port 80 once, and at port 81 without end.
+// serve starts a server that answers with the name of the host: at port 80.
 func (h *host) serve() (stop func()) {
 	r, err := traffic.Serve(traffic.ServerConfig{
-		Name: h.name, Namespace: fmt.Sprintf("/proc/self/fd/%d", h.Fd()), Ports: []uint16{80}, Streams: []uint16{81}, IPv6: true,
+		Name: h.name, Namespace: fmt.Sprintf("/proc/self/fd/%d", h.Fd()), Ports: []uint16{80}, IPv6: true,
 	})
 	testenv.Must(h.T, err)
 	stop = sync.OnceFunc(r.Close)
@@ -279,7 +280,7 @@ func (h *host) serve() (stop func()) {
 
 // dial connects the client to an address.
 func (s *site) dial(protocol string, to netip.AddrPort) (conn net.Conn, err error) {
-	s.client.Do(s.T, func() { conn, err = net.DialTimeout(protocol, to.String(), testenv.Patience/4) })
+	s.client.Do(s.T, func() { conn, err = net.DialTimeout(protocol, to.String(), testenv.Patience/2) })
 	return conn, err
 }
 
@@ -290,7 +291,7 @@ func (s *site) ask(protocol string, vip netip.Addr) (string, error) {
 		return "", err
 	}
 	defer conn.Close()
-	err = conn.SetDeadline(time.Now().Add(testenv.Patience / 4))
+	err = conn.SetDeadline(time.Now().Add(testenv.Patience / 2))
 	if protocol == "udp" && err == nil {
 		_, err = conn.Write([]byte("haldir lab: who are you?"))
 	}
@@ -305,51 +306,49 @@ func (s *site) ask(protocol string, vip netip.Addr) (string, error) {
 // requests is a client that asks both addresses again and again.
 type requests struct {
 	*site
-	mu      sync.Mutex
-	answers []string
-	lost    []error
+	enough int    // requests to each address in one call of loseNone
+	stop   func() // returns after the last request
+	mu     sync.Mutex
+	ended  map[netip.Addr]int
+	lost   []error
 }
 
-func (s *site) startRequests(protocol string, every time.Duration) *requests {
-	r := &requests{site: s}
+func (s *site) startRequests(protocol string, every time.Duration, enough int) *requests {
+	r := &requests{site: s, enough: enough, ended: make(map[netip.Addr]int)}
 	var running sync.WaitGroup
+	ctx, cancel := context.WithCancel(s.Context())
+	r.stop = func() { cancel(); running.Wait() }
 	for _, vip := range vips {
 		running.Go(func() {
-			for syncx.Sleep(s.Context(), every) == nil {
-				answer, err := s.ask(protocol, vip)
+			for syncx.Sleep(ctx, every) == nil {
+				_, err := s.ask(protocol, vip)
 				r.mu.Lock()
-				if r.answers = append(r.answers, answer); err != nil {
+				if r.ended[vip]++; err != nil {
 					r.lost = append(r.lost, err)
 				}
 				r.mu.Unlock()
 			}
 		})
 	}
-	s.Cleanup(running.Wait)
+	s.Cleanup(r.stop)
 	return r
 }
 
-// phase waits for some more requests, and returns the answers and the failures since the previous phase.
-func (r *requests) phase() (answers string, lost []error) {
-	count := func() int {
+// loseNone waits until each address has had enough further requests. All since the previous call must have been answered.
+func (r *requests) loseNone(what string) {
+	r.Helper()
+	r.mu.Lock()
+	clear(r.ended)
+	r.mu.Unlock()
+	testenv.Await(r.T, "requests", func() bool {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		return len(r.answers)
-	}
-	enough := count() + 20
-	testenv.Await(r.T, "requests", func() bool { return count() >= enough })
+		return len(r.lost) > 0 || min(r.ended[vips[0]], r.ended[vips[1]]) >= r.enough
+	})
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	answers, lost, r.answers, r.lost = strings.Join(r.answers, ""), r.lost, nil, nil
-	return answers, lost
-}
-
-// loseNone ends a phase in which every request must have been answered.
-func (r *requests) loseNone(what string) (answers string) {
-	r.Helper()
-	answers, lost := r.phase()
-	if len(lost) > 0 {
-		r.Errorf("%s lost %d requests: %v", what, len(lost), lost[0])
+	if len(r.lost) > 0 {
+		r.Errorf("%s lost %d requests: %v", what, len(r.lost), r.lost[0])
 	}
-	return answers
+	r.lost = nil
 }
