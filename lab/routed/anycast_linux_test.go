@@ -81,18 +81,18 @@ func TestRouterFollowsNodesWithServers(t *testing.T) {
 	}
 }
 
-// loneConfig needs no routing daemon. The argument is the folder with the file that keeps the tracker up.
+// loneConfig needs no routing daemon. The arguments are the linger, and the folder with the file that keeps the tracker up.
 const loneConfig = `
 [[anycast]]
 name      = "edge"
 addresses = ["203.0.113.10", "2001:db8:a::10"]
 interface = "any0"
-linger    = "4s"
+linger    = %q
 track     = [{ file = "%s/well", every = "100ms" }]
 `
 
 // loneNode returns a node that offers the addresses. The router has static routes, so it never learns of a withdrawal.
-func loneNode(t *testing.T, more string) *host {
+func loneNode(t *testing.T, linger, more string) *host {
 	t.Parallel()
 	s := newSite(t)
 	h := s.member("lvs1", 2)
@@ -100,12 +100,12 @@ func loneNode(t *testing.T, more string) *host {
 	s.router.ip("route add 203.0.113.10 via 192.0.2.2", "route add 2001:db8:a::10 via 2001:db8::2")
 	h.serve()
 	h.write("well", "")
-	h.run(fmt.Sprintf(loneConfig, h.dir) + more)
-	h.awaitVerdict("OK")
+	h.run(fmt.Sprintf(loneConfig, linger, h.dir) + more)
+	h.awaitWell("OK")
 	return h
 }
 
-// wantLinger checks that a node answers in both families and protocols after its addresses have gone, and not for ever.
+// wantLinger checks that a node answers in both families and protocols after its addresses have gone.
 func (h *host) wantLinger() {
 	h.Helper()
 	h.awaitWithdrawal()
@@ -116,11 +116,11 @@ func (h *host) wantLinger() {
 			}
 		}
 	}
-	h.await("the end of the linger", func() (string, bool) { left := h.traces(); return fmt.Sprint(left), len(left) == 0 })
 }
 
 const otherBlock = "[[anycast]]\nname = 'other'\naddresses = ['203.0.113.99']\ninterface = 'any0'\n"
 
+// TestRouterFollowsNodesWithServers shows the end of the ordinary lingers, so here they may outlast the test.
 func TestWithdrawnNodeStillAnswers(t *testing.T) {
 	t.Parallel()
 	for cause, withdraw := range map[string]func(*host){
@@ -137,17 +137,30 @@ func TestWithdrawnNodeStillAnswers(t *testing.T) {
 			h.signal("haldir", syscall.SIGTERM)
 			h.awaitVerdict("Withdrawn: lvs1 does not offer 203.0.113.10 and 2001:db8:a::10, because haldir is stopping; it still accepts packets for")
 		},
-		"death of the supervisor": func(h *host) { h.signal("haldir", syscall.SIGKILL) },
-		"reload, then a crash": func(h *host) {
+	} {
+		t.Run(cause, func(t *testing.T) {
+			h := loneNode(t, "1m", "")
+			withdraw(h)
+			h.wantLinger()
+		})
+	}
+}
+
+func TestLingerSurvivesCrashesAndEnds(t *testing.T) {
+	t.Parallel()
+	for name, crash := range map[string]func(*host){
+		"supervisor": func(h *host) { h.signal("haldir", syscall.SIGKILL) },
+		"director after a reload": func(h *host) {
 			h.write("haldir.toml", otherBlock)
-			h.command("reload", 0, "address 203.0.113.10 is withdrawn: this node answers for it for 4s more")
+			h.command("reload", 0, "address 203.0.113.10 is withdrawn: this node answers for it for 10s more")
 			h.crash(supervisor.Director)
 		},
 	} {
-		t.Run(cause, func(t *testing.T) {
-			h := loneNode(t, "")
-			withdraw(h)
+		t.Run(name, func(t *testing.T) {
+			h := loneNode(t, "10s", "")
+			crash(h)
 			h.wantLinger()
+			h.await("the end of the linger", func() (string, bool) { left := h.traces(); return fmt.Sprint(left), len(left) == 0 })
 		})
 	}
 }
@@ -164,19 +177,19 @@ func (h *host) crash(role supervisor.Role) {
 }
 
 func TestCrashesChangeNothingUntilCleanup(t *testing.T) {
-	h := loneNode(t, "")
+	h := loneNode(t, "1m", "")
 	changes := h.watchAddresses()
 	for _, role := range []supervisor.Role{supervisor.Director, supervisor.Speaker, supervisor.Checker} {
 		h.crash(role)
 		h.awaitVerdict("OK: lvs1 offers")
 	}
-	h.write("haldir.toml", strings.Replace(fmt.Sprintf(loneConfig, h.dir), `addresses = [`, `addresses = ["203.0.113.11", `, 1))
+	h.write("haldir.toml", strings.Replace(fmt.Sprintf(loneConfig, "1m", h.dir), `addresses = [`, `addresses = ["203.0.113.11", `, 1))
 	h.command("reload", 0)
 	if has := h.ip("address show any0"); !strings.Contains(has, "203.0.113.11") {
 		t.Errorf("the reload has returned before the new address was offered:\n%s", has)
 	}
 	h.command("failover", 1, "haldir maintenance on withdraws them")
-	h.write("haldir.toml", strings.Replace(fmt.Sprintf(loneConfig, h.dir), "100ms", "200ms", 1)) // a new tracker has no result yet
+	h.write("haldir.toml", strings.Replace(fmt.Sprintf(loneConfig, "1m", h.dir), "100ms", "200ms", 1)) // a new tracker has no result yet
 	h.command("reload", 0)
 	h.awaitVerdict("OK: lvs1 offers")
 	h.command("doctor", 0, "director of edge", "whether the routers have the anycast routes")
@@ -190,14 +203,14 @@ func TestCrashesChangeNothingUntilCleanup(t *testing.T) {
 }
 
 func TestAnycastNextToVirtualRouter(t *testing.T) {
-	h := loneNode(t, "[[vrrp]]\nname = 'inner'\ninterface = 'eth0'\nrouter_id = 7\npriority = { lvs1 = 100 }\ninterval = '200ms'\naddresses = ['192.0.2.100/24']\n")
+	h := loneNode(t, "1m", "[[vrrp]]\nname = 'inner'\ninterface = 'eth0'\nrouter_id = 7\npriority = { lvs1 = 100 }\ninterval = '500ms'\naddresses = ['192.0.2.100/24']\n")
 	h.command("status", 0, "OK: lvs1 has the address", "OK: lvs1 offers 203.0.113.10")
 	h.ip("link set any0 down")
 	h.awaitWithdrawal()
 	h.command("status --check", 1, "Problem: Withdrawn: lvs1 does not offer 203.0.113.10 and 2001:db8:a::10, because any0 is down")
 	h.command("events", 0, "anycast", "any0 is down")
 	h.ip("link set any0 up")
-	h.await("the addresses", func() (string, bool) { s := h.awaitVerdict("OK"); return fmt.Sprint(s.Problems), len(s.Problems) == 0 })
+	h.awaitWell("OK")
 	h.command("maintenance on", 1, "no other node can take over") // the virtual router still needs --force
 	h.command("status", 0, "OK: lvs1 offers 203.0.113.10")
 }
@@ -234,7 +247,7 @@ func TestPairWithoutSharedNetwork(t *testing.T) {
 	serves(lvs1, "192.0.2.2")
 	lvs1.command("failover", 0, "handed over to 10.0.2.2")
 	serves(lvs2, "10.0.2.2")
-	lvs2.awaitVerdict("OK: lvs2 serves, lvs1 can take over")
+	lvs2.awaitWell("OK: lvs2 serves, lvs1 can take over")
 	lvs2.command("status --check", 0)
 	lvs2.command("maintenance on", 0, "handed over to 192.0.2.2")
 	serves(lvs1, "192.0.2.2")

@@ -257,6 +257,15 @@ func (h *host) awaitVerdict(beginning string) (s api.Status) {
 	return s
 }
 
+// awaitWell waits for a verdict without problems.
+func (h *host) awaitWell(beginning string) {
+	h.Helper()
+	h.await("the end of all problems", func() (string, bool) {
+		s := h.awaitVerdict(beginning)
+		return fmt.Sprint(s.Problems), len(s.Problems) == 0
+	})
+}
+
 // upgrade replaces all processes, and waits for the new ones.
 func (h *host) upgrade() {
 	h.Helper()
