@@ -16,6 +16,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/track"
 )
 
 const hostile = "<img src=x>"
@@ -38,7 +39,7 @@ func troubled(now time.Time) api.Status {
 		}},
 		Routers: []api.RouterStatus{{
 			Name: hostile, Trackers: []api.TrackerStatus{{Name: "proxy", State: "up"}},
-			Nodes: []api.NodeRole{{Node: "lvs1", State: "master"}, {Node: "lvs2", State: "unknown", Silent: api.Of(40 * time.Second)}},
+			Nodes: []api.NodeRole{{Node: "lvs1", State: "master"}, {Node: "lvs2", State: "unknown", Silent: api.Of(40 * time.Second)}, {Node: "lvs3", State: "init", Hindrance: track.NotLeader}},
 		}},
 	}
 }
@@ -53,12 +54,12 @@ func TestPageInABrowser(t *testing.T) {
 		want    []string
 	}{
 		"alive": {1 << 40, []string{
-			`<header class="warn"`, "Warning: lvs1 serves.", "Next step:</b> start it", "master", "proxy", "silent for 40", "alice",
+			`class="warn"><h1>`, "Warning: lvs1 serves.", "Remedy:</b> start it", "master", `<b class="mark idle">replica</b>`, "proxy", "silent for 40", "alice",
 			"<h3>203.0.113.10</h3>", "routed on haldir0", ">withdrawn</b>", "process bird is down, still accepts packets for 3 s",
 			"198 of 200 in use", "198 servers that are well", "10.0.0.150:80</span>", "connection refused", "draining", "by bob", "haldir undrain web 10.0.0.160:80",
 			"<b>400</b>", "<b>12.3 k</b>", "<b>2.5 MB</b>", `983,10 1000,10"`, // the last two points of a graph, a second apart
 		}},
-		"dead": {1, []string{`<header class="unknown"`, "No answer from lvs1", "It was: OK: lvs1 serves.", `class="old"`}},
+		"dead": {1, []string{`class="unknown"><h1>`, "No answer from lvs1", "It was: OK: lvs1 serves.", `class="old"`}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var asked atomic.Int64

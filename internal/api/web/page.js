@@ -93,7 +93,7 @@ function list(id, items, isWell, noun, show) {
 const together = (...texts) => [...new Set(texts.filter(Boolean))].join(", ");
 const mark = (kind, word) => make(`b.mark.${kind}`, word);
 const note = (...texts) => texts.some(Boolean) && make("p.note", together(...texts));
-const next = (...step) => step[0] && make("p.next", make("b", "Next step:"), " ", step);
+const next = (...step) => step[0] && make("p.next", make("b", "Remedy:"), " ", step);
 const head = (names, figures) => make("div.row.head", names.map((name) => make("span", name)), figures.map((name) => make("span.figure", name)));
 
 // figure is a number in a row. A narrow page has no column heads, and shows the words before and after it instead.
@@ -155,13 +155,23 @@ function renderVerdict() {
   const show = (some) => make("ul", some.map(problemItem));
   const shown = problems.length > 5 ? 3 : 5;
   announce(`${text.split(":")[0]}: ${status.node}`);
-  return make(`header.${kind}`, make("h1", text), next(pair.remedy), note(pair.evidence),
-    show(problems.slice(0, shown)), rest("problems", problems.slice(shown), "more problems", show));
+  return make(`header.${kind}`, make("h1", text), next(pair.remedy),
+    show(problems.slice(0, shown)), rest("problems", problems.slice(shown), "more problems", show), note(pair.evidence));
 }
 
 // Virtual routers.
 
-const roles = { master: "good", backup: "idle", leaving: "idle", unknown: "unknown" };
+const roles = { master: "good", backup: "idle", leaving: "idle", replica: "idle", unknown: "unknown" };
+const hindered = { "haldir is stopped": "stopped", "not the leader": "replica" };
+
+// roleOf returns the word of haldir status for the role of a node.
+function roleOf(node) {
+  if (node.state === "master") return node.state;
+  if (node.hindrance === "haldir is stopped" && !node.maintenance) return "stopped";
+  if (node.state === "unknown") return node.state;
+  if (node.maintenance) return "maintenance";
+  return hindered[node.hindrance] ?? (node.state !== "init" ? node.state : node.hindrance ? "ineligible" : "starting");
+}
 
 // nodeNotes returns what is remarkable about a node, for one virtual router.
 function nodeNotes(router, node) {
@@ -172,10 +182,11 @@ function nodeNotes(router, node) {
   if (holds && router.moved && !router.moved.here) missing.push(...router.moved.addresses);
   const reason = here ? status.maintenance?.reason : other?.maintenance_reason;
   return together(
-    node.maintenance ? `in maintenance${reason ? `: ${reason}` : ""}` : node.hindrance || (here && router.priority_reason),
+    node.maintenance && roleOf(node) !== "maintenance" && "in maintenance",
+    node.maintenance ? reason : !hindered[node.hindrance] && (node.hindrance || (here && router.priority_reason)),
     node.silent_ms && `silent for ${duration(node.silent_ms)}`,
     missing.length && `does not have ${missing.join(", ")}`,
-    here && router.split_brain && `${router.split_brain.with} is master too`,
+    here && router.split_brain && `${router.split_brain.with} has the address too`,
     node.awaits_failback && "preferred; waits for haldir failback",
     node.advert_from && "known only from its adverts",
     other && !other.same_config && "different configuration",
@@ -185,10 +196,10 @@ function nodeNotes(router, node) {
 
 function nodeRow(router, node) {
   const lowered = node.priority && node.configured_priority && node.priority !== node.configured_priority;
-  const kind = node.state === "master" && router.split_brain ? "bad" : roles[node.state] ?? "warn";
+  const kind = node.state === "master" && router.split_brain ? "bad" : roles[roleOf(node)] ?? "warn";
   const notes = nodeNotes(router, node);
   return make("div.row.node", make("span", node.node, node.node === status.node && make("span.note", " this node")),
-    mark(kind, node.state === "init" ? "cannot serve" : node.state),
+    mark(kind, roleOf(node)),
     figure(node.priority && `${node.priority}${lowered ? ` of ${node.configured_priority}` : ""}`, "priority ", ""),
     figure(node.for_ms && duration(node.for_ms), "for ", ""), notes && make("span.why", notes));
 }
@@ -196,11 +207,11 @@ function nodeRow(router, node) {
 function trackerRow(t) {
   const kind = t.follows ? "idle" : { up: "good", down: "bad" }[t.state] ?? "unknown";
   const why = (t.state !== "up" || t.warning) && together(t.reason, t.detail, t.effect);
-  return make(`div.row.node.${kind}`, make("span", t.name, make("span.note", " tracker")), mark(kind, t.follows ? "not the leader" : t.state),
+  return make(`div.row.node.${kind}`, make("span", make("span.note", "tracker "), t.name, make("span.note", ` on ${status.node}`)), mark(kind, t.follows ? "replica" : t.leader && t.state === "up" ? "leader" : t.state),
     figure("", "", ""), figure(t.since && duration(elapsed(t.since)), "for ", ""), why && make("span.why", why));
 }
 
-const routerIsWell = (r) => !r.problem && (r.nodes ?? []).every((n) => (n.state === "master" || n.state === "backup") && !n.hindrance) && !r.split_brain;
+const routerIsWell = (r) => !r.problem && (r.nodes ?? []).every((n) => roleOf(n) === "replica" || ((n.state === "master" || n.state === "backup") && !n.hindrance)) && !r.split_brain;
 
 function routerCard(router) {
   const addresses = [...(router.addresses ?? []).map((a) => a.address.split("/")[0]), ...(router.moved?.addresses ?? [])];
@@ -215,7 +226,7 @@ const anycastIsWell = (block) => block.state === "offered" && !block.reason;
 
 function anycastCard(block) {
   const missing = block.state === "offered" ? block.addresses.filter((a) => a.present === false).map((a) => a.address) : [];
-  const notes = together(block.reason, missing.length && `lacks ${missing.join(", ")}`, block.lingers_ms && `still accepts packets for ${duration(block.lingers_ms)}`);
+  const notes = together(block.reason, missing.length && `does not have ${missing.join(", ")}`, block.lingers_ms && `still accepts packets for ${duration(block.lingers_ms)}`);
   return make("article",
     make("div.title", make("h3", together(...block.addresses.map((a) => a.address.split("/")[0]))), make("span.note", `${block.name} on ${block.addresses[0].interface}`)),
     head(["Node", "State"], ["", "For"]),
@@ -266,7 +277,7 @@ function serverState(real) {
   const out = (real.overrides ?? []).find((o) => o.what !== "weight");
   if (out) return ["warn", out.what === "disable" ? "disabled" : out.ended ? "drained" : "draining"];
   if (real.health === "down") return ["bad", "down"];
-  if (real.traffic?.failed) return ["bad", "clients fail"];
+  if (real.traffic?.failed) return ["bad", "failing"];
   if (real.health === "unknown") return ["unknown", "unknown"];
   return [real.stale || real.warning || real.error ? "warn" : "good", real.health];
 }
@@ -326,15 +337,17 @@ function serviceCard(service) {
   const used = pool.state === "unreached" ? 0 : real.filter(inUse).length;
   const kind = serviceFails(service) ? "bad" : pool.state === "undecided" ? "unknown" : used < real.length ? "warn" : "good";
   const remark = (text) => text && make("p.remark", text);
+  const down = real.some((r) => serverState(r)[1] === "down");
   return make("article",
     make("div.title", make("h3", service.name), make("span.note", `${service.listen} ${service.protocol}, ${service.forward}, ${service.scheduler}`),
       mark(kind, `${used} of ${real.length} in use`)),
     remark(service.error), remark(pools[pool.state] && `${pools[pool.state]}: weight ${pool.up_weight} of ${pool.all_weight} is up, the quorum is ${pool.quorum}.`),
+    remark(down && [make("b", "Remedy:"), " run ", make("code", "haldir doctor"), " on a server that is down. Its row opens to show the recent checks."]),
     service.stats ? make("div.graphs", measures.map((_, i) => graph(samples.get(key), i))) : make("p.remark.note", "This node does not forward for the service, so it has no traffic to show."),
     real.length > mostRows && make("div.pool", real.map((r) => set(make(`i.${serverState(r)[0]}`), { title: `${r.address} ${serverState(r)[1]}` }))),
     head(["Real server", "State"], ["Weight", "Active", "New/s", "Packets/s", "Bytes/s"]),
     list(key, real, serverIsWell, "servers", (r) => serverRow(r, service)), service.sorry && serverRow(service.sorry, service),
-    (service.leaving ?? []).map((r) => make("div.row", make("span", r.address), mark("idle", "removed"), figure("", "", ""), figure(amount(r.active_connections), "", " active"))));
+    (service.leaving ?? []).map((r) => make("div.row", make("span", r.address), mark("idle", "leaving"), figure("", "", ""), figure(amount(r.active_connections), "", " active"))));
 }
 
 // Events.
