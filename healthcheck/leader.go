@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 )
@@ -14,7 +15,8 @@ func (t Target) denies(r Result) bool {
 	case ReasonRefused:
 		return t.Type == "tcp" && t.Options == "" // only the leader opens the port
 	case ReasonStatus:
-		return !strings.HasPrefix(r.Detail, "status 4") // such as 404: the server has not understood the question
+		// With 404 and its like the server has not understood the question. With the others it has failed, or a proxy has not reached it.
+		return !slices.ContainsFunc([]string{"status 4", "status 500", "status 502", "status 504"}, func(s string) bool { return strings.HasPrefix(r.Detail, s) })
 	case ReasonTimeout, ReasonUnreachable, ReasonProhibited, ReasonClosed, ReasonReset, ReasonMalformed, ReasonTooLong,
 		ReasonTLS, ReasonCertificate, ReasonExpires, ReasonLogin, ReasonError:
 		return false

@@ -40,6 +40,8 @@ func TestLeaderIsAskedAtAnyAddressOfThisHost(t *testing.T) {
 		case "/yes":
 		case "/no":
 			w.WriteHeader(http.StatusServiceUnavailable)
+		case "/broken":
+			w.WriteHeader(http.StatusInternalServerError)
 		default:
 			w.WriteHeader(http.StatusNotFound)
 		}
@@ -56,6 +58,7 @@ func TestLeaderIsAskedAtAnyAddressOfThisHost(t *testing.T) {
 	}{
 		{"http", `{"path":"/yes"}`, port, true, ReasonAnswered},
 		{"http", `{"path":"/no"}`, port, true, ReasonNotLeader},
+		{"http", `{"path":"/broken"}`, port, true, ReasonStatus},
 		{"http", `{"path":"/typo"}`, port, true, ReasonStatus},
 		{"http", `{"path":"/yes"}`, port, false, ReasonRefused},
 		{"http", `{"path":"/yes"}`, 1, true, ReasonRefused},

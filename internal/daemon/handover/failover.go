@@ -11,6 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -116,13 +117,17 @@ func (s *Snapshot) withSuccessor(routers []config.VRRP) (ready []config.VRRP, pr
 // is empty if any of the nodes might be able to take over.
 func whyNoSuccessor(pair *status.Pair, v config.VRRP, nodes ...string) string {
 	var all []string
+	remedy := ""
 	for _, name := range nodes {
 		why := pair.Hindrance(name, v)
 		incomplete := slices.ContainsFunc(pair.Peers, func(p peer.Peer) bool { return p.Node == name && p.Partial })
 		if why == "" || incomplete {
 			return ""
 		}
+		if why == track.NotLeader {
+			remedy = " (remedy: change the leader in the program that chooses it, and the addresses follow)"
+		}
 		all = append(all, fmt.Sprintf("%s cannot take it now: %s", name, why))
 	}
-	return strings.Join(all, "; ")
+	return strings.Join(all, "; ") + remedy
 }

@@ -67,7 +67,9 @@ func (f Facts) remedy(state State, r Router) string {
 			} else if !n.Heard.IsZero() || f.Now.Sub(f.Since) > f.Silence {
 				start = append(start, fmt.Sprintf("make sure that %s is on, connected and runs haldir; if it is, haldir check --director tests the firewall of each node", n.Name))
 			}
-		case n.Maintenance:
+		case n.Maintenance && state == NotServed && on.Leader && !on.follows():
+			ready = append(ready, fmt.Sprintf("if %s is the leader, run haldir maintenance off there, or make another node the leader", n.Name))
+		case n.Maintenance && !(state == NotServed && on.follows()): // the end of a replica's maintenance would not serve clients
 			ready = append(ready, fmt.Sprintf("run haldir maintenance off on %s when the work is done", n.Name))
 		case complete && on.follows():
 			if state == NotServed {

@@ -39,6 +39,12 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 		}, "systemctl status a.service on lvs2 shows the cause"},
 		"cloud that refused the standby": {func(f *Facts) { f.Routers[0].On[1].Missing = "the last attempt to take 203.0.113.10 failed (403)" },
 			"mend the cause on lvs2, then run haldir reload there"},
+		"leader in maintenance": {func(f *Facts) {
+			f.Nodes[1].Maintenance, f.Routers[0].On = true, []On{{Node: "lvs1", Why: track.NotLeader, Leader: true}, {Node: "lvs2", Why: "maintenance", Leader: true}}
+		}, "if lvs2 is the leader, run haldir maintenance off there"},
+		"no leader, and a replica in maintenance": {func(f *Facts) {
+			f.Nodes[1].Maintenance, f.Routers[0].On = true, []On{{Node: "lvs1", Why: track.NotLeader}, {Node: "lvs2", Why: track.NotLeader}}
+		}, "find out why the cluster has no leader"},
 		"no leader": {func(f *Facts) {
 			f.Routers[0].On = []On{{Node: "lvs1", Why: track.NotLeader}, {Node: "lvs2", Why: track.NotLeader}}
 		}, "find out why the cluster has no leader"},
