@@ -99,9 +99,6 @@ type view struct {
 	names []string
 }
 
-// problemsShown is how many problems the overview lists on a terminal, where more would push the verdict off the screen.
-const problemsShown = 8
-
 // format returns a status as text. It fails if the status lacks one of the names.
 func (c *statusCommand) format(s api.Status) (string, error) {
 	v, p := c.view, c.paint()
@@ -111,8 +108,8 @@ func (c *statusCommand) format(s api.Status) (string, error) {
 			return "", usagef("no virtual router, service, sync group or node is called %q", unknown[0])
 		}
 	} else if !v.all {
-		if more := len(s.Problems) - problemsShown; more > 1 && terminal(c.stdout) {
-			s.Problems = append(s.Problems[:problemsShown:problemsShown], fmt.Sprintf("%d more; haldir status --all lists them", more))
+		if terminal(c.stdout) {
+			s.Problems = render.FoldProblems(s.Problems)
 		}
 		return render.Overview(s, p), nil
 	}

@@ -54,7 +54,7 @@ func TestPageInABrowser(t *testing.T) {
 		want    []string
 	}{
 		"alive": {1 << 40, []string{
-			`class="warn"><h1>`, "Warning: lvs1 serves.", "Remedy:</b> start it", "master", `<b class="mark idle">replica</b>`, "proxy", "silent for 40", "alice",
+			`class="warn"><h1>`, "Warning: lvs1 serves. But 1 of 200 real servers is down.", "Remedy:</b> start it", "master", `<b class="mark idle">replica</b>`, "proxy", "silent for 40", "alice",
 			"<h3>203.0.113.10</h3>", "routed on haldir0", ">withdrawn</b>", "process bird is down, still accepts packets for 3 s",
 			"198 of 200 in use", "198 servers that are well", "10.0.0.150:80</span>", "connection refused", "draining", "by bob", "haldir undrain web 10.0.0.160:80",
 			"<b>400</b>", "<b>12.3 k</b>", "<b>2.5 MB</b>", `983,10 1000,10"`, // the last two points of a graph, a second apart

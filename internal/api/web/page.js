@@ -147,15 +147,25 @@ function problemItem(text) {
   return make("li", before + after, next(remedy));
 }
 
+// whyWarning returns the reason for a warning about a pair that is well, as haldir status does.
+function whyWarning() {
+  const servers = (status.services ?? []).flatMap((s) => s.real);
+  const count = (some) => new Set(some.map((r) => r.address)).size;
+  const [all, down] = [count(servers), count(servers.filter((r) => serverState(r)[1] === "down"))];
+  if (down > 0 && all > 1) return `${down} of ${all} real servers ${down === 1 ? "is" : "are"} down`;
+  return (status.problems ?? []).length + (status.unknown ?? []).length > 1 ? "there are problems" : "there is a problem";
+}
+
 function renderVerdict() {
   const { pair } = status;
   const kind = severity(status);
   const [text, ...lines] = pair.lines.map((line) => (pair.state === "ok" && kind !== "good" ? line.replace(/^OK/, "Warning") : line));
+  const but = text.startsWith("Warning") ? ` But ${whyWarning()}.` : "";
   const problems = [...lines, ...(status.problems ?? []).filter((p) => !pair.lines.includes(p)), ...(status.unknown ?? []).map((u) => `unknown: ${u}`)];
   const show = (some) => make("ul", some.map(problemItem));
   const shown = problems.length > 5 ? 3 : 5;
   announce(`${text.split(":")[0]}: ${status.node}`);
-  return make(`header.${kind}`, make("h1", text), next(pair.remedy),
+  return make(`header.${kind}`, make("h1", text + but), next(pair.remedy),
     show(problems.slice(0, shown)), rest("problems", problems.slice(shown), "more problems", show), note(pair.evidence));
 }
 

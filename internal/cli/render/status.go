@@ -76,6 +76,9 @@ func verdictText(s api.Status, p Paint) string {
 		if warns { // as the exit status
 			line = "Warning" + rest
 		}
+		if warns && i == 0 {
+			line += " But " + whyWarning(s) + "."
+		}
 		switch {
 		case warns, s.Pair.State == string(verdict.Unknown), s.Pair.State == string(verdict.Withdrawn):
 			line = p.middle(line)

@@ -198,6 +198,9 @@ func footer(s api.Status, p Paint) string {
 
 // describeNode returns when another node was heard, and how it compares with this one.
 func describeNode(d api.DirectorStatus, release string) string {
+	if d.Silent {
+		return fmt.Sprintf("%s was last heard %s ago.", d.Node, brief(d.Age.Duration()))
+	}
 	config, version, key := "same configuration", "", ""
 	if !d.SameConfig {
 		config = "different configuration"

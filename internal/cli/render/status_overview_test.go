@@ -3,10 +3,12 @@ package render
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 )
 
@@ -35,7 +37,9 @@ func TestOverviewLayouts(t *testing.T) {
 		r.Health, r.Reason, r.HealthSince, r.Weight, r.Active = "down", "connection refused", s.At.Add(-5*time.Minute), nil, 0
 	}
 	for name, change := range map[string]func(*api.Status){
-		"well": func(s *api.Status) { s.Pair.Evidence = "Evidence: a client of web at 192.0.2.100:80 got an answer 2s ago." },
+		"well": func(s *api.Status) {
+			s.Pair.Evidence = "Evidence: a client of web at 192.0.2.100:80 got an answer 2s ago."
+		},
 		"drained": func(s *api.Status) {
 			r := &s.Services[0].Real[0]
 			r.Weight, r.Active = nil, 0
@@ -53,9 +57,23 @@ func TestOverviewLayouts(t *testing.T) {
 		},
 		"takeover": func(s *api.Status) {
 			s.Pair = api.PairStatus{State: "not redundant", Served: true, Lines: []string{"Not redundant: lvs1 serves, but lvs2 has been silent for 40 s."},
-				Remedy: "make sure that lvs2 is on, connected and runs haldir; if it is, haldir check --director tests the firewall of each node"}
+				Remedy: "make sure that lvs2 is on, connected and runs haldir; if it is, run haldir check --director on both nodes to test their firewalls"}
 			s.Routers[0].Nodes[1], s.Directors[0].Age = api.NodeRole{Node: "lvs2", State: "unknown", Silent: 40000}, 40000
 			s.Sync = &api.SyncStatus{Connections: &api.SyncConnections{Learned: 12}}
+		},
+		"no-address": func(s *api.Status) {
+			*s = wellPair(4)
+			for i := range 3 {
+				down(s, i)
+				r := &s.Services[0].Real[i]
+				r.Reason = string(healthcheck.ReasonVIP)
+				s.Problems = append(s.Problems, fmt.Sprintf(`service "web" at 192.0.2.100:80: real server %s is down: %s: %s does not accept packets for 192.0.2.100 (remedy: run haldir realserver apply there)`,
+					r.Address, r.Reason, r.Address.Addr()))
+			}
+			s.Problems = FoldProblems(s.Problems)
+		},
+		"many-problems": func(s *api.Status) {
+			s.Problems = FoldProblems(slices.Repeat([]string{"the disk is full"}, 20))
 		},
 		"large-pool": func(s *api.Status) {
 			*s = wellPair(200)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -167,7 +168,9 @@ func serviceHints(s api.Status) string {
 	}
 	for _, service := range s.Services {
 		if r, found := slicesx.Find(service.Real, func(r api.RealStatus) bool { return r.Health == "down" && r.TakenOut() == "" }); found {
-			fmt.Fprintf(&b, "Next: haldir status --real %s here, or haldir doctor on that server\n", r.Address.Addr())
+			if r.Reason != string(healthcheck.ReasonVIP) { // that problem has its own remedy
+				fmt.Fprintf(&b, "For the cause: haldir status --real %s, or haldir doctor on that server\n", r.Address.Addr())
+			}
 			break
 		}
 	}

@@ -1,9 +1,11 @@
 package status
 
 import (
+	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/haldir-lb/haldir/arp"
@@ -153,11 +155,13 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 			addf("%s finds %s %s, here it is %s", d.Node, j.Target, j.Theirs, j.Ours)
 		}
 		for _, o := range d.Orders {
-			where := "here but not on " + d.Node
+			where, other := "here but not on "+d.Node, d.Node
 			if !o.Here {
-				where = "on " + d.Node + " but not here"
+				where, other = "on "+d.Node+" but not here", "this node"
 			}
-			remedy := "set it on both, or give the pair a key"
+			action, weight, _ := strings.Cut(o.What, " ")
+			command := strings.TrimSpace(fmt.Sprintf("haldir %s %s %s %s", action, o.Service, o.Real, weight))
+			remedy := fmt.Sprintf("run %s on %s too, or undo it; with a key from haldir pair key, one command applies to both nodes", command, other)
 			if d.Sharing != nil {
 				remedy = "set or end it again, without --here"
 			}

@@ -334,7 +334,7 @@ func TestPeersDifferencesAreProblems(t *testing.T) {
 		"same name":              {func(_ *View, p *peer.Peer) { p.Node = "lvs1" }, "another node at 192.0.2.2 is also called lvs1"},
 		"order here": {func(v *View, _ *peer.Peer) {
 			v.Overrides = desired.Overrides{{Service: "web", Real: "192.0.2.11", Override: api.Override{What: "drain", At: noon.Add(-time.Minute)}}}
-		}, `the override "drain" of real server 192.0.2.11 of service "web" is set here but not on lvs2`},
+		}, `the override "drain" of real server 192.0.2.11 of service "web" is set here but not on lvs2: a takeover changes it (remedy: run haldir drain web 192.0.2.11 on lvs2 too,`},
 		"order here just now": {func(v *View, _ *peer.Peer) {
 			v.Overrides = desired.Overrides{{Service: "web", Real: "192.0.2.11", Override: api.Override{What: "drain", At: noon}}}
 		}, ""},

@@ -30,7 +30,7 @@ func (f Facts) remedy(state State, r Router) string {
 	case state == TwoMasters && r.Server != "":
 		return fmt.Sprintf("run haldir realserver apply on %s, which keeps the address there but stops its answers to ARP", r.Server)
 	case state == TwoMasters && r.Station != "":
-		return fmt.Sprintf("find that host with haldir arp %s and remove the address there, or choose a different one for this pair", r.Address)
+		return fmt.Sprintf("run haldir arp %s on this node to find that host, and remove the address there, or choose a different one for this pair", r.Address)
 	case state == TwoMasters && r.Isolated:
 		return "the nodes reach each other only through the gateway: check the switches between them, for example for port isolation"
 	case state == TwoMasters && f.CopyKey != "":
@@ -44,13 +44,13 @@ func (f Facts) remedy(state State, r Router) string {
 	case state == TwoMasters && f.stray(r) != "":
 		return fmt.Sprintf("the address was probably added by hand on %s; haldir status there shows how to remove it", f.stray(r))
 	case state == TwoMasters:
-		return compare + "run haldir doctor on both nodes: it finds what drops adverts, and other hosts with the address"
+		return compare + "run haldir doctor on both nodes: it finds what drops VRRP adverts (IP protocol 112), and other hosts with the address"
 	case state == Differs && f.Keyed && f.Unconfirmed:
 		return "run haldir confirm to keep the last change on all nodes, or haldir rollback to undo it"
 	case state == Differs && f.Keyed:
 		return "run haldir reload --pair on the node with the right file, then haldir confirm"
 	case state == Differs:
-		return "install the same file on both nodes, then run haldir reload"
+		return "install the same file on both nodes, then run haldir reload on each"
 	}
 	// Prefer the fastest step. A node that already holds the addresses only needs its server started. Next comes ending
 	// a maintenance, then starting a node. A repair takes longest.
@@ -65,7 +65,7 @@ func (f Facts) remedy(state State, r Router) string {
 			if n.Maintenance {
 				start = append(start, fmt.Sprintf("when the work is done, start haldir on %s and run haldir maintenance off there", n.Name))
 			} else if !n.Heard.IsZero() || f.Now.Sub(f.Since) > f.Silence {
-				start = append(start, fmt.Sprintf("make sure that %s is on, connected and runs haldir; if it is, haldir check --director tests the firewall of each node", n.Name))
+				start = append(start, fmt.Sprintf("make sure that %s is on, connected and runs haldir; if it is, run haldir check --director on both nodes to test their firewalls", n.Name))
 			}
 		case n.Maintenance && state == NotServed && on.Leader && !on.follows():
 			ready = append(ready, fmt.Sprintf("if %s is the leader, run haldir maintenance off there, or make another node the leader", n.Name))
@@ -124,7 +124,7 @@ func (f Facts) poolRemedy() string {
 			return fmt.Sprintf("%s reaches them: run haldir failover on %s", ready, master.Node)
 		}
 	}
-	return "repair the real servers; haldir status has the result of each check"
+	return "repair the real servers; haldir doctor on each of them finds the usual causes"
 }
 
 // abandoned returns the node whose haldir has probably died without removing the addresses of a router, or an empty string.

@@ -1,0 +1,63 @@
+package render
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+)
+
+// problemsShown is how many problems a terminal gets. More would push the verdict off the screen.
+const problemsShown = 8
+
+// whyWarning returns the reason for a warning about a pair that is well.
+func whyWarning(s api.Status) string {
+	all, down := make(map[netip.AddrPort]bool), make(map[netip.AddrPort]bool)
+	for _, service := range s.Services {
+		for _, r := range service.Real {
+			if all[r.Address] = true; r.Health == "down" && r.TakenOut() == "" {
+				down[r.Address] = true
+			}
+		}
+	}
+	switch problems := len(s.Problems) + len(s.Unknown); {
+	case len(down) == 1 && len(all) > 1:
+		return fmt.Sprintf("1 of %d real servers is down", len(all))
+	case len(down) > 1:
+		return fmt.Sprintf("%d of %d real servers are down", len(down), len(all))
+	case problems > 1:
+		return "there are problems"
+	}
+	return "there is a problem"
+}
+
+// serverDown matches the problem of a real server that is down: its service, its address with and without the port, and the reason.
+var serverDown = lazyregexp.New(`^(service .*?): real server (\[?([^\s\]]+)\]?:\d+) is down: (.*)$`)
+
+// FoldProblems shortens a list of problems for a terminal. Real servers of a service that are down for the same reason become one
+// problem, and of many problems only the first ones stay.
+func FoldProblems(problems []string) []string {
+	var folded []string
+	places, servers := make(map[[2]string]int), make(map[[2]string][]string)
+	for _, text := range problems {
+		m := serverDown().FindStringSubmatch(text)
+		if m == nil {
+			folded = append(folded, text)
+			continue
+		}
+		alike := [2]string{m[1], strings.ReplaceAll(" "+m[4], " "+m[3]+" ", " the server ")}
+		if servers[alike] = append(servers[alike], m[2]); len(servers[alike]) == 1 {
+			places[alike], folded = len(folded), append(folded, text)
+			continue
+		}
+		folded[places[alike]] = fmt.Sprintf("%s: real servers %s are down:%s", alike[0], safetext.List(servers[alike]), alike[1])
+	}
+	if more := len(folded) - problemsShown; more > 1 {
+		return append(slices.Clip(folded[:problemsShown]), fmt.Sprintf("%d more; haldir status --all lists them", more))
+	}
+	return folded
+}
