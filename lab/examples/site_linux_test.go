@@ -47,8 +47,9 @@ func newSite(t *testing.T) *site {
 // host adds a machine with its own /etc, an empty /var/lib, and haldir.
 func (s *site) host(name string) host {
 	h := host{testenv.NewMachine(s, testenv.NewNetns(s), "/etc"), s, name}
-	h.run("hostname " + name + "; echo 127.0.1.1 " + name + " >>/etc/hosts; rm -rf /etc/haldir; mkdir /etc/haldir\n" +
-		"for folder in /var/lib /var/log /usr/local/sbin; do mount --mkdir -t tmpfs -o mode=755 empty $folder; done\n" +
+	// Each further process would slow down the tests in the guest.
+	h.run("echo " + name + " >/proc/sys/kernel/hostname; echo 127.0.1.1 " + name + " >>/etc/hosts\n" +
+		"printf 'empty %s tmpfs mode=755,X-mount.mkdir\\n' /etc/haldir /var/lib /var/log /usr/local/sbin >/run/fstab; mount -a -T /run/fstab\n" +
 		"ln -s '" + s.haldir + "' /usr/local/sbin/haldir")
 	s.hosts[name] = h
 	return h

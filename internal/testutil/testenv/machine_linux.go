@@ -23,7 +23,7 @@ type Machine struct {
 func NewMachine(tb testing.TB, n *Netns, folders ...string) *Machine {
 	tb.Helper()
 	const script = `mount --make-rprivate /; mount -t proc proc /proc; mount -t tmpfs -o mode=755 run /run; mkdir /run/lock
-		for folder; do copy=$(mktemp -d -p /run); cp -a "$folder/." "$copy"; mount --bind "$copy" "$folder"; done
+		for folder; do copy=/run/copy$((++n)); cp -a "$folder/." "$copy"; mount --bind "$copy" "$folder"; done
 		echo ready; read -r _`
 	m := &Machine{Netns: n, init: exec.Command("bash", append([]string{"-ec", script, "init"}, folders...)...)}
 	m.init.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWPID | syscall.CLONE_NEWUTS}
