@@ -34,7 +34,7 @@ func TestCheckProposesAFreeRouterID(t *testing.T) {
 		heard []facts.Advert
 		want  string
 	}{
-		"the other node":        {[]facts.Advert{advert(51, "192.0.2.100")}, ""},
+		"the other node":            {[]facts.Advert{advert(51, "192.0.2.100")}, ""},
 		"a different number":        {[]facts.Advert{advert(52, "192.0.2.200")}, ""},
 		"a stranger":                {[]facts.Advert{advert(51, "192.0.2.200")}, said + "100?)"},
 		"strangers with both":       {[]facts.Advert{advert(51, "192.0.2.200"), advert(100, "192.0.2.201")}, said + "101?)"},
