@@ -48,7 +48,7 @@ func keeperLine(s ServerStatus, p Paint) string {
 	case s.Running == nil:
 		return p.middle("unknown whether it runs")
 	case !*s.Running:
-		return "not running: only haldir realserver run repairs changes by other programs"
+		return "not running: changes by other programs are not repaired"
 	case s.Keeper == nil:
 		return p.middle("starting")
 	}
