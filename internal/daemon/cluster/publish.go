@@ -48,6 +48,7 @@ type outbox struct {
 	valid     time.Duration // how long after sentAt the whole message is repeated
 	datagrams [][]byte      // the encoded form of sent
 	encoding  retry.LastError
+	spare     []peer.Router // reused for the comparison at each tick
 
 	periodic bool      // a sign of life is due
 	urgent   allowance // of messages between two ticks
@@ -93,7 +94,8 @@ func (t *Table) Publish(v node.View, own *Own) [][]byte {
 			return nil
 		}
 	default:
-		if m := t.message(v, own, out.sentAt); m.Equal(&out.sent) {
+		m := t.message(v, own, out.sentAt, out.spare[:0])
+		if out.spare = m.Routers; m.Equal(&out.sent) {
 			if v.Now.Sub(out.sentAt) < out.valid {
 				return t.sign(out.datagrams[:1], v.Now)
 			}
@@ -101,7 +103,7 @@ func (t *Table) Publish(v node.View, own *Own) [][]byte {
 		}
 	}
 	out.seq++
-	m := t.message(v, own, v.Now)
+	m := t.message(v, own, v.Now, []peer.Router{})
 	datagrams, err := peer.Encode(m)
 	if err != nil {
 		if out.encoding.Record(err) {
@@ -144,14 +146,15 @@ func (t *Table) sign(datagrams [][]byte, now time.Time) [][]byte {
 }
 
 // message returns the state of this director. Its ages refer to the time at, so that it can be compared with an earlier message.
-func (t *Table) message(v node.View, own *Own, at time.Time) peer.Message {
+// It appends the routers to the given list.
+func (t *Table) message(v node.View, own *Own, at time.Time, routers []peer.Router) peer.Message {
 	m := peer.Message{
-		Node: v.Config.Node, Run: t.run, Seq: t.out.seq, Release: own.Release, Config: v.Config.Digest(), Routers: make([]peer.Router, len(v.Routers)),
+		Node: v.Config.Node, Run: t.run, Seq: t.out.seq, Release: own.Release, Config: v.Config.Digest(), Routers: slices.Grow(routers, len(v.Routers)),
 		Targets: len(own.Probes.Users) - len(own.Probes.Reached), Serves: servesOf(v, own.Present), Orders: own.Orders.PeerOrders(),
 		DropsReceived: own.Firewall.In, DropsSent: own.Firewall.Out,
 	}
 	for i := range v.Routers {
-		m.Routers[i] = routerOf(v, own, &v.Routers[i], at)
+		m.Routers = append(m.Routers, routerOf(v, own, &v.Routers[i], at))
 	}
 	if c := own.Count; c.SyncConnections != nil && at.Sub(c.At) <= countExpiry {
 		m.Connections = &peer.Connections{Own: uint32(c.Own), Learned: uint32(c.Learned), More: c.More, Ago: at.Sub(c.At).Milliseconds()}

@@ -72,7 +72,7 @@ func (d *Detector) Beacon(v node.View, b peer.Beacon, from Location) {
 	if heard || b.Routers < len(v.Own) || d.beacons.known[b.Node] != from {
 		return
 	}
-	for name, r := range d.others {
+	for name, r := range d.edit() {
 		if r.seen(v.Now, from.Address.String(), status.ByBeacons) {
 			d.began(name, r, v.Now)
 		}

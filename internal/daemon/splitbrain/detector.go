@@ -28,7 +28,8 @@ const clockFormat = "15:04:05.000"
 type Detector struct {
 	log     *slog.Logger
 	lines   []line                  // not logged yet
-	others  map[string]*otherMaster // by the name of the virtual router
+	others  map[string]*otherMaster // by the name of the virtual router; see edit
+	soonest *time.Time              // caches the earliest result of otherMaster.next; nil after a change
 	queries int                     // the number of running queries
 	beacons beacons
 
@@ -58,6 +59,12 @@ func New(directors map[string]Location, log *slog.Logger) *Detector {
 	return &Detector{log: log, others: make(map[string]*otherMaster), beacons: beacons{from: make(map[string]beaconSender), known: directors}}
 }
 
+// edit returns the map others to a caller that might change its entries.
+func (d *Detector) edit() map[string]*otherMaster {
+	d.soonest = nil
+	return d.others
+}
+
 // Next returns when Advance has work. Zero means never.
 func (d *Detector) Next() time.Time {
 	return desired.Earlier(desired.Earlier(d.workSince, d.beacons.due), d.nextQuery())
@@ -66,11 +73,11 @@ func (d *Detector) Next() time.Time {
 // Advance ends the split brains that are over, and returns all work that is due.
 func (d *Detector) Advance(v node.View) Work {
 	if node.Reached(d.nextQuery(), v.Now) {
-		for name, r := range d.others {
+		for name, r := range d.edit() {
 			role, exists := v.Roles[name]
 			d.endIfOver(name, r, role, v.Now)
 			if !exists {
-				delete(d.others, name)
+				delete(d.edit(), name)
 			}
 		}
 		d.startQueries(v)
@@ -98,16 +105,16 @@ func (d *Detector) Tick(v node.View) {
 
 // Adopt records the role that a router had before this process started.
 func (d *Detector) Adopt(router string, role desired.Role, interval time.Duration) {
-	if d.others[router] == nil {
-		d.others[router] = &otherMaster{}
+	if d.edit()[router] == nil {
+		d.edit()[router] = &otherMaster{}
 	}
-	d.others[router].enter(role, interval)
+	d.edit()[router].enter(role, interval)
 }
 
 // Transition records a transition of a router, and its role after it.
 func (d *Detector) Transition(t vrrp.Transition, role desired.Role, interval time.Duration, now time.Time) {
 	d.Adopt(t.Router, role, interval)
-	r := d.others[t.Router]
+	r := d.edit()[t.Router]
 	if t.Reason == vrrp.ReasonRival && r.seen(now, t.Master.String(), status.ByAdverts) {
 		d.began(t.Router, r, now)
 	}

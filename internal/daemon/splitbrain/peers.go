@@ -72,7 +72,7 @@ func (d *Detector) compareMasterships(v node.View, before []peer.Peer) {
 			continue
 		}
 		for _, theirs := range p.Routers {
-			r, since := d.others[theirs.Name], v.Now.Add(-time.Duration(theirs.For)*time.Millisecond)
+			r, since := d.edit()[theirs.Name], v.Now.Add(-time.Duration(theirs.For)*time.Millisecond)
 			switch {
 			case r == nil || theirs.State == vrrp.Leaving.String():
 			case theirs.State != vrrp.Master.String():

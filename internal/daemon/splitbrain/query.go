@@ -69,7 +69,7 @@ type Answer struct {
 // Suspect schedules a query for each of these routers, because another host has claimed one of their addresses.
 func (d *Detector) Suspect(routers []string, now time.Time) {
 	for _, name := range routers {
-		if r := d.others[name]; r != nil {
+		if r := d.edit()[name]; r != nil {
 			r.suspect(now)
 		}
 	}
@@ -80,16 +80,19 @@ func (d *Detector) nextQuery() (next time.Time) {
 	if d.queries == maxQueries {
 		return next // a running query must end first
 	}
-	for _, r := range d.others {
-		next = desired.Earlier(next, r.next())
+	if d.soonest == nil { // each turn of the director's loop asks, and there may be a thousand routers
+		for _, r := range d.others {
+			next = desired.Earlier(next, r.next())
+		}
+		d.soonest = new(next)
 	}
-	return next
+	return *d.soonest
 }
 
 // startQueries adds the queries that are due to the work.
 func (d *Detector) startQueries(v node.View) {
 	var due []Query
-	for name, r := range d.others {
+	for name, r := range d.edit() {
 		if !node.Reached(r.queryAt, v.Now) {
 			continue
 		}
@@ -148,7 +151,7 @@ func (d *Detector) Answer(v node.View, a Answer) {
 		if claimant == proxy {
 			claimant = ""
 		}
-		if r := d.others[name]; r != nil {
+		if r := d.edit()[name]; r != nil {
 			if a.Err == nil && r.stoppedAnswering(v.Now, claimant) {
 				d.changeRole(name, desired.RoleEvent{Reannounce: true}, v.Now)
 			}

@@ -411,8 +411,12 @@ func (v *Pair) compareAddresses(block config.VRRP, nodes []verdict.On) {
 		missing := firstMissing(block.VIPs(), v.configured(on.Node))
 		if on.Node == v.Config.Node && !on.Master {
 			for _, other := range nodes {
-				if other.Master {
-					missing = firstMissing(v.configuredIn(block, other.Node), v.Config.VIPs())
+				if !other.Master {
+					continue
+				}
+				missing = netip.Addr{}
+				if theirs := v.configuredIn(block, other.Node); len(theirs) > 0 { // rare, and VIPs reads all blocks
+					missing = firstMissing(theirs, v.Config.VIPs())
 				}
 			}
 		}
@@ -497,13 +501,14 @@ func (v *View) pairStatus(routers ...api.RouterStatus) api.PairStatus {
 		}
 	}
 	if v.Addresses.Err == nil {
+		present := make(map[netif.Address]bool, len(v.Addresses.Value))
+		for _, p := range v.Addresses.Value {
+			present[p.Address] = true
+		}
 		v.Lacks = func(block config.VRRP) netip.Addr {
-			for _, r := range v.Config.Routers() {
-				if config.Block(r.Name) != block.Name {
-					continue
-				}
+			for _, r := range block.Routers() {
 				for _, held := range desired.HeldAddresses(r) {
-					if !slices.ContainsFunc(v.Addresses.Value, func(p netif.PresentAddress) bool { return p.Address == held }) {
+					if !present[held] {
 						return held.Prefix.Addr()
 					}
 				}
