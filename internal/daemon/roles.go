@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"syscall"
 
@@ -39,7 +40,15 @@ import (
 // RunSpeaker runs the speaker process. The parameter booted is set if the host has just booted.
 func (d Daemon) RunSpeaker(ctx context.Context, in *supervisor.Inherited, booted bool) error {
 	go memory.Trim(ctx, alarm.Kernel())
-	return speaker.Run(ctx, in.Links[supervisor.Director], vrrpsock.Network{Deposit: in.Deposit}, booted, in.Orphaned, in.Pulse, NewLogger(d.Stderr, "speaker"))
+	all := runtime.GOMAXPROCS(0)
+	oneProcessor := func(one bool) {
+		if one {
+			runtime.GOMAXPROCS(1)
+		} else {
+			runtime.GOMAXPROCS(all)
+		}
+	}
+	return speaker.Run(ctx, in.Links[supervisor.Director], vrrpsock.Network{Deposit: in.Deposit}, booted, in.Orphaned, in.Pulse, oneProcessor, NewLogger(d.Stderr, "speaker"))
 }
 
 // RunChecker runs the checker process.

@@ -317,7 +317,7 @@ func (n *testNode) startSpeaker() {
 	killed := &silentNetwork{Network: n.network, dead: dead}
 	go func() {
 		defer close(ended)
-		_ = speaker.Run(ctx, mortal(n.atSpeaker, dead), killed, false, nil, n.pulse, quiet())
+		_ = speaker.Run(ctx, mortal(n.atSpeaker, dead), killed, false, nil, n.pulse, func(bool) {}, quiet())
 	}()
 	var once sync.Once
 	n.killSpeaker = func() { once.Do(func() { close(dead); cancel() }) }

@@ -25,9 +25,9 @@ const orphanGrace = 5 * time.Second
 // the supervisor is gone and the director has to stop the node. If the director fails to stop it, or is gone too, the
 // speaker hands over by itself. The flag booted means that the host has just booted: its links might have come up a
 // moment ago, and the switch might not forward yet. The pulse records the heartbeats of the speaker, and shows whether
-// the director is able to apply a takeover.
-func Run(ctx context.Context, director supervisor.Link, network vrrp.Network, booted bool, orphaned <-chan struct{}, pulse *supervisor.Pulse, log *slog.Logger) error {
-	s := &server{director: director, log: log, pulse: pulse}
+// the director is able to apply a takeover. The function oneProcessor sets or lifts a limit of one processor for the process.
+func Run(ctx context.Context, director supervisor.Link, network vrrp.Network, booted bool, orphaned <-chan struct{}, pulse *supervisor.Pulse, oneProcessor func(bool), log *slog.Logger) error {
+	s := &server{director: director, log: log, pulse: pulse, oneProcessor: oneProcessor}
 	s.speaker = vrrp.NewSpeaker(network, s.transition, log)
 	s.speaker.Blocked(func(router string, now vrrp.Blocked) { s.send(KindBlocked, router, Blocked{router, now}) })
 	if booted {
@@ -102,20 +102,25 @@ func beatEvery(routers []vrrp.RouterConfig) time.Duration {
 	return max(every, fastestBeat)
 }
 
+// smallConfigure is the size in bytes up to which a configuration needs only one processor. With more, the runtime wakes
+// a second thread for each advert. But large messages take long to decode and to answer, and adverts must not wait for them.
+const smallConfigure = 4 << 10
+
 // errNewDirector ends a speaker that has handed over for one director and gets messages from the
 // next one.
 var errNewDirector = errors.New("a new director process has started after this speaker handed over")
 
 type server struct {
-	speaker     *vrrp.Speaker
-	handedOver  chan struct{} // closed after the final handover; nil before it is requested
-	newDirector bool          // another director has started since that request
-	director    supervisor.Link
-	configured  bool
-	remembers   bool // sequence numbers are kept in a file
-	pulse       *supervisor.Pulse
-	handling    atomic.Pointer[time.Time] // since when a message is being handled; nil if none is
-	log         *slog.Logger
+	speaker      *vrrp.Speaker
+	handedOver   chan struct{} // closed after the final handover; nil before it is requested
+	newDirector  bool          // another director has started since that request
+	director     supervisor.Link
+	configured   bool
+	remembers    bool // sequence numbers are kept in a file
+	pulse        *supervisor.Pulse
+	oneProcessor func(bool)
+	handling     atomic.Pointer[time.Time] // since when a message is being handled; nil if none is
+	log          *slog.Logger
 }
 
 // beat makes the loop that sends the adverts send the heartbeats too. A heartbeat counts from the start of the
@@ -141,6 +146,7 @@ func (s *server) handle(ctx context.Context, m supervisor.Message) error {
 		s.newDirector = s.handedOver != nil
 		return s.state(ctx, KindState, 0)
 	case KindConfigure:
+		s.oneProcessor(len(m.Body) <= smallConfigure)
 		return supervisor.Handle(m, func(c Configure) {
 			s.remember(c.Numbers)
 			for _, name := range c.Down {

@@ -4,12 +4,14 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/netip"
 	"os"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -34,14 +36,15 @@ func router(priority uint8) vrrp.RouterConfig {
 
 // rig is a speaker with fake time, and the director's end of its link.
 type rig struct {
-	t        *testing.T
-	lan      *vrrptest.LAN
-	director supervisor.Link
-	orphaned chan struct{}
-	pulse    *supervisor.Pulse // nil without a supervisor
-	stop     context.CancelFunc
-	ended    chan error
-	log      *journal
+	oneProcessor atomic.Bool
+	t            *testing.T
+	lan          *vrrptest.LAN
+	director     supervisor.Link
+	orphaned     chan struct{}
+	pulse        *supervisor.Pulse // nil without a supervisor
+	stop         context.CancelFunc
+	ended        chan error
+	log          *journal
 
 	mu      sync.Mutex
 	adverts []byte // priorities of the speaker's adverts; guarded by mu
@@ -90,7 +93,7 @@ func playWith(t *testing.T, pulse func() *supervisor.Pulse, test func(r *rig)) {
 		})
 		host := r.lan.Host("own", "eth0", own)
 		log := slog.New(slog.NewTextHandler(r.log, nil))
-		go func() { r.ended <- Run(ctx, link, host, false, r.orphaned, r.pulse, log) }()
+		go func() { r.ended <- Run(ctx, link, host, false, r.orphaned, r.pulse, r.oneProcessor.Store, log) }()
 		hello := decode[supervisor.Hello](r, r.next(supervisor.KindHello))
 		if hello.PID != os.Getpid() {
 			t.Errorf("the hello is of process %d, want %d", hello.PID, os.Getpid())
@@ -428,6 +431,23 @@ func TestSpeakerSendsHeartbeatsAndReadsThoseOfTheDirector(t *testing.T) {
 		time.Sleep(vrrp.MinInterval)
 		if sent := r.priorities(); len(sent) != 1 {
 			t.Errorf("its director is back, and it sent %v, want it to take over", sent)
+		}
+	})
+}
+
+func TestOnlySmallConfigurationIsLimitedToOneProcessor(t *testing.T) {
+	play(t, func(r *rig) {
+		for _, count := range []int{1, 50, 2} {
+			var routers []vrrp.RouterConfig
+			for i := range count {
+				c := router(100)
+				c.Name, c.VRID = fmt.Sprint("r", i), uint8(i+1)
+				routers = append(routers, c)
+			}
+			r.send(KindConfigure, Configure{Routers: routers})
+			if got, want := r.oneProcessor.Load(), count < 50; got != want {
+				t.Errorf("%d routers: the limit is %v, want %v", count, got, want)
+			}
 		}
 	})
 }
