@@ -99,7 +99,8 @@ func (s Service) Router(listen netip.AddrPort) string {
 // listener. These are the servers of the listener's family. If there are none, a tunnel can carry one family over the
 // other. The director itself can serve every listener. The result shares memory with s.
 func (s Service) At(listen netip.AddrPort) Service {
-	serves := s.Serves(listen)
+	across := s.tunnelsAcross(listen)
+	serves := func(r Real) bool { return across || r.fits(listen) } // Serves would allocate
 	inFamily := func(r Real) Real {
 		if r.Local() {
 			r.Address = Loopback(listen.Addr().Is6())
@@ -135,11 +136,16 @@ func Listeners(services []Service) iter.Seq2[netip.AddrPort, *Service] {
 
 // Serves returns a function that reports whether a real server can serve the listener.
 func (s Service) Serves(listen netip.AddrPort) func(Real) bool {
-	all := s.tunnelsAcross(listen)
-	return func(r Real) bool { return all || r.Local() || r.Address.Is4() == listen.Addr().Is4() }
+	across := s.tunnelsAcross(listen)
+	return func(r Real) bool { return across || r.fits(listen) }
+}
+
+// fits reports whether a real server can serve a listener without a tunnel between the families.
+func (r Real) fits(listen netip.AddrPort) bool {
+	return r.Local() || r.Address.Is4() == listen.Addr().Is4()
 }
 
 // tunnelsAcross reports whether a tunnel carries a listener's packets to servers of the other family.
 func (s *Service) tunnelsAcross(listen netip.AddrPort) bool {
-	return s.Forward == "tun" && !slices.ContainsFunc(s.Real, func(r Real) bool { return !r.Local() && r.Address.Is4() == listen.Addr().Is4() })
+	return s.Forward == "tun" && !slices.ContainsFunc(s.Real, func(r Real) bool { return !r.Local() && r.fits(listen) })
 }

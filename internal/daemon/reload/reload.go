@@ -122,6 +122,7 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 	if err != nil {
 		return next, err
 	}
+	go next.Config.Digest() // on another processor; the call below waits for its result
 	next.changes, next.Back = load.Changes(running, next.Config), request.Previous
 	if len(next.changes) == 0 && (foreign(request, running) || s.WaitsOnPair() && request.Previous) && !slices.Equal(running.Texts, next.Config.Texts) {
 		next.changes = []string{"the files differ only in their names, comments or layout"}
