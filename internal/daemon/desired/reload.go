@@ -44,6 +44,8 @@ func Losses(old, next *config.Config, roles map[string]Role, others map[string]O
 				to, stays := routerOf[a.Prefix.Addr()]
 				behind := others[config.Block(to)].Behind
 				switch {
+				case !stays && slices.ContainsFunc(next.Anycast, func(b config.Anycast) bool { return slices.Contains(b.Addresses, a.Prefix.Addr()) }):
+					addf("address %s becomes an anycast address: clients reach it only if a routing daemon announces it", a.Prefix.Addr())
 				case !stays:
 					addf("address %s is removed: this node no longer answers for it", a.Prefix.Addr())
 				case to != v.Name && roles[to].State == vrrp.Backup && len(behind) > 0:
