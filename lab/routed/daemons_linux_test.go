@@ -86,7 +86,10 @@ func (h *host) startFRR() {
 			args = append(args, "--bfdctl", filepath.Join(dir, "bfdd.sock"))
 		}
 		h.start(name, args...)
-		testenv.Await(h.T, name+" of "+h.name, func() bool { _, err := os.Stat(filepath.Join(dir, name+".vty")); return err == nil })
+		h.await(name, func() (string, bool) {
+			_, err := os.Stat(filepath.Join(dir, name+".vty"))
+			return fmt.Sprint(err), err == nil
+		})
 	}
 }
 

@@ -44,7 +44,7 @@ func TestRouterFollowsDirectors(t *testing.T) {
 	}
 
 	changes := lvs3.watchAddresses()
-	lvs3.run(strings.Replace(config, "port = 80,", "port = 82,", 1))
+	lvs3.run(strings.Replace(config, "port = 80,", "port = 82, fall = 1,", 1))
 	lvs3.awaitVerdict("Withdrawn: lvs3 does not offer 203.0.113.10 and 2001:db8:a::10, because all real servers are down")
 	if seen := changes(); len(seen) > 0 {
 		t.Errorf("the node without real servers had addresses: %q", seen)
