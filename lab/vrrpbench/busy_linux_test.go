@@ -36,11 +36,17 @@ func lateness(late []time.Duration) string {
 	return fmt.Sprintf("%.2f / %.2f / %.2f", ms(at(0.5)), ms(at(0.999)), ms(at(1)))
 }
 
-// BenchmarkBusyMachine measures how late the adverts of 20 virtual routers arrive while other
-// processes compete for every processor.
+// BenchmarkBusyMachine measures how late the adverts arrive while other processes compete for every processor. The speaker
+// uses one processor for 4 virtual routers, and all for 20.
 func BenchmarkBusyMachine(b *testing.B) {
+	for _, routers := range []int{4, 20} {
+		b.Run(fmt.Sprint(routers), func(b *testing.B) { busyMachine(b, routers) })
+	}
+}
+
+func busyMachine(b *testing.B, routers int) {
 	haldir, keepalived := needs(b)
-	const routers, interval = 20, 100 * time.Millisecond
+	const interval = 100 * time.Millisecond
 	for b.Loop() {
 		measure := func(start func(m *many) *program) string {
 			m := newMany(b, routers, 1, interval)
@@ -59,6 +65,6 @@ func BenchmarkBusyMachine(b *testing.B) {
 		}
 		h := measure(func(m *many) *program { return m.haldir(haldir, "a") })
 		k := measure(func(m *many) *program { return m.keepalived(keepalived, "a") })
-		record(fmt.Sprintf("busy machine: lateness of adverts at %v, p50/p99.9/max", interval), "ms", h, k, "p99.9 at most 5")
+		record(fmt.Sprintf("busy machine: lateness of the adverts of %d routers at %v, p50/p99.9/max", routers, interval), "ms", h, k, "p99.9 at most 5")
 	}
 }

@@ -94,20 +94,26 @@ func (p *program) stop() {
 	}
 }
 
-// cpu returns the CPU time of all processes, in user and kernel mode.
-func (p *program) cpu() time.Duration {
-	ticks := int64(0)
+// threadSum adds up a number in a file that each thread of each process has. The number follows the label.
+func (p *program) threadSum(file, label string) (sum int64) {
 	for _, pid := range p.tree() {
-		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-		_, rest, _ := strings.Cut(string(text), ") ") // the name may have spaces
-		if fields := strings.Fields(rest); len(fields) > 12 {
-			user, _ := strconv.ParseInt(fields[11], 10, 64)
-			system, _ := strconv.ParseInt(fields[12], 10, 64)
-			ticks += user + system
+		names, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/%s", pid, file))
+		for _, name := range names {
+			text, _ := os.ReadFile(name)
+			if _, rest, found := strings.Cut(string(text), label); found && rest != "" {
+				n, _ := strconv.ParseInt(strings.Fields(rest)[0], 10, 64)
+				sum += n
+			}
 		}
 	}
-	return time.Duration(ticks) * (time.Second / 100) // USER_HZ is 100 on every architecture that Go supports
+	return sum
 }
+
+// cpu returns the CPU time of all processes, in user and kernel mode.
+func (p *program) cpu() time.Duration { return time.Duration(p.threadSum("schedstat", "")) }
+
+// wakeUps returns how often the threads of all processes have gone to sleep.
+func (p *program) wakeUps() int64 { return p.threadSum("status", "\nvoluntary_ctxt_switches:") }
 
 // load returns the CPU usage of all processes over a time, in percent of a core.
 func (p *program) load(over time.Duration) float64 {
@@ -117,11 +123,14 @@ func (p *program) load(over time.Duration) float64 {
 }
 
 // pss returns the memory of all processes in megabytes, and counts shared pages once.
-func (p *program) pss() float64 {
+func (p *program) pss() float64 { return p.memory("Pss") }
+
+// memory adds up a line of smaps_rollup for all processes, in megabytes.
+func (p *program) memory(line string) float64 {
 	kilobytes := 0
 	for _, pid := range p.tree() {
 		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", pid))
-		if _, rest, found := strings.Cut(string(text), "\nPss:"); found {
+		if _, rest, found := strings.Cut(string(text), "\n"+line+":"); found {
 			n, _ := strconv.Atoi(strings.Fields(rest)[0])
 			kilobytes += n
 		}

@@ -1,0 +1,46 @@
+package vrrpbench
+
+import (
+	"fmt"
+	"testing"
+	"time"
+)
+
+// BenchmarkIdle measures what a pair with one address costs while nothing happens. The pairs of both programs run at
+// the same time, so that they meet the same conditions.
+func BenchmarkIdle(b *testing.B) {
+	haldir, keepalived := needs(b)
+	for _, interval := range []time.Duration{time.Second, 100 * time.Millisecond} {
+		b.Run(interval.String(), func(b *testing.B) {
+			for b.Loop() {
+				h, k := newMany(b, 1, 1, interval), newMany(b, 1, 1, interval)
+				atH, atK := listen(b, h.b, 1, interval), listen(b, k.b, 1, interval)
+				masters := [2]*program{h.haldir(haldir, "a"), k.keepalived(keepalived, "a")}
+				atH.all(1)
+				atK.all(1)
+				backups := [2]*program{h.haldir(haldir, "b"), k.keepalived(keepalived, "b")}
+				during(15 * time.Second) // let the start and the announcements finish
+				ofMasters, ofBackups := meter(masters), meter(backups)
+				during(span(20 * time.Second))
+				ofMasters(fmt.Sprintf("idle master at %v", interval))
+				ofBackups(fmt.Sprintf("idle backup at %v", interval))
+			}
+		})
+	}
+}
+
+// meter starts to measure a node of haldir and one of keepalived. The function that it returns records the results.
+func meter(nodes [2]*program) func(name string) {
+	since := time.Now()
+	cpu, wakeUps := [2]time.Duration{nodes[0].cpu(), nodes[1].cpu()}, [2]int64{nodes[0].wakeUps(), nodes[1].wakeUps()}
+	return func(name string) {
+		seconds := time.Since(since).Seconds()
+		row := func(what, unit, format string, value func(i int) float64) {
+			record(name+": "+what, unit, fmt.Sprintf(format, value(0)), fmt.Sprintf(format, value(1)), "-")
+		}
+		row("wake-ups", "a second", "%.0f", func(i int) float64 { return float64(nodes[i].wakeUps()-wakeUps[i]) / seconds })
+		row("CPU", "% of a core", "%.2f", func(i int) float64 { return 100 * (nodes[i].cpu() - cpu[i]).Seconds() / seconds })
+		row("memory (PSS)", "MB", "%.1f", func(i int) float64 { return nodes[i].pss() })
+		row("of that, not backed by files", "MB", "%.1f", func(i int) float64 { return nodes[i].memory("Pss_Anon") })
+	}
+}
