@@ -3,5 +3,5 @@
 // processors, and during a flood of packets.
 //
 // It contains only benchmarks. make bench-vrrp runs them and prints a table, which
-// docs/development/benchmarks-vrrp.md explains.
+// docs/benchmarks.md explains.
 package vrrpbench
