@@ -7,7 +7,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// The tests build the network in the picture of a tutorial. Everything else comes from the page.
+// The tests build the machines and networks that a tutorial asks for. Everything else comes from the page.
 
 func TestProxyTutorial(t *testing.T) {
 	t.Parallel()
