@@ -54,7 +54,9 @@ func TestRemediesMendANode(t *testing.T) {
 	lvs2.await("haldir status", "OK: lvs1")
 	lvs2.mends("ip address add 192.0.2.100/24 dev eth0", "haldir status", `ip address del [^)]+`)
 	lvs2.mends("ip address add 192.0.2.100/24 dev eth0", "haldir doctor --no-probe", `ip address del \S+ dev \w+`)
-	lvs1.mends("kill -KILL $(cat /run/haldir.pid) $(haldir status --json | jq '.processes[].pid')", "haldir status || ! ip address | grep 192.0.2.100", `haldir cleanup`)
+	// The processes are stopped first, so that none can react to the death of another.
+	const crash = `all="$(cat /run/haldir.pid) $(haldir status --json | jq '.processes[].pid')"; kill -STOP $all; kill -KILL $all`
+	lvs1.mends(crash, "haldir status || ! ip address | grep 192.0.2.100", `haldir cleanup`)
 }
 
 func TestRemediesMendARealServer(t *testing.T) {
