@@ -67,7 +67,7 @@ func (r *runner) run(ctx context.Context, kernels []string) error {
 	fetching.Go(func() { r.fetch(ctx, kernels) })
 	lacking, err := r.tested(ctx, here{short: !r.all}, nil)
 	if err == nil {
-		r.begin(ctx, testPackages) // now, because a guest keeps only one processor busy
+		r.begin(ctx, testPackages) // now, because a guest leaves a processor idle for part of its time
 	}
 	if err == nil && len(lacking) > 0 {
 		fetching.Wait()
@@ -89,8 +89,8 @@ func (r *runner) guests(ctx context.Context, kernels []string, lacking []name) e
 	return r.otherKernels(ctx, kernels[1:], r.onEveryKernel(lacking))
 }
 
-// otherKernels runs short tests in a guest for each kernel. The guests run side by side, because each keeps only one
-// processor busy. Their output is printed afterwards, one kernel at a time.
+// otherKernels runs short tests in a guest for each kernel. The guests run side by side, because these tests
+// mostly wait. Their output is printed afterwards, one kernel at a time.
 func (r *runner) otherKernels(ctx context.Context, kernels []string, tests []name) error {
 	runs := make([]struct {
 		output    bytes.Buffer

@@ -149,7 +149,7 @@ func (t *translator) hmac(s *statement, r *router, strict bool) {
 		t.notes.differs(m.Place, m.text(), `haldir drops adverts with a wrong signature only with hmac = "enforce"`)
 	}
 	r.text(s.Place, "hmac", mode)
-	t.notes.do(s.Place, s.name, "write its keys to /etc/haldir/pair.key, that of active_key first, each in a line such as `vrrp 1 HEX` (docs/vrrp.md)")
+	t.notes.do(s.Place, s.name, "write its keys to /etc/haldir/pair.key, that of active_key first, each in a line such as `vrrp 1 HEX` (docs/reference/keepalived.md)")
 	if t.signs == nil {
 		t.signs = key.args
 	}

@@ -43,7 +43,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 	},
 	key{
 		name: "hmac", kind: oneOf{"receive", "permissive", "enforce"}, traits: brief | late, sample: `"enforce"`, in: in(func(v *config.VRRP) *string { return &v.HMAC }),
-		help: `Whether adverts are signed with the key of the pair (docs/vrrp.md), so that a host without the key cannot become master. Set it to "receive" on all nodes, then to "permissive", then to "enforce".`,
+		help: `Whether adverts are signed with the key of the pair (docs/security.md), so that a host without the key cannot become master. Set it to "receive" on all nodes, then to "permissive", then to "enforce".`,
 	},
 	key{
 		name: "priority", kind: special("1 to 255, or { lvs1 = 150, lvs2 = 100 }"), sample: "{ lvs1 = 150, lvs2 = 100 }",

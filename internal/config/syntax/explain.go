@@ -70,7 +70,7 @@ func explain(text string, at int, said string, schema Schema) *Error {
 		if m := otherProgram().FindStringSubmatchIndex(text); m != nil && m[2*i+2] >= 0 {
 			return &Error{Start: m[2*i+2], End: m[2*i+3], Cause: Cause{
 				Message: "this is a configuration of " + program + ", not of haldir",
-				Legal:   "TOML, as in etc/haldir.toml; docs/keepalived.md compares the keywords",
+				Legal:   "TOML, as in etc/haldir.toml; docs/keepalived.md explains how to translate it",
 			}}
 		}
 	}
