@@ -84,6 +84,22 @@ func TestWaitingMaintenanceEndsWithItsKey(t *testing.T) {
 	}
 }
 
+func TestLateResultOfAMaintenanceDoesNotReplaceANewerOrder(t *testing.T) {
+	for by, wantOff := range map[string]bool{"alice on lvs1": true, "bob": false} { // bob gives a command of his own on lvs2
+		lvs1, lvs2 := NewBook(nil, nil, quiet), NewBook(nil, nil, quiet)
+		lvs1.RecordMaintenance("lvs2", true, api.Override{By: "alice on lvs1", At: viewAt(1).Now})
+		lvs2.Merge(viewAt(1), api.Exchange{At: viewAt(1).Now, Orders: lvs1.Shared()})
+
+		lvs1.RecordMaintenance("lvs2", false, api.Override{By: "alice on lvs1", At: viewAt(2).Now})
+		lvs2.RecordMaintenance("lvs2", true, api.Override{By: by, At: viewAt(3).Now, Ended: viewAt(3).Now})
+
+		lvs2.Merge(viewAt(4), api.Exchange{At: viewAt(4).Now, Orders: lvs1.Shared()})
+		if last := lvs2.MaintenanceOf("lvs2"); last.Revoked != wantOff {
+			t.Errorf("after a maintenance by %s, the last record is %+v, want off: %v", by, last, wantOff)
+		}
+	}
+}
+
 func TestOverrideOfAServerThatIsRemovedAndAddedAgain(t *testing.T) {
 	for name, test := range map[string]struct {
 		added node.View

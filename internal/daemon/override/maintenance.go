@@ -24,6 +24,10 @@ func (b *Book) MaintenanceOf(name string) desired.Override {
 func (b *Book) RecordMaintenance(name string, on bool, o api.Override) int64 {
 	o.What = api.OverrideMaintenance
 	record := desired.Override{Real: name, Override: o, Stamp: b.all().NextStamp(o.At), Revoked: !on}
+	if order := b.MaintenanceOf(name); order.Waits() && !record.Waits() && order.By == o.By {
+		// The result of an order is no newer than that order. It must not replace a later one that is still on its way.
+		record.Stamp = order.Stamp + 1
+	}
 	if record.Waits() && len(b.keys) > 0 {
 		record.Key = b.keys[0]
 	}
