@@ -279,7 +279,7 @@ func (s *simulation) powerOff(n *simulatedNode) {
 	s.tell(n, "power off")
 	s.unplug(n)
 	s.kill(n.name)
-	n.up, n.restarted = false, false
+	n.up, n.off, n.restarted = false, time.Now(), false
 	s.pass(election)
 }
 
@@ -288,7 +288,7 @@ func (s *simulation) stop(n *simulatedNode) {
 	testenv.Must(s, n.stopDirector())
 	s.unplug(n)
 	n.killSpeaker()
-	n.up, n.restarted = false, false
+	n.up, n.off, n.restarted = false, time.Now(), false
 	s.pass(time.Second)
 }
 
