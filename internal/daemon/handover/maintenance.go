@@ -166,6 +166,9 @@ func (p *Procedures) awaitElection(ctx context.Context, force bool) (Snapshot, e
 		if err != nil || force {
 			return s, err
 		}
+		if err := p.forgetSilentMasters(ctx, &s); err != nil {
+			return s, err
+		}
 		if !s.electing() {
 			if joined, err := p.joinedSince(ctx, &s); err != nil || !joined {
 				return s, err
@@ -175,6 +178,24 @@ func (p *Procedures) awaitElection(ctx context.Context, force bool) (Snapshot, e
 			return s, fmt.Errorf("waiting for the end of the election: %w", err)
 		}
 	}
+}
+
+// forgetSilentMasters keeps in a snapshot only the masters that still advertise, if nothing else is known of the other nodes.
+func (p *Procedures) forgetSilentMasters(ctx context.Context, s *Snapshot) error {
+	if len(s.Peers) > 0 || len(s.Masters) == 0 {
+		return nil
+	}
+	state, err := p.node.SpeakerState(ctx)
+	if err != nil {
+		return fmt.Errorf("nothing was changed: %w", err)
+	}
+	s.Masters = nil
+	for _, r := range state.Routers {
+		if r.Heard != nil && r.Heard.Age <= 4*r.Heard.Interval {
+			s.Masters = append(s.Masters, r.Heard.From)
+		}
+	}
+	return nil
 }
 
 // joinedSince reports whether the speaker has a virtual router in the election that is still outside it in a snapshot. That is so just
@@ -229,7 +250,7 @@ func (s *Snapshot) unserved() (problems []api.Handover) {
 }
 
 // servedElsewhere reports whether another node is master of a virtual router, or can be. A master that sends only adverts, such as
-// keepalived, counts if no other director was ever heard.
+// keepalived, counts while it advertises, if no other director was ever heard.
 func (s *Snapshot) servedElsewhere(router string) bool {
 	if len(s.Peers) == 0 {
 		return len(s.Masters) > 0

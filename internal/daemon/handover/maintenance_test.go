@@ -2,6 +2,7 @@ package handover
 
 import (
 	"context"
+	"net/netip"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -41,5 +42,28 @@ func TestMaintenanceWaitsForARouterWhoseTrackerHasJustComeUp(t *testing.T) {
 				t.Errorf("it decides with the state %v (%v), want %v", s.Roles["edge"].State, err, state)
 			}
 		})
+	}
+}
+
+// keepalivedsNeighbour is a node that has heard only adverts of another node.
+type keepalivedsNeighbour struct {
+	Node
+	heard vrrp.Heard
+}
+
+func (n keepalivedsNeighbour) Snapshot(context.Context) (Snapshot, error) {
+	return Snapshot{View: node.View{Index: node.NewIndex(configtest.Pair("lvs1")), Now: time.Now(), Masters: []netip.Addr{n.heard.From}}}, nil
+}
+
+func (n keepalivedsNeighbour) SpeakerState(context.Context) (speaker.State, error) {
+	return speaker.State{Routers: []vrrp.RouterStatus{{RouterConfig: vrrp.RouterConfig{Name: "edge"}, Heard: &n.heard}}}, nil
+}
+
+func TestMasterWithoutMessagesServesOnlyWhileItAdvertises(t *testing.T) {
+	for age, want := range map[time.Duration]bool{time.Second: true, time.Minute: false} {
+		p := &Procedures{node: keepalivedsNeighbour{heard: vrrp.Heard{From: netip.MustParseAddr("192.0.2.3"), Interval: time.Second, Age: age}}}
+		if s, err := p.awaitElection(t.Context(), false); err != nil || s.servedElsewhere("edge") != want {
+			t.Errorf("%v after the last advert: served elsewhere is %v (%v), want %v", age, !want, err, want)
+		}
 	}
 }
