@@ -264,8 +264,8 @@ func (s *simulation) changeKey(n *simulatedNode) {
 		n.key.Store(max(here, there))
 		n.other.key.Store(max(here, there))
 	}
-	for _, n := range s.both { // an order that still waits ends with its key
-		n.maintenanceKnown = n.maintenanceKnown && n.maintained == n.inMaintenance
+	for _, n := range s.both { // an order that still waits ends with its key, but not an earlier one that the node is following
+		n.maintenanceKnown = n.maintenanceKnown && n.maintained == n.inMaintenance && !(n.up && n.director.handover.Busy())
 	}
 	s.pass(contact)
 }
