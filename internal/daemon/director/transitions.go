@@ -71,9 +71,12 @@ func (d *Director) adopt(s speaker.State) {
 		d.roles.adopt(r, time.Now())
 		d.splitBrain.Adopt(r.Name, d.roles.of[r.Name], d.roles.router(r.Name).Interval)
 		d.speaker.blocked[r.Name] = r.Blocked
+		if r.Ineligible == vrrp.ReasonMaintenance {
+			continue // this reason hides any other, so the router waits for its trackers as after a start
+		}
 		priorities[r.Name] = track.EffectivePriority{
 			Priority: r.Priority, LastResort: r.Priority == track.LastResort, Follows: r.Ineligible == vrrp.ReasonNotLeader,
-			Eligible: r.Ineligible == "" || r.Ineligible == vrrp.ReasonMaintenance,
+			Eligible: r.Ineligible == "",
 		}
 	}
 	d.tracking.priorities = priorities // replaced, because a view may still have the previous map
