@@ -148,9 +148,10 @@ func missed(others []api.Partnership) bool {
 	return slices.ContainsFunc(others, func(o api.Partnership) bool { return o.Problem != "" })
 }
 
-// wantReached checks that a command for the pair has ended the wait of the other node, or has named that node.
+// wantReached checks that a command for the pair has ended the wait of the other node, or has named that node. A change that
+// only the other node has run is not the subject of the command.
 func (s *simulation) wantReached(n *simulatedNode, others []api.Partnership) {
-	if n.other.waitsOnPair() && !missed(others) {
+	if n.other.waitsOnPair() && slices.Contains(n.ran, n.other.runs) && !missed(others) {
 		s.fail("rule 4: %s still waits, and was not named", n.other.name)
 	}
 }
