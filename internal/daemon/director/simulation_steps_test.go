@@ -148,10 +148,9 @@ func missed(others []api.Partnership) bool {
 	return slices.ContainsFunc(others, func(o api.Partnership) bool { return o.Problem != "" })
 }
 
-// wantReached checks that a command for the pair has ended the wait of the other node, or has named that node. A change that
-// only the other node has run is not the subject of the command.
+// wantReached checks that a command for the pair has ended the wait of the other node, or has named that node.
 func (s *simulation) wantReached(n *simulatedNode, others []api.Partnership) {
-	if n.other.waitsOnPair() && slices.Contains(n.ran, n.other.runs) && !missed(others) {
+	if n.other.waitsOnPair() && !missed(others) {
 		s.fail("rule 4: %s still waits, and was not named", n.other.name)
 	}
 }
@@ -265,8 +264,8 @@ func (s *simulation) changeKey(n *simulatedNode) {
 		n.key.Store(max(here, there))
 		n.other.key.Store(max(here, there))
 	}
-	for _, n := range s.both { // an order that still waits ends with its key, but not an earlier one that the node is following
-		n.maintenanceKnown = n.maintenanceKnown && n.maintained == n.inMaintenance && !(n.up && n.director.handover.Busy())
+	for _, n := range s.both { // an order that still waits ends with its key
+		n.maintenanceKnown = n.maintenanceKnown && n.maintained == n.inMaintenance
 	}
 	s.pass(contact)
 }
@@ -280,7 +279,7 @@ func (s *simulation) powerOff(n *simulatedNode) {
 	s.tell(n, "power off")
 	s.unplug(n)
 	s.kill(n.name)
-	n.up, n.off, n.restarted = false, time.Now(), false
+	n.up, n.restarted = false, false
 	s.pass(election)
 }
 
@@ -289,7 +288,7 @@ func (s *simulation) stop(n *simulatedNode) {
 	testenv.Must(s, n.stopDirector())
 	s.unplug(n)
 	n.killSpeaker()
-	n.up, n.off, n.restarted = false, time.Now(), false
+	n.up, n.restarted = false, false
 	s.pass(time.Second)
 }
 

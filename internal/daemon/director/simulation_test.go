@@ -131,7 +131,6 @@ type simulatedNode struct {
 	name   string
 	other  *simulatedNode
 	up     bool
-	off    time.Time    // when it last went off
 	key    atomic.Int32 // identifies the content of its key file
 	backup string       // an old copy of its state folder; empty if there is none
 
@@ -165,8 +164,6 @@ type simulation struct {
 
 const (
 	simulatedConfirm = 8 * time.Second
-	// reaction is how long a node may take to act on a message. The sender may have died by then.
-	reaction = 50 * time.Millisecond
 	// contact is the time in which two running nodes have certainly talked.
 	contact = partner.ExchangeInterval + time.Second
 )
@@ -278,10 +275,9 @@ func (s *simulation) checkFile(n *simulatedNode) {
 
 func (s *simulation) checkMaintenance(n *simulatedNode) {
 	was := n.inMaintenance
-	var m *api.Maintenance
-	testenv.Must(s, n.director.do(s.Context(), func() { m = n.director.maintenance }))
-	if n.inMaintenance = m != nil; n.inMaintenance && !was && !n.other.up && m.Since.Sub(n.other.off) > reaction {
-		s.fail("rule 6: %s has entered maintenance at %s, although the other node is off", n.name, m.Since.Format("04:05.000"))
+	testenv.Must(s, n.director.do(s.Context(), func() { n.inMaintenance = n.director.maintenance != nil }))
+	if n.inMaintenance && !was && !n.other.up {
+		s.fail("rule 6: %s has entered maintenance, although the other node is off", n.name)
 	}
 }
 
