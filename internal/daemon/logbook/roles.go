@@ -207,7 +207,7 @@ func (o *others) becameMaster(t transition) (s sentence, known bool) {
 		silence := own.MasterDownInterval(cmp.Or(t.before.Interval, t.MasterInterval))
 		cause, failed = fmt.Sprintf("%s sent no advert for %v", from, silence.Round(time.Millisecond)), true
 	case reason != vrrp.ReasonMasterResigned && reason != vrrp.ReasonPreempted:
-	case p == nil: // a node that has just started may not have heard the other one yet
+	case p == nil: // just after a start, the previous master may still be unknown
 		known = false
 	case p.Silent(t.seen):
 	case holds(o.router(p, router)) && p.Silent(o.Now): // as after a crash, when haldir cleanup resigns
