@@ -24,6 +24,13 @@ const logLines = 80
 // programs on an emulated processor.
 const quickBoot = "mitigations=off nokaslr random.trust_cpu=on cryptomgr.notests audit=0 no_timer_check tsc=reliable selinux=0 apparmor=0"
 
+// processor has all features of QEMU but one. With erms, the kernel and programs copy and clear memory with
+// rep movsb and rep stosb, which QEMU emulates byte by byte.
+const processor = "max,erms=off"
+
+// fixedAddresses loads programs and libraries at the same addresses each time. QEMU translates code again for each new address.
+const fixedAddresses = "norandmaps"
+
 // noCmpxchg16b keeps the kernel from using cmpxchg16b, its processor feature 141. QEMU 7.2 can leak the operand of an
 // earlier instruction into the flags when it emulates that one, and the kernel then panics. The processor keeps the
 // feature, because the C library of some distributions requires it.
@@ -43,7 +50,7 @@ func (o Options) qemu(kernel Kernel) []string {
 	}
 	return []string{
 		qemuProgram, "-nodefaults", "-no-user-config", "-display", "none", "-no-reboot",
-		"-machine", "q35", "-accel", "tcg,thread=multi", "-cpu", "max",
+		"-machine", "q35", "-accel", "tcg,thread=multi", "-cpu", processor,
 		"-smp", strconv.Itoa(o.CPUs), "-m", strconv.Itoa(o.Memory),
 		"-chardev", "stdio,id=frames,signal=off",
 		"-device", "virtio-serial-pci", "-device", "virtserialport,chardev=frames",
@@ -53,7 +60,7 @@ func (o Options) qemu(kernel Kernel) []string {
 		// suspension, so that it shows such a panic. The root is a ramfs, because a tmpfs is limited to
 		// half of the memory.
 		"-append", strings.Join([]string{
-			"console=ttyS0 no_console_suspend panic=-1 rootfstype=ramfs", verbosity, quickBoot, noCmpxchg16b, clock(),
+			"console=ttyS0 no_console_suspend panic=-1 rootfstype=ramfs", verbosity, quickBoot, fixedAddresses, noCmpxchg16b, clock(),
 			wire.MarkVariable + "=" + kernel.Release, wire.ModulesVariable + "=" + strings.Join(o.Modules, ","),
 		}, " "),
 	}
