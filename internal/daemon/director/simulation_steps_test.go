@@ -264,9 +264,6 @@ func (s *simulation) changeKey(n *simulatedNode) {
 		n.key.Store(max(here, there))
 		n.other.key.Store(max(here, there))
 	}
-	for _, n := range s.both { // an order that still waits ends with its key
-		n.maintenanceKnown = n.maintenanceKnown && n.maintained == n.inMaintenance
-	}
 	s.pass(contact)
 }
 

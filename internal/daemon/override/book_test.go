@@ -84,6 +84,19 @@ func TestWaitingMaintenanceEndsWithItsKey(t *testing.T) {
 	}
 }
 
+// The other node may still be following the maintenance that this order ends.
+func TestWaitingEndOfAMaintenanceOutlivesANewKey(t *testing.T) {
+	b, v := NewBook(nil, nil, quiet), viewAt(1)
+	b.SetKeys(v, []string{"old"})
+	b.RecordMaintenance("lvs2", false, api.Override{At: v.Now})
+	if events := b.SetKeys(v, []string{"new"}); len(events) != 0 || !b.MaintenanceOf("lvs2").Waits() {
+		t.Errorf("with a new key: %v, %v", events, b.Records())
+	}
+	if events := b.SetKeys(v, nil); len(events) != 1 || b.MaintenanceOf("lvs2").Waits() {
+		t.Errorf("without any key: %v, %v", events, b.Records())
+	}
+}
+
 func TestLateResultOfAMaintenanceDoesNotReplaceANewerOrder(t *testing.T) {
 	for by, wantOff := range map[string]bool{"alice on lvs1": true, "bob": false} { // bob gives a command of his own on lvs2
 		lvs1, lvs2 := NewBook(nil, nil, quiet), NewBook(nil, nil, quiet)

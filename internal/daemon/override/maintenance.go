@@ -49,7 +49,8 @@ func (b *Book) refusals(v node.View, news desired.Overrides) (events []journal.E
 }
 
 // SetKeys records the IDs of the pair keys. It drops the orders that still wait for another node but are no longer valid: their time
-// is over, or the key with which they were given is gone.
+// is over, or the key with which they were given is gone. The end of a maintenance stays valid with any key, because the other node may
+// already have the order that began it.
 func (b *Book) SetKeys(v node.View, keys []string) (events []journal.Event) {
 	b.keys = keys
 	kept := slices.DeleteFunc(slices.Clone(b.records), func(o desired.Override) bool {
@@ -57,7 +58,7 @@ func (b *Book) SetKeys(v node.View, keys []string) (events []journal.Event) {
 		switch {
 		case !o.Waits(), nodeOf(o) == v.Config.Node:
 			return false
-		case !slices.Contains(keys, o.Key):
+		case len(keys) == 0, !o.Revoked && !slices.Contains(keys, o.Key):
 			e.Reason = "its pair key is gone"
 		case !o.Until.IsZero() && v.Now.After(o.Until):
 			e.Reason = "its time is over"
