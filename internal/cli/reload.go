@@ -183,7 +183,7 @@ func (c *reloadCommand) reload(ctx context.Context, request api.ReconfigureReque
 	if refused {
 		return &statusError{code: exitUsage}
 	}
-	return outcome(result.Problem == "" && render.Missed(result.Others) == "")
+	return outcome(result.Problem == "" && reachedAllThatRun(result.Others))
 }
 
 // tryNewTrackers tries the new and changed trackers in the daemon's configuration file before a reload. It also returns

@@ -30,8 +30,11 @@ func Server(server api.Server) string {
 }
 
 // Others lists the other directors to which the order also applies.
-func Others(all []api.Partnership) string {
-	return listOthers(all, "also on", "will follow when it can be reached")
+func Others(all []api.Partnership) (text string) {
+	for _, o := range all {
+		text += aboutOther(o, "also on", "will follow when it can be reached")
+	}
+	return text
 }
 
 // OnlyHere returns the warning that a command changes only this node, or an empty string if there is no other node. The
@@ -57,17 +60,13 @@ func Missed(all []api.Partnership) string {
 	return strings.Join(slicesx.Map(missed, func(o api.Partnership) string { return o.Node + ": " + o.Problem }), "; ")
 }
 
-// listOthers returns a clause about each of the other directors. It uses the text in done for a director that has
-// followed, and the text in later for one that has not.
-func listOthers(all []api.Partnership, done, later string) (text string) {
-	for _, o := range all {
-		if o.Problem == "" {
-			text += fmt.Sprintf("; %s %s", done, o.Node)
-		} else {
-			text += fmt.Sprintf("; %s %s: %s", o.Node, later, o.Problem)
-		}
+// aboutOther returns a clause about another director. It uses the text in done if that director has followed, and otherwise the text
+// in missed.
+func aboutOther(o api.Partnership, done, missed string) string {
+	if o.Problem == "" {
+		return fmt.Sprintf("; %s %s", done, o.Node)
 	}
-	return text
+	return fmt.Sprintf("; %s %s: %s", o.Node, missed, o.Problem)
 }
 
 // Drained describes the result of a drain.

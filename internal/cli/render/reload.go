@@ -62,7 +62,13 @@ func describeRollback(result api.ReloadResult) string {
 	case len(result.Changes) == 0:
 		text, also = "nothing to undo on this node", "rolled back on"
 	}
-	text += listOthers(result.Others, also, "follows when its time to confirm is over")
+	for _, o := range result.Others {
+		missed := "follows when its time to confirm is over"
+		if o.Problem == api.PartnerSilent {
+			missed = "was not asked"
+		}
+		text += aboutOther(o, also, missed)
+	}
 	if result.RolledBack != nil {
 		text += "; the file on disk is unchanged: correct it before the next reload or restart applies it"
 	}

@@ -27,10 +27,11 @@ will be undone at 03:04:05 unless you run haldir confirm
 func TestRollbackNamesTheNodes(t *testing.T) {
 	here := []string{"a weight"}
 	for want, result := range map[string]api.ReloadResult{
-		"a weight\nrolled back only on this node\n":                                                         {Changes: here},
-		"a weight\nrolled back on this node; also on lvs2\n":                                                {Changes: here, Others: []api.Partnership{{Node: "lvs2"}}},
-		"a weight\nrolled back on this node; lvs2 follows when its time to confirm is over: it is silent\n": {Changes: here, Others: []api.Partnership{{Node: "lvs2", Problem: "it is silent"}}},
-		"nothing to undo on this node; rolled back on lvs2\n":                                               {Others: []api.Partnership{{Node: "lvs2"}}},
+		"a weight\nrolled back only on this node\n":                                                {Changes: here},
+		"a weight\nrolled back on this node; also on lvs2\n":                                       {Changes: here, Others: []api.Partnership{{Node: "lvs2"}}},
+		"a weight\nrolled back on this node; lvs2 follows when its time to confirm is over: EOF\n": {Changes: here, Others: []api.Partnership{{Node: "lvs2", Problem: "EOF"}}},
+		"a weight\nrolled back on this node; lvs2 was not asked: it is silent\n":                   {Changes: here, Others: []api.Partnership{{Node: "lvs2", Problem: api.PartnerSilent}}},
+		"nothing to undo on this node; rolled back on lvs2\n":                                      {Others: []api.Partnership{{Node: "lvs2"}}},
 	} {
 		if got := Reload(api.ReconfigureRequest{Previous: true}, result); got != want {
 			t.Errorf("%+v: %q, want %q", result, got, want)

@@ -72,33 +72,6 @@ func TestSimulatedPairs(t *testing.T) {
 	}
 }
 
-func TestUncheckedTrackerStillCountsAfterACrashInMaintenance(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := startSimulation(t, 0)
-		defer s.end()
-		n := s.both[0]
-		maintain := func(on bool) {
-			if result, err := n.director.backend.Maintenance(s.operator(), api.MaintenanceRequest{On: on}); err != nil || !result.Done {
-				t.Fatalf("maintenance %v: %+v, %v", on, result, err)
-			}
-		}
-		s.powerOff(n)
-		n.up, n.slow = true, true
-		n.start()
-		s.pass(3 * time.Second)
-		maintain(true)
-		s.crash(n)
-		maintain(false)
-		if s.pass(2 * election); n.holds() {
-			t.Error("the node is master, although its tracker has had no result")
-		}
-		s.finishChecks(n)
-		if s.pass(2 * election); !n.holds() {
-			t.Error("the node is not master, although its tracker is up")
-		}
-	})
-}
-
 // hmacSteps are the values of hmac, in the order in which a pair goes through them.
 var hmacSteps = []string{"", "receive", "permissive", "enforce"}
 

@@ -199,6 +199,7 @@ func (p *Pair) RollBack(ctx context.Context, request api.ReconfigureRequest) (ap
 	result, err := p.Reloader.Reconfigure(ctx, request, reload.ThisNode)
 	if s.WaitsOnPair() {
 		result.Others = p.endWaits(ctx, true, undo)
+		result.Others = append(result.Others, p.awayAllTheTime(result.Others)...)
 	}
 	return result, err
 }
@@ -227,6 +228,13 @@ func (p *Pair) endWaits(ctx context.Context, all bool, end func(api.Partner) err
 	return asked
 }
 
+// awayAllTheTime returns the silent partners that endWaits has not asked.
+func (p *Pair) awayAllTheTime(asked []api.Partnership) []api.Partnership {
+	return slicesx.Filter(p.last.Load().results, func(o api.Partnership) bool {
+		return o.Problem == silent && !slices.ContainsFunc(asked, func(a api.Partnership) bool { return a.Node == o.Node })
+	})
+}
+
 // Keep implements api.Partner.
 func (p *Pair) Keep(ctx context.Context) (api.ConfirmResult, error) {
 	return p.Reloader.Confirm(ctx, reload.AllNodes, p.configs.installed)
@@ -251,9 +259,8 @@ func (p *Pair) Confirm(ctx context.Context) (api.ConfirmResult, error) {
 		return err
 	})
 	p.markSilent(result.Others)
-	for _, o := range p.last.Load().results { // those that were away all the time
-		named := slices.ContainsFunc(result.Others, func(other api.Partnership) bool { return other.Node == o.Node })
-		if err == nil && shared && o.Problem == silent && !named && p.configs.offersTo(o.Node) {
+	for _, o := range p.awayAllTheTime(result.Others) {
+		if err == nil && shared && p.configs.offersTo(o.Node) {
 			result.Others = append(result.Others, o)
 		}
 	}
