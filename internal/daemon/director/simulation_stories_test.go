@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // These stories are too rare to be among the sequences that TestSimulatedPairs draws by default.
@@ -50,6 +52,39 @@ func TestRollbackNamesANodeThatWasAwayAllTheTime(t *testing.T) {
 		result := s.reconfigure(n, "rollback", api.ReconfigureRequest{Previous: true})
 		if want := []api.Partnership{{Node: n.other.name, Problem: api.PartnerSilent}}; !result.Applied || !slices.Equal(result.Others, want) {
 			s.fail("want a rollback that names %v", want)
+		}
+	})
+}
+
+// The other node may fail at any time after its report, so the report must not wait for a timer.
+func TestWaitingMaintenanceBeginsWhenTheOtherNodeReportsThatItCanServe(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startSimulation(t, 0)
+		defer s.end()
+		for _, n := range s.both {
+			s.powerOff(n)
+		}
+		for _, n := range s.both {
+			n.up, n.slow = true, true
+			n.start()
+		}
+		s.pass(3*time.Second + 7*time.Millisecond) // out of step with all timers
+		n := s.both[0]
+		go func() { _, _ = n.director.backend.Maintenance(s.operator(), api.MaintenanceRequest{On: true}) }()
+		if s.pass(time.Second + 11*time.Millisecond); n.inMaintenance {
+			s.fail("the node has entered maintenance before any node can serve")
+		}
+		s.finishChecks(n.other)
+		for range 3000 {
+			snapshot, err := handoverNode{n.director}.Snapshot(t.Context())
+			testenv.Must(t, err)
+			if slices.ContainsFunc(snapshot.Pair.Facts().Routers[0].On, func(on verdict.On) bool { return on.Node == n.other.name && on.Can }) {
+				break
+			}
+			s.pass(time.Millisecond)
+		}
+		if s.pass(0); !n.inMaintenance {
+			s.fail("the node still waits")
 		}
 	})
 }

@@ -19,7 +19,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
-	"github.com/haldir-lb/haldir/internal/util/syncx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -151,7 +150,7 @@ func (p *Procedures) masterAgain(ctx context.Context) (master []api.Handover, er
 }
 
 const (
-	// electionInterval is how often awaitElection checks whether the elections are over.
+	// electionInterval is how often awaitElection checks whether the elections are over, if nothing changes.
 	electionInterval = 50 * time.Millisecond
 	// shortFailure is how long awaitElection waits for a failed link to come back. After that this node
 	// cannot become master, so it is not needed.
@@ -174,8 +173,11 @@ func (p *Procedures) awaitElection(ctx context.Context, force bool) (Snapshot, e
 				return s, err
 			}
 		}
-		if err := syncx.Sleep(ctx, electionInterval); err != nil {
-			return s, fmt.Errorf("waiting for the end of the election: %w", err)
+		select {
+		case <-s.Changed:
+		case <-time.After(electionInterval):
+		case <-ctx.Done():
+			return s, fmt.Errorf("waiting for the end of the election: %w", ctx.Err())
 		}
 	}
 }
