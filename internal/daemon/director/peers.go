@@ -48,6 +48,7 @@ func (d *Director) handleDatagram(datagram peer.Datagram, now time.Time) {
 		if !d.logbook.Next().IsZero() {
 			d.logbook.Advance(v) // the message may have the cause of a takeover
 		}
+		d.wakeWaiters() // the view has the message, even if nothing follows from it here
 	}
 }
 
