@@ -2,8 +2,10 @@ package netif
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -30,12 +32,18 @@ func setRouting(t *testing.T, desired Routing) {
 }
 
 // queuedTypes returns the types of the notifications in the queue.
-func queuedTypes(socket *nl.NetlinkSocket) (types []uint16) {
+func queuedTypes(t *testing.T, socket *nl.NetlinkSocket) (types []uint16) {
+	t.Helper()
+	buffer := make([]byte, nl.RECEIVE_BUFFER_SIZE)
 	for {
-		messages, _, err := socket.Receive()
-		if err != nil {
+		// A short timeout would not do: on a busy machine it ends before Receive has looked at the queue.
+		n, _, err := unix.Recvfrom(socket.GetFd(), buffer, unix.MSG_DONTWAIT)
+		if errors.Is(err, unix.EAGAIN) {
 			return types
 		}
+		must(t, err)
+		messages, err := syscall.ParseNetlinkMessage(buffer[:n])
+		must(t, err)
 		for _, m := range messages {
 			types = append(types, m.Header.Type)
 		}
@@ -47,8 +55,7 @@ func TestOnlyDeletedRulesAndOurDeletedRoutesPassTheFilter(t *testing.T) {
 	socket, err := subscribeRouting()
 	must(t, err)
 	defer socket.Close()
-	must(t, socket.SetReceiveTimeout(&unix.Timeval{Usec: 1}))
-	queuedTypes(socket)         // from before the filter was set
+	queuedTypes(t, socket)      // from before the filter was set
 	newVeth(t, "eth0", "eth0p") // later, because the kernel adds its routes in the background
 	setRouting(t, virtualRouting)
 	other := &netlink.Route{Dst: ipNet("203.0.113.0/24"), Type: kindNumbers[Blackhole], Table: 100, Protocol: unix.RTPROT_BGP}
@@ -58,7 +65,7 @@ func TestOnlyDeletedRulesAndOurDeletedRoutesPassTheFilter(t *testing.T) {
 	var got []uint16
 	want := []uint16{unix.RTM_DELRULE, unix.RTM_DELROUTE, unix.RTM_DELROUTE}
 	testenv.Await(t, "notifications", func() bool {
-		got = append(got, queuedTypes(socket)...)
+		got = append(got, queuedTypes(t, socket)...)
 		return len(got) >= len(want)
 	})
 	if !slices.Equal(got, want) {
