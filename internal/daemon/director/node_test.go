@@ -460,8 +460,10 @@ func (n *testNode) load(_ *config.Config, files []config.Text) (*config.Config, 
 	if n.applied == nil {
 		n.applied = make(map[string]*config.Config)
 	}
-	n.applied[text] = n.config
-	return n.config, nil
+	loaded := *n.config
+	loaded.Freeze() // as the loader does
+	n.applied[text] = &loaded
+	return &loaded, nil
 }
 
 func (n *testNode) file(c *config.Config, wrong error) {
