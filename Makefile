@@ -15,7 +15,7 @@ export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
 # Programs that Debian keeps out of an ordinary user's path.
 export PATH := $(PATH):/usr/sbin:/sbin
 
-.PHONY: build demo test test-all test-packages tools tools-all lint lint-all fuzz bench-checks bench-vrrp bench-ipvs install clean
+.PHONY: build demo test test-all test-packages test-sequences tools tools-all lint lint-all fuzz bench-checks bench-vrrp bench-ipvs install clean
 
 build:
 	$(GO) build -ldflags '-s -w$(if $(VERSION), -X main.versionName=$(VERSION))' -o $(BIN) ./cmd/haldir
@@ -36,6 +36,10 @@ test-all:
 
 test-packages:
 	GO=$(GO) scripts/test-packages
+
+# The random sequences of commands and faults, without the race detector.
+test-sequences:
+	$(GO) test -timeout 30m -run '^(TestSimulatedPairs|TestRoleEndsWhereItWorks)$$' ./internal/daemon/director
 
 lint:
 	@echo gofmt -l . && files="$$("$$($(GO) env GOROOT)/bin/gofmt" -l .)" && \

@@ -30,7 +30,7 @@ var (
 )
 
 // manySequences is how many are drawn without that flag and without -short.
-var manySequences = 500
+var manySequences = 1000
 
 // TestSimulatedPairs draws sequences of commands and faults, and compares the pair with what its operator may expect:
 //
