@@ -5,12 +5,13 @@ import (
 	"sync"
 )
 
-// chore is a check of make test-all that is no Go test. Its value is its target in the Makefile.
+// chore is a check of make test-all that has a target of its own in the Makefile. Its value is that target.
 type chore string
 
 const (
-	lint         chore = "lint-all"
-	testPackages chore = "test-packages"
+	lint          chore = "lint-all"
+	testSequences chore = "test-sequences"
+	testPackages  chore = "test-packages"
 )
 
 // chores are the chores that run beside the tests.
@@ -19,18 +20,23 @@ type chores struct {
 	results sync.Map // from a chore to its outcome
 }
 
-// begin starts a chore, if all packages are tested with all their tests. Chores mostly compile. They get only the
-// processor time that the tests leave.
-func (r *runner) begin(ctx context.Context, c chore) {
-	if r.all && len(r.packages) == 0 {
-		r.chores.running.Go(func() {
+// beginChores starts the chores, if all packages are tested with all their tests. Chores mostly compute, so they run beside tests that
+// mostly wait, and get only the processor time that those leave.
+func (r *runner) beginChores(ctx context.Context) {
+	if !r.all || len(r.packages) > 0 {
+		return
+	}
+	run := func(chores ...chore) {
+		for _, c := range chores {
 			result := passed
 			if r.tool(ctx, "nice", "-n", "19", "make", string(c)) != nil {
 				result = failed
 			}
 			r.chores.results.Store(c, result)
-		})
+		}
 	}
+	r.chores.running.Go(func() { run(lint, testPackages) }) // by then, the first tests have been compiled
+	r.chores.running.Go(func() { run(testSequences) })
 }
 
 // finishChores waits for the chores, and records their results. The test of the packages runs haldir, so it is

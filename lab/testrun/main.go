@@ -62,18 +62,15 @@ func (r *runner) run(ctx context.Context, kernels []string) error {
 		heading = "Lint, and the tests on this machine's kernel with the race detector"
 	}
 	r.heading(heading)
-	r.begin(ctx, lint)
+	r.beginChores(ctx)
 	var fetching sync.WaitGroup
 	fetching.Go(func() { r.fetch(ctx, kernels) })
 	lacking, err := r.tested(ctx, here{short: !r.all}, nil)
-	if err == nil {
-		r.begin(ctx, testPackages) // now, because a guest leaves a processor idle for part of its time
-	}
+	r.finishChores(ctx) // an emulated guest needs the processors for itself
 	if err == nil && len(lacking) > 0 {
 		fetching.Wait()
 		err = r.guests(ctx, kernels, lacking)
 	}
-	r.finishChores(ctx)
 	if err == nil {
 		r.found.summary(r.out)
 	}
