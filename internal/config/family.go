@@ -31,6 +31,19 @@ func (c *Config) Routers() []VRRP {
 	return all
 }
 
+// RouterNames returns the names of Routers, at a fraction of the cost.
+func (c *Config) RouterNames() []string {
+	names := make([]string, 0, len(c.VRRP))
+	for i := range c.VRRP {
+		if v := &c.VRRP[i]; v.HasBothFamilies() {
+			names = append(names, RouterName(v.Name, false), RouterName(v.Name, true))
+		} else {
+			names = append(names, RouterName(v.Name, v.Six()))
+		}
+	}
+	return names
+}
+
 // WithPassword returns v with the actual password in place of the placeholder for the password file.
 func (c *Config) WithPassword(v VRRP) VRRP {
 	v.Authentication = Secret(c.Secrets.Reveal(string(v.Authentication)))

@@ -486,7 +486,7 @@ func (v *Pair) peerRouters(p *peer.Peer) map[string]peer.Router {
 	}
 	var names []string
 	if p.Config == v.Config.Digest() {
-		names = slicesx.Map(v.Config.Routers(), func(r config.VRRP) string { return r.Name })
+		names = v.Config.RouterNames()
 	}
 	v.reported[p.Node] = p.States(names)
 	return v.reported[p.Node]

@@ -256,9 +256,8 @@ func related(c *config.Config, p peer.Peer) bool {
 	case len(p.Addresses) > 0 && !p.Partial:
 		return false
 	}
-	return p.Node == c.Node || slices.ContainsFunc(p.Routers, func(r peer.Router) bool {
-		return slices.ContainsFunc(c.Routers(), func(ours config.VRRP) bool { return ours.Name == r.Name })
-	})
+	ours := c.RouterNames()
+	return p.Node == c.Node || slices.ContainsFunc(p.Routers, func(r peer.Router) bool { return slices.Contains(ours, r.Name) })
 }
 
 // Trusted returns the directors whose messages may influence this node. Unless messages must be signed, any host on the
