@@ -29,7 +29,7 @@ func BenchmarkVerdict(b *testing.B) {
 // benchmarkVerdict runs BenchmarkVerdict. operations returns the number of operations on the table since its last call.
 func benchmarkVerdict(b *testing.B, host *applytest.Host, operations func() int) {
 	const services = 2500
-	text := strings.ReplaceAll(largeText(services, 10), "\nscheduler", "\ncheck = { type = \"tcp\" }\nscheduler")
+	text := strings.ReplaceAll(largeText(services, 4, 10), "\nscheduler", "\ncheck = { type = \"tcp\" }\nscheduler")
 	path := filepath.Join(b.TempDir(), "haldir.toml")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		b.Fatal(err)

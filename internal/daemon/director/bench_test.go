@@ -18,16 +18,16 @@ import (
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
 
-// largeText returns the configuration of a single director with n services of four real servers each. weight applies to the
+// largeText returns the configuration of a single director with n services, each with a number of real servers. weight applies to the
 // last real server of the middle service.
-func largeText(n, weight int) string {
+func largeText(n, servers, weight int) string {
 	var b strings.Builder
 	b.WriteString("[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\npriority = 150\ninterval = \"1s\"\naddresses = [\"192.0.2.100/24\"]\n")
 	for i := range n {
 		fmt.Fprintf(&b, "\n[[service]]\nname = \"s%05d\"\nlisten = [\"192.0.2.100:%d\"]\nscheduler = \"wrr\"\n", i, 10000+i)
-		for j := range 4 {
+		for j := range servers {
 			w := 10
-			if i == n/2 && j == 3 {
+			if i == n/2 && j == servers-1 {
 				w = weight
 			}
 			fmt.Fprintf(&b, "[[service.real]]\naddress = \"10.%d.%d.%d\"\nweight = %d\n", j, i/250, i%250+1, w)
@@ -38,11 +38,12 @@ func largeText(n, weight int) string {
 
 // BenchmarkReload measures a reload that changes one weight, with a fake IPVS table.
 func BenchmarkReload(b *testing.B) {
-	for _, services := range []int{100, 1000, 10000} {
-		b.Run(fmt.Sprint(services), func(b *testing.B) {
+	for _, size := range [][2]int{{100, 4}, {1000, 10}, {10000, 4}} {
+		services, servers := size[0], size[1]
+		b.Run(fmt.Sprintf("%dx%d", services, servers), func(b *testing.B) {
 			path := filepath.Join(b.TempDir(), "haldir.toml")
 			write := func(weight int) {
-				if err := os.WriteFile(path, []byte(largeText(services, weight)), 0o600); err != nil {
+				if err := os.WriteFile(path, []byte(largeText(services, servers, weight)), 0o600); err != nil {
 					b.Fatal(err)
 				}
 			}
