@@ -7,21 +7,23 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/util/retry"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
-// pollEvery is the interval between checks of a condition.
+// pollEvery is the shortest interval between checks of a condition.
 const pollEvery = 5 * time.Millisecond
 
 // Await polls a condition until it returns nil. If ctx ends first, Await returns the last error of the
 // condition.
 func Await(ctx context.Context, what string, condition func(context.Context) error) error {
-	for {
+	for began := time.Now(); ; {
+		looked := time.Now()
 		err := condition(ctx)
 		if err == nil {
 			return nil
 		}
-		if cause := syncx.Sleep(ctx, pollEvery); cause != nil {
+		if cause := syncx.Sleep(ctx, max(pollEvery, retry.PollPause(time.Since(looked), time.Since(began)))); cause != nil {
 			return fmt.Errorf("waiting for %s: %w: %w", what, cause, err)
 		}
 	}

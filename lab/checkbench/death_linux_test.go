@@ -44,7 +44,11 @@ func BenchmarkDeath(b *testing.B) {
 			f.awaitVisits(b)
 			during(2 * time.Second)
 			reportDeath(b, f, death.die, count, func(n int) {
-				testenv.Await(b, "keepalived to remove the servers", func() bool { return destinations(b) <= n })
+				for limit := time.Now().Add(testenv.Patience); destinations(b) > n; during(2 * time.Millisecond) { // the pauses of Await would count
+					if time.Now().After(limit) {
+						b.Fatal("keepalived does not remove the servers")
+					}
+				}
 			})
 		})
 	}

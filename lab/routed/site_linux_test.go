@@ -19,6 +19,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/retry"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
@@ -198,16 +199,16 @@ func (h *host) awaitEnd(name string) {
 // await waits until a function reports success. It is for conditions that are expensive to read.
 func (h *host) await(what string, met func() (state string, ok bool)) {
 	h.Helper()
-	ticker := time.NewTicker(50 * time.Millisecond)
-	defer ticker.Stop()
-	for limit := time.Now().Add(testenv.Patience); ; <-ticker.C {
+	for began := time.Now(); ; {
+		looked := time.Now()
 		state, ok := met()
 		if ok {
 			return
 		}
-		if time.Now().After(limit) {
+		if time.Since(began) > testenv.Patience {
 			h.Fatalf("%s: waited in vain for %s: %s", h.name, what, state)
 		}
+		<-time.After(max(50*time.Millisecond, retry.PollPause(time.Since(looked), time.Since(began))))
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/util/nldump"
+	"github.com/haldir-lb/haldir/internal/util/retry"
 )
 
 // Patience is how long a test waits for the kernel, the network or another process, even on a
@@ -27,10 +28,12 @@ const Patience = time.Minute
 // Await waits until a condition is met. It fails the test if that takes longer than Patience.
 func Await(tb testing.TB, what string, met func() bool) {
 	tb.Helper()
-	for limit := time.Now().Add(Patience); !met(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(limit) {
+	began := time.Now()
+	for looked := began; !met(); looked = time.Now() {
+		if time.Since(began) > Patience {
 			tb.Fatalf("waited %v for %s", Patience, what)
 		}
+		time.Sleep(retry.PollPause(time.Since(looked), time.Since(began)))
 	}
 }
 
