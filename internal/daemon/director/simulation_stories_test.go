@@ -88,3 +88,25 @@ func TestWaitingMaintenanceBeginsWhenTheOtherNodeReportsThatItCanServe(t *testin
 		}
 	})
 }
+
+func TestMasterThatHasReportedItsHandoverDoesNotCountAsServing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startSimulation(t, 0)
+		defer s.end()
+		master, n := s.both[0], s.both[1]
+		s.powerOff(n)
+		n.up, n.slow = true, true
+		n.start()
+		s.pass(3 * time.Second)
+		// The master waits in vain for a successor, and its last message is lost.
+		time.AfterFunc(2500*time.Millisecond, func() { s.wire.setCut(true) })
+		testenv.Must(t, master.stopDirector())
+		s.unplug(master)
+		master.killSpeaker()
+		master.up = false
+		s.finishChecks(n)
+		if result, err := n.director.backend.Maintenance(s.operator(), api.MaintenanceRequest{On: true}); err != nil || result.Done {
+			t.Errorf("the maintenance of the only node: %+v, %v, want a refusal", result, err)
+		}
+	})
+}

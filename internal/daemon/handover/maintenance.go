@@ -260,11 +260,11 @@ func (s *Snapshot) servedElsewhere(router string) bool {
 	return s.elsewhere(router, func(on verdict.On) bool { return on.Master || on.Can })
 }
 
-// elsewhere reports whether a condition holds for a virtual router on another director that is not silent.
+// elsewhere reports whether a condition holds for a virtual router on another director that is neither silent nor leaving.
 func (s *Snapshot) elsewhere(router string, holds func(verdict.On) bool) bool {
 	r, _ := slicesx.Find(s.Pair.Facts().Routers, func(r verdict.Router) bool { return r.Name == router || r.Name == config.Block(router) })
 	return slices.ContainsFunc(r.On, func(on verdict.On) bool {
-		return holds(on) && slices.ContainsFunc(s.Alive(), func(p peer.Peer) bool { return p.Node == on.Node && p.Node != s.Config.Node })
+		return holds(on) && !on.Leaving && slices.ContainsFunc(s.Alive(), func(p peer.Peer) bool { return p.Node == on.Node && p.Node != s.Config.Node })
 	})
 }
 

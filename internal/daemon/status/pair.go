@@ -353,7 +353,7 @@ func (v *Pair) remoteState(node, name string, role desired.Role, master string) 
 	if r.Without.IsValid() {
 		on.Lacks = r.Without.String()
 	}
-	on.Untaken = untaken(r.Move, v.Now.Sub(p.At))
+	on.Untaken, on.Leaving = untaken(r.Move, v.Now.Sub(p.At)), r.State == vrrp.Leaving.String()
 	switch {
 	case r.State != vrrp.Master.String() && r.State != vrrp.Leaving.String():
 		return on

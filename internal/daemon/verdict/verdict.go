@@ -102,6 +102,8 @@ type On struct {
 	Node string
 	// Master is set while the node is master, according to its messages or adverts.
 	Master bool
+	// Leaving is set if another node has last reported that it gives the role up. It may have stopped since.
+	Leaving bool
 	// Lacks is an address that the node does not hold although it is master, or would not hold if it became master. The
 	// field Why then completes a sentence that begins with the address, as in "is missing".
 	Lacks string
