@@ -66,11 +66,11 @@ func (r *runner) run(ctx context.Context, kernels []string) error {
 	var fetching sync.WaitGroup
 	fetching.Go(func() { r.fetch(ctx, kernels) })
 	lacking, err := r.tested(ctx, here{short: !r.all}, nil)
-	r.finishChores(ctx) // an emulated guest needs the processors for itself
 	if err == nil && len(lacking) > 0 {
 		fetching.Wait()
 		err = r.guests(ctx, kernels, lacking)
 	}
+	r.finishChores(ctx)
 	if err == nil {
 		r.found.summary(r.out)
 	}
