@@ -1,12 +1,15 @@
 package director
 
 import (
+	"context"
+	"errors"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/handover"
 	"github.com/haldir-lb/haldir/internal/daemon/verdict"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
@@ -107,6 +110,37 @@ func TestMasterThatHasReportedItsHandoverDoesNotCountAsServing(t *testing.T) {
 		s.finishChecks(n)
 		if result, err := n.director.backend.Maintenance(s.operator(), api.MaintenanceRequest{On: true}); err != nil || result.Done {
 			t.Errorf("the maintenance of the only node: %+v, %v, want a refusal", result, err)
+		}
+	})
+}
+
+func TestEndOfAMaintenanceCallsOffOneThatWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startSimulation(t, 0)
+		defer s.end()
+		n := s.both[0]
+		s.powerOff(n)
+		s.powerOff(n.other)
+		n.up, n.slow = true, true
+		n.start()
+		s.pass(time.Second)
+		ended := make(chan error, 2)
+		for range cap(ended) { // the second one waits for its turn
+			go func() {
+				_, err := n.director.backend.Maintenance(s.operator(), api.MaintenanceRequest{On: true})
+				ended <- err
+			}()
+		}
+		s.pass(time.Second)
+		ctx, cancel := context.WithTimeout(s.operator(), time.Second)
+		defer cancel()
+		if result, err := n.director.backend.Maintenance(ctx, api.MaintenanceRequest{}); err != nil || !result.Done {
+			t.Fatalf("maintenance off: %+v, %v", result, err)
+		}
+		for range cap(ended) {
+			if err := <-ended; !errors.Is(err, handover.ErrCalledOff) {
+				t.Errorf("maintenance on: %v, want %v", err, handover.ErrCalledOff)
+			}
 		}
 	})
 }

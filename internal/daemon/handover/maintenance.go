@@ -43,15 +43,31 @@ func (p *Procedures) Maintenance(ctx context.Context, request api.MaintenanceReq
 	if err != nil {
 		return api.MaintenanceResult{}, err
 	}
+	if request.On {
+		return p.maintenanceOn(ctx, request)
+	}
+	p.room.callOff()
 	release, err := p.TakeTurn(ctx)
 	if err != nil {
 		return api.MaintenanceResult{}, err
 	}
 	defer release()
-	if request.On {
-		return p.maintenanceOn(ctx, request)
-	}
 	return p.maintenanceOff(ctx)
+}
+
+// awaitStart waits for the turn of a maintenance and for the end of the elections, unless the maintenance is switched off before.
+func (p *Procedures) awaitStart(ctx context.Context, force bool) (s Snapshot, release func(), err error) {
+	ctx, leave := p.room.enter(ctx)
+	defer leave()
+	if release, err = p.TakeTurn(ctx); err == nil {
+		if s, err = p.awaitElection(ctx, force); err != nil {
+			release()
+		}
+	}
+	if err != nil && errors.Is(context.Cause(ctx), ErrCalledOff) {
+		err = ErrCalledOff
+	}
+	return s, release, err
 }
 
 // EndOverdue ends a maintenance whose time is over, in the background. It must be called once a second, so that a failed attempt is
@@ -71,10 +87,11 @@ func (p *Procedures) EndOverdue(m *api.Maintenance, now time.Time) {
 // handover, so that a full disk changes nothing. It takes effect only afterwards: if the director crashes before, the node stays in
 // the election.
 func (p *Procedures) maintenanceOn(ctx context.Context, request api.MaintenanceRequest) (result api.MaintenanceResult, err error) {
-	s, err := p.awaitElection(ctx, request.Force)
+	s, release, err := p.awaitStart(ctx, request.Force)
 	if err != nil {
 		return result, err
 	}
+	defer release()
 	next := &api.Maintenance{Since: s.Now, By: api.CallerOf(ctx), Reason: request.Reason}
 	if request.For > 0 {
 		next.Until = next.Since.Add(request.For.Duration())

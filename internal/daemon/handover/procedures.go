@@ -69,6 +69,7 @@ type Procedures struct {
 	env   node.Env
 	state *statefile.Folder
 	turn  syncx.Turn
+	room  waitingRoom
 }
 
 // New returns the procedures of a node. The folder state outlives a reboot.

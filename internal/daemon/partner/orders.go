@@ -2,6 +2,7 @@ package partner
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -156,6 +157,9 @@ func (p *Pair) followMaintenance(v node.View, b *override.Book) {
 		ctx, cancel := context.WithTimeout(p.env.As(o.By), api.HandoverBound)
 		defer cancel()
 		result, err := p.Maintenance(ctx, request)
+		if errors.Is(err, handover.ErrCalledOff) {
+			return // the newer order is answered instead
+		}
 		if err != nil {
 			result.Refused = err.Error()
 		}

@@ -1,0 +1,42 @@
+package handover
+
+import (
+	"context"
+	"errors"
+	"sync"
+)
+
+// ErrCalledOff is the error of a maintenance that was switched off while it waited to begin.
+var ErrCalledOff = errors.New("the maintenance was switched off before it began")
+
+// waitingRoom holds the maintenances that wait for their turn, or for the end of an election. The zero value is empty.
+type waitingRoom struct {
+	mu      sync.Mutex
+	waiting map[context.Context]context.CancelCauseFunc
+}
+
+// enter returns a context for the wait, which callOff ends with the cause ErrCalledOff.
+func (w *waitingRoom) enter(ctx context.Context) (wait context.Context, leave func()) {
+	wait, cancel := context.WithCancelCause(ctx)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.waiting == nil {
+		w.waiting = make(map[context.Context]context.CancelCauseFunc)
+	}
+	w.waiting[wait] = cancel
+	return wait, func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		delete(w.waiting, wait)
+		cancel(nil)
+	}
+}
+
+// callOff ends all waits.
+func (w *waitingRoom) callOff() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, cancel := range w.waiting {
+		cancel(ErrCalledOff)
+	}
+}
