@@ -48,11 +48,11 @@ type Config struct {
 	Secrets secret.Values
 	// Heads holds the position of each element of Blocks, for AboutVRRP.
 	Heads []Diagnostic
-	// Digester computes the digest, which depends on the keys of the files. The loader sets it to load.Digest.
-	Digester func(*Config) string `json:"-"`
+	// Digester hashes the parts of the digest. The loader sets it to load.Digester.
+	Digester Digester `json:"-"`
 
-	// These functions cache their results. They are nil until Freeze.
-	digest func() string
+	// These fields cache results. They are nil until Freeze.
+	digest *digest
 	nodes  func() []string
 	// compared holds the last result of Different with c as the next configuration. It is nil until Freeze.
 	compared *atomic.Pointer[difference]
@@ -60,25 +60,8 @@ type Config struct {
 
 // Freeze declares that c will not change again, so that Digest, Nodes and Different compute their results only once.
 func (c *Config) Freeze() {
-	c.digest, c.nodes = sync.OnceValue(c.makeDigest), sync.OnceValue(c.findNodes)
+	c.digest, c.nodes = &digest{of: c}, sync.OnceValue(c.findNodes)
 	c.compared = new(atomic.Pointer[difference])
-}
-
-// Digest returns the SHA-256, in hexadecimal, of the canonical configuration. Directors use it to compare their
-// configurations. The first call computes it. The loader does not, because a reload need not wait for the digest.
-// Without a Digester it is empty.
-func (c *Config) Digest() string {
-	if c.digest != nil {
-		return c.digest()
-	}
-	return c.makeDigest()
-}
-
-func (c *Config) makeDigest() string {
-	if c.Digester == nil {
-		return ""
-	}
-	return c.Digester(c)
 }
 
 // AboutVRRP returns a finding about a [[vrrp]] or [[anycast]] block as a whole.

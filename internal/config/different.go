@@ -2,6 +2,7 @@ package config
 
 import (
 	"reflect"
+	"slices"
 	"weak"
 
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -50,11 +51,39 @@ func compareServices(old, next *Config) (was, now []Service) {
 		unmatched[old.Services[i].Name] = &old.Services[i]
 	}
 	for i := range next.Services {
-		if s := &next.Services[i]; reflect.DeepEqual(unmatched[s.Name], s) {
+		if s := &next.Services[i]; s.equal(unmatched[s.Name]) {
 			delete(unmatched, s.Name)
 		} else {
 			now = append(now, *s)
 		}
 	}
 	return slicesx.Filter(old.Services, func(s Service) bool { return unmatched[s.Name] != nil }), now
+}
+
+// equal reports whether two services have the same values. The other one may be nil. With reflect.DeepEqual, the comparison would take
+// a tenth of a reload.
+func (s *Service) equal(o *Service) bool {
+	return o != nil && s.Name == o.Name && s.VRRP == o.VRRP && s.Single == o.Single && s.Protocol == o.Protocol &&
+		slices.Equal(s.Listen, o.Listen) && s.FWMark == o.FWMark && slices.Equal(s.Marked, o.Marked) &&
+		s.Scheduler == o.Scheduler && s.Forward == o.Forward && slices.Equal(s.Sources, o.Sources) &&
+		s.Redirect == o.Redirect && s.LoadAlways == o.LoadAlways && s.Stateless == o.Stateless && s.Persistence == o.Persistence &&
+		s.Attributes.equal(o.Attributes) && s.Pool.equal(o.Pool) && slices.Equal(s.Checks, o.Checks) && s.HealthyWhen == o.HealthyWhen &&
+		slices.EqualFunc(s.Real, o.Real, Real.equal) && (s.Notify == o.Notify || reflect.DeepEqual(s.Notify, o.Notify))
+}
+
+func (a Attributes) equal(o Attributes) bool {
+	return slices.Equal(a.SchedulerFlags, o.SchedulerFlags) && a.PersistencePrefix == o.PersistencePrefix &&
+		a.PersistencePrefix6 == o.PersistencePrefix6 && a.PersistenceEngine == o.PersistenceEngine && a.OnePacket == o.OnePacket && a.Tunnel == o.Tunnel
+}
+
+func (p Pool) equal(o Pool) bool {
+	if p.Sorry != nil && o.Sorry != nil && p.Sorry.equal(*o.Sorry) {
+		o.Sorry = p.Sorry
+	}
+	return p == o
+}
+
+func (r Real) equal(o Real) bool {
+	return r.Address == o.Address && r.Port == o.Port && r.Redirects == o.Redirects && r.Weight == o.Weight &&
+		r.Upper == o.Upper && r.Lower == o.Lower && slices.Equal(r.Checks, o.Checks)
 }

@@ -2,6 +2,9 @@ package config_test
 
 import (
 	"fmt"
+	"maps"
+	"net/netip"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -50,6 +53,11 @@ listen = ["192.0.2.150:%d"]
 		"order, changed": {service(2, 2) + one, "s2", "s2"},
 	} {
 		next := read(c.after)
+		counting := &countingDigester{}
+		next.Digester = counting
+		if got, want := next.DigestAfter(old), read(c.after).Digest(); got != want || names(counting.hashed) != c.now {
+			t.Errorf("%s: the digest is %s after hashing %q, want %s after %q", name, got, names(counting.hashed), want, c.now)
+		}
 		for range 2 { // the second result is remembered
 			if was, now := config.Different(old, next); names(was) != c.was || names(now) != c.now {
 				t.Errorf("%s: %q and %q, want %q and %q", name, names(was), names(now), c.was, c.now)
@@ -64,4 +72,59 @@ listen = ["192.0.2.150:%d"]
 			t.Errorf("%s: differs from itself in %q and %q", name, names(was), names(now))
 		}
 	}
+}
+
+type countingDigester struct {
+	load.Digester
+	hashed []config.Service
+}
+
+func (d *countingDigester) Service(s *config.Service) config.Sum {
+	d.hashed = append(d.hashed, *s)
+	return d.Digester.Service(s)
+}
+
+func TestDifferentComparesEveryFieldOfAService(t *testing.T) {
+	old, next := &config.Config{}, &config.Config{}
+	leaves(reflect.ValueOf(&old.Services).Elem(), "")
+	for path, field := range leaves(reflect.ValueOf(&next.Services).Elem(), "Service") {
+		switch v := field.Addr().Interface().(type) {
+		case *netip.Addr:
+			*v = netip.IPv6Loopback()
+		case *netip.AddrPort:
+			*v = netip.MustParseAddrPort("[::1]:1")
+		case *bool:
+			*v = true
+		case *map[string]config.NotifyHook:
+			*v = map[string]config.NotifyHook{"real_up": {}}
+		default: // a number or a string
+			field.Set(reflect.ValueOf('1').Convert(field.Type()))
+		}
+		if _, now := config.Different(old, next); len(now) != 1 {
+			t.Errorf("a change of %s is not found", path)
+		}
+		field.SetZero()
+	}
+	if _, now := config.Different(old, next); len(now) != 0 {
+		t.Error("equal services differ")
+	}
+}
+
+// leaves gives each list and pointer in a value one element, and returns the simple values by their paths.
+func leaves(v reflect.Value, path string) map[string]reflect.Value {
+	switch {
+	case v.Kind() == reflect.Slice:
+		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
+		return leaves(v.Index(0), path)
+	case v.Kind() == reflect.Pointer:
+		v.Set(reflect.New(v.Type().Elem()))
+		return leaves(v.Elem(), path)
+	case v.Kind() != reflect.Struct || v.Type().PkgPath() == "net/netip":
+		return map[string]reflect.Value{path: v}
+	}
+	all := make(map[string]reflect.Value)
+	for field, value := range v.Fields() {
+		maps.Copy(all, leaves(value, path+"."+field.Name))
+	}
+	return all
 }

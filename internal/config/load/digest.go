@@ -2,7 +2,6 @@ package load
 
 import (
 	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -15,25 +14,21 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// Digest combines the digest of everything but the services with the digest of each service, in
-// the order of their names. Other releases compute the same value, so it must not change.
-func Digest(c *config.Config) string {
-	h := sha256.New()
-	var text []byte
-	add := func(canonical any) {
-		text = appendJSON(text[:0], canonical)
-		sum := sha256.Sum256(text)
-		h.Write(sum[:])
-	}
-	add(canonicalHead(c))
-	for _, s := range byName(c.Services, func(s config.Service) string { return s.Name }) {
-		add(serviceKeys.canonical(s))
-	}
-	return hex.EncodeToString(h.Sum(nil))
+// Digester implements config.Digester. Other releases compute the same sums, so they must not change.
+type Digester struct{}
+
+// Head hashes everything except the services.
+func (Digester) Head(c *config.Config) config.Sum { return sumOf(canonicalHead(c)) }
+
+// Service hashes one service.
+func (Digester) Service(s *config.Service) config.Sum { return sumOf(serviceKeys.canonical(s)) }
+
+func sumOf(canonical any) config.Sum {
+	return sha256.Sum256(appendJSON(make([]byte, 0, 1<<10), canonical))
 }
 
 // appendJSON appends the text that json.Marshal makes of a canonical value. JSON sorts map keys as TOML does, but is much
-// faster to encode. A large table has a million of the simple values, and json.Marshal would take half of its reload.
+// faster to encode. A large table has a million of the simple values, and json.Marshal would take half of its start.
 func appendJSON(text []byte, canonical any) []byte {
 	switch v := canonical.(type) {
 	case canonicalBlock:

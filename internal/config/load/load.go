@@ -136,7 +136,7 @@ func (l *loader) load(sources []*source) (*config.Config, error) {
 	c := l.config
 	c.Faults, c.Warnings = found.diagnose(isFault), found.diagnose(isWarning)
 	c.HostValues = config.HostValues{Node: c.Node, Templates: l.host.results, Secrets: c.Secrets}
-	c.Digester = Digest
+	c.Digester = Digester{}
 	c.Freeze()
 	return &c, nil
 }
@@ -173,6 +173,7 @@ func (l *loader) complete(sources []*source) {
 	c.Files = slicesx.Map(sources, func(s *source) string { return s.name })
 	c.Texts, c.Secrets = textsIn(sources), l.found.secrets
 	l.holders = map[netip.Addr]*vrrpBlock{}
+	c.VRRP, c.Heads = slices.Grow(c.VRRP, len(l.vrrp)), slices.Grow(c.Heads, len(l.vrrp)+len(l.anycast))
 	for _, b := range l.vrrp {
 		for _, a := range b.VRRP.VIPs() {
 			l.holders[a] = b

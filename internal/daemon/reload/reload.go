@@ -122,7 +122,6 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 	if err != nil {
 		return next, err
 	}
-	go next.Config.Digest() // on another processor; the call below waits for its result
 	next.changes, next.Back = load.Changes(running, next.Config), request.Previous
 	if len(next.changes) == 0 && (foreign(request, running) || s.WaitsOnPair() && request.Previous) && !slices.Equal(running.Texts, next.Config.Texts) {
 		next.changes = []string{"the files differ only in their names, comments or layout"}
@@ -130,7 +129,7 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 	if len(next.changes) > 0 {
 		next.before = running
 	}
-	digest := next.Config.Digest() // too slow for the loop, which then finds it computed
+	digest := next.Config.DigestAfter(running) // too slow for the loop, which then finds it computed
 	if digest == running.Digest() && len(desired.Deaf(running, next.Config)) > 0 {
 		digest = "" // a password has changed in its file, and no digest shows whether another node has the new one
 	}

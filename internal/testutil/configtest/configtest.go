@@ -38,7 +38,7 @@ var (
 func Pair(node string) *config.Config {
 	priorities := map[string]uint8{"lvs1": 150, "lvs2": 100}
 	return &config.Config{
-		Node: node, Digester: load.Digest,
+		Node: node, Digester: load.Digester{},
 		VRRP: []config.VRRP{{
 			Name: "edge", Interface: "eth0", RouterID: 51,
 			Priorities: config.Priorities{ByNode: priorities}, Priority: priorities[node],
