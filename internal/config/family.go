@@ -147,10 +147,9 @@ func Listeners(services []Service) iter.Seq2[netip.AddrPort, *Service] {
 	}
 }
 
-// Serves returns a function that reports whether a real server can serve the listener.
-func (s Service) Serves(listen netip.AddrPort) func(Real) bool {
-	across := s.tunnelsAcross(listen)
-	return func(r Real) bool { return across || r.fits(listen) }
+// Serves reports whether a real server can serve a listener.
+func (s *Service) Serves(listen netip.AddrPort, r Real) bool {
+	return r.fits(listen) || s.tunnelsAcross(listen)
 }
 
 // fits reports whether a real server can serve a listener without a tunnel between the families.

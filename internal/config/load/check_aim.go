@@ -14,15 +14,18 @@ var datagramPorts = []uint16{69, 123, 161, 500, 1701, 1812, 1813, 4500, 51820}
 
 // warnCheckPorts warns of checks that an ordinary server cannot pass at their port.
 func (doc *document) warnCheckPorts(b *serviceBlock) {
+	if !b.Checked() {
+		return
+	}
 	seen := map[*syntax.Node]bool{}
 	for _, r := range b.real {
 		at := b.at("check")
 		if len(r.Checks) > 0 {
 			at.node = r.node.Parent.Child("check")
 		}
-		for i, c := range b.Service.ChecksOf(r.Real) {
+		for i, c := range b.Service.ChecksOf(*r.Real) {
 			for _, f := range b.listen {
-				what := whyCheckFails(c, c.Where(r.Real, f.at).Port(), b.Protocol)
+				what := whyCheckFails(c, c.Where(*r.Real, f.at).Port(), b.Protocol)
 				if what.message == "" || seen[at.node] {
 					continue
 				}

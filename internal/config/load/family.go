@@ -16,11 +16,11 @@ func (doc *document) checkFamilies(b *serviceBlock) {
 	if !b.readWhole() || !b.sound("forward") || len(b.listen) == 0 || slices.ContainsFunc(b.listen, unheld) {
 		return
 	}
-	s := b.Service
-	idle := func(r config.Real) bool {
-		return !slices.ContainsFunc(s.Listen, func(at netip.AddrPort) bool { return s.Serves(at)(r) })
+	s := &b.Service
+	idle := func(r *config.Real) bool {
+		return !slices.ContainsFunc(s.Listen, func(at netip.AddrPort) bool { return s.Serves(at, *r) })
 	}
-	fits := func(r config.Real) problem {
+	fits := func(r *config.Real) problem {
 		what := problem{
 			message: fmt.Sprintf("an %s server, but no listener of the service is %s", family(r.Address), family(r.Address)),
 			legal:   fmt.Sprintf("an %s address", family(s.Listen[0].Addr())),

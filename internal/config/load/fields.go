@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config/syntax"
-	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
@@ -90,9 +89,15 @@ func parseName(text string) (string, problem) {
 
 const nameLegal = "1 to 63 letters, digits, dots, underscores and hyphens, starting with a letter or digit"
 
-var namePattern = lazyregexp.New(`^[A-Za-z0-9][\w.-]{0,62}$`)
-
-func isName(s string) bool { return namePattern().MatchString(s) }
+func isName(s string) bool {
+	for i, c := range []byte(s) {
+		alphanumeric := 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
+		if !alphanumeric && (i == 0 || c != '.' && c != '_' && c != '-') {
+			return false
+		}
+	}
+	return 1 <= len(s) && len(s) <= 63
+}
 
 // choice reads one of several words.
 func (t *table) choice(key string, words oneOf) field[string] { return read[string](t, key, words) }
@@ -215,6 +220,9 @@ func meanings[T any](list []listed[T]) []T {
 // readList reads a list of strings that must not be templates. It omits elements with errors, and the result good is
 // true if it omitted none. The optional function refuse checks an element against the earlier elements.
 func readList[T any](t *table, key string, k kind, refuse func(f listed[T], before []listed[T]) problem) (all []listed[T], good bool) {
+	if _, set := t.get(key); !set {
+		return nil, true
+	}
 	fields, _ := t.strings(key, k.legal())
 	for _, f := range slicesx.Filter(fields, field[string].isGood) {
 		element := listed[T]{field: f}

@@ -16,8 +16,9 @@ import (
 // reports whether all files could be read.
 func (v value) include() (ok bool) {
 	ok = true
-	for _, inner := range v.elements() {
-		switch n := inner.node; {
+	for _, n := range v.node.Children {
+		switch inner := v.below(n); {
+		case len(n.Children) == 0:
 		case !namesFile(n):
 			ok = inner.include() && ok
 		case !takesReference(n):

@@ -25,7 +25,8 @@ func (doc *document) checkListeners() {
 			continue
 		}
 		var reported *syntax.Node // a range gets one message
-		for _, f := range b.listen {
+		for j := range b.listen {
+			f := &b.listen[j]
 			key := listener{f.at.Addr(), b.Service.Protocol}
 			others := used[key]
 			switch i, _ := slices.BinarySearchFunc(others, f.at.Port(), func(o *listenField, port uint16) int { return cmp.Compare(o.to, port) }); {
@@ -34,7 +35,7 @@ func (doc *document) checkListeners() {
 				doc.report.add(f.place, problem{message: fmt.Sprintf("%s %s is already in use, at %s", key.protocol, f.at, others[i].seenFrom(f.place))})
 				reported = f.node
 			default:
-				used[key] = slices.Insert(others, i, &f)
+				used[key] = slices.Insert(others, i, f)
 			}
 		}
 	}

@@ -62,9 +62,12 @@ func (doc *document) checkPool(b *serviceBlock) {
 	}
 }
 
+// withWeights maps each scheduler that ignores weights to a similar one that uses them.
+var withWeights = map[string]string{"rr": "wrr", "lc": "wlc", "dh": "lblc"}
+
 // warnWeights warns of different weights that have no effect.
 func (doc *document) warnWeights(b *serviceBlock) {
-	instead, ignored := map[string]string{"rr": "wrr", "lc": "wlc", "dh": "lblc"}[b.Scheduler]
+	instead, ignored := withWeights[b.Scheduler]
 	if !ignored || b.Pool.Quorum > 1 || b.Pool.Panic > 0 {
 		return
 	}
@@ -99,17 +102,17 @@ func (doc *document) checkQuorum(b *serviceBlock, quorum, hysteresis, total uint
 }
 
 // finishSorry reads the sorry server, which must not be one of the real servers.
-func (b *serviceBlock) finishSorry(h *host, reals firsts[netip.AddrPort]) {
+func (b *serviceBlock) finishSorry(h *host, reals map[netip.AddrPort]*realField) {
 	f := read[netip.AddrPort](b.table, "sorry", parsed[netip.AddrPort]{realLegal, parseReal})
 	if !f.good {
 		return
 	}
-	sorry := &realField{field[string]{place: f.place}, config.Real{Address: f.value.Addr(), Port: f.value.Port(), Weight: 1}}
+	sorry := &realField{field[string]{place: f.place}, &config.Real{Address: f.value.Addr(), Port: f.value.Port(), Weight: 1}}
 	if !b.found.accept(f.place, b.finishReal(h, sorry)) {
 		return
 	}
 	for _, listen := range b.listen {
-		at := b.inKernel(sorry.Real, listen.at)
+		at := b.inKernel(*sorry.Real, listen.at)
 		if real, taken := reals[at]; taken {
 			b.found.add(f.place, problem{
 				message: fmt.Sprintf("%s is a real server of this service, at %s", at, real.seenFrom(f.place)),
@@ -118,5 +121,5 @@ func (b *serviceBlock) finishSorry(h *host, reals firsts[netip.AddrPort]) {
 			return
 		}
 	}
-	b.sorry, b.Pool.Sorry = sorry, &sorry.Real
+	b.sorry, b.Pool.Sorry = sorry, sorry.Real
 }

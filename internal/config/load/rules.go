@@ -88,10 +88,11 @@ func (doc *document) checkEmpty() {
 // checkNames finds blocks of one kind with the same name.
 func (doc *document) checkNames() {
 	check := func(kind string, tables []*table) {
-		seen := firsts[string]{}
+		seen := make(firsts[string], len(tables))
+		taken := problem{message: "another " + kind + " has this name"}
 		for _, t := range tables {
 			if t.isSet("name") {
-				seen.claim(t.child("name").Text, t.at("name"), &doc.report, problem{message: "another " + kind + " has this name"})
+				seen.claim(t.child("name").Text, t.at("name"), &doc.report, taken)
 			}
 		}
 	}

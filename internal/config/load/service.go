@@ -33,7 +33,7 @@ type listenField struct {
 
 type realField struct {
 	field[string]
-	config.Real
+	*config.Real // in the result
 }
 
 var defaultService = defaults[config.Service](serviceKeys)
@@ -59,12 +59,14 @@ func (l *loader) decodeService(t *table) *serviceBlock {
 }
 
 func (l *loader) decodeReals(t *table, b *serviceBlock, check *table) {
-	reals, _ := t.tables("real")
-	b.real = make([]realField, 0, len(reals))
-	for _, rt := range reals {
-		r := defaultReal()
-		rt.fill(realKeys, &r)
-		rt.checkThresholds(r)
+	nodes, _ := t.tableNodes("real")
+	reals, rt := make([]config.Real, len(nodes)), new(table) // one table reads them all, because there may be 100,000
+	b.real = make([]realField, 0, len(nodes))
+	for _, n := range nodes {
+		r := &reals[len(b.real)]
+		*r, *rt = defaultReal(), table{place: place{src: t.src, node: n}, found: t.found}
+		rt.fill(realKeys, r)
+		rt.checkThresholds(*r)
 		r.Checks, _ = l.decodeChecks(rt, check, true)
 		address := rt.text("address", realLegal)
 		if address.good {
@@ -74,7 +76,7 @@ func (l *loader) decodeReals(t *table, b *serviceBlock, check *table) {
 			}
 		}
 	}
-	b.unread = len(b.real) < len(reals)
+	b.Service.Real, b.unread = slices.Clip(reals[:len(b.real)]), len(b.real) < len(nodes)
 }
 
 func (t *table) checkThresholds(r config.Real) {
@@ -103,15 +105,14 @@ func (l *loader) finishService(b *serviceBlock) {
 	if s.Stateless && !s.NAT() && b.child("scheduler") == nil {
 		s.Scheduler = statelessScheduler
 	}
-	b.finishSorry(l.host, l.finishReals(b))
+	seen := make(map[netip.AddrPort]*realField, len(b.real)*len(b.listen))
+	l.finishReals(b, seen)
+	b.finishSorry(l.host, seen)
 	b.finishMark()
 }
 
-// finishReals adds the real servers to the result, and reports what is wrong with them. It returns a map from each
-// server's address in IPVS to its place in the file.
-func (l *loader) finishReals(b *serviceBlock) firsts[netip.AddrPort] {
-	seen := make(firsts[netip.AddrPort], len(b.real)*len(b.listen))
-	b.Service.Real = make([]config.Real, 0, len(b.real))
+// finishReals completes the real servers, and reports what is wrong with them. It adds them to the map seen, by their addresses in IPVS.
+func (l *loader) finishReals(b *serviceBlock, seen map[netip.AddrPort]*realField) {
 	for i := range b.real {
 		r := &b.real[i]
 		what := b.finishReal(l.host, r)
@@ -119,16 +120,14 @@ func (l *loader) finishReals(b *serviceBlock) firsts[netip.AddrPort] {
 			if what.message != "" {
 				break
 			}
-			key := b.inKernel(r.Real, listen.at)
+			key := b.inKernel(*r.Real, listen.at)
 			if first, ok := seen[key]; ok && first.node != r.node {
 				what.message = fmt.Sprintf("%s is already a real server of this service, at %s", key, first.seenFrom(r.place))
 			}
-			seen[key] = r.place
+			seen[key] = r
 		}
 		b.unread = !l.found.accept(r.place, what) || b.unread
-		b.Service.Real = append(b.Service.Real, r.Real)
 	}
-	return seen
 }
 
 // finishReal removes the server's port if it equals the listeners' port, so that equivalent configurations have the

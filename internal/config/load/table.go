@@ -94,7 +94,9 @@ func (t *table) isSet(key string) bool {
 }
 
 // sound reports whether the value of key has no error, so that rules may use it or its default.
-func (t *table) sound(key string) bool { return t.child(key) == nil || t.isSet(key) }
+func (t *table) sound(key string) bool {
+	return len(t.found.invalid) == 0 || !t.found.invalid[t.child(key)]
+}
 
 // keys returns the keys in the table itself, in order.
 func (t *table) keys() []string {
@@ -184,36 +186,41 @@ func (v value) table() *table {
 
 // tables returns the tables of the array of tables called key.
 func (t *table) tables(key string) (tables []*table, ok bool) {
+	nodes, ok := t.tableNodes(key)
+	return slicesx.Map(nodes, func(n *syntax.Node) *table { return t.valueOf(n).table() }), ok
+}
+
+// tableNodes returns the nodes of the array of tables called key.
+func (t *table) tableNodes(key string) (nodes []*syntax.Node, ok bool) {
 	v, present := t.get(key)
 	if !present {
 		return nil, true
 	}
-	opens := "[[" + v.node.Header() + "]] before each"
+	opens := func() string { return "[[" + v.node.Header() + "]] before each" }
 	switch {
 	case v.node.Origin == syntax.Implicit && t.misnamed(key):
 		return nil, false // finish reports the misspelt name of the parent
 	case v.node.Kind == syntax.Table:
-		legal := opens + " of them"
+		legal := opens() + " of them"
 		if strings.HasPrefix(v.written(), "{") {
 			legal = "[ ] around it"
 		}
 		v.found.add(v.as(theBlock), problem{message: "expected a list of tables, not one table", legal: legal})
 		return nil, false
 	case v.node.Kind != syntax.Array:
-		v.mismatch("a list of tables", opens+" of them", "")
+		v.mismatch("a list of tables", opens()+" of them", "")
 		return nil, false
 	case len(v.node.Children) == 0:
-		v.found.add(v.place, problem{message: "an empty list", legal: opens + " table"})
+		v.found.add(v.place, problem{message: "an empty list", legal: opens() + " table"})
 		return nil, false
 	}
-	for _, element := range v.elements() {
-		if element.node.Kind != syntax.Table {
-			element.mismatch("a table", opens+" of them", "")
+	for _, n := range v.node.Children {
+		if n.Kind != syntax.Table {
+			v.below(n).mismatch("a table", opens()+" of them", "")
 			return nil, false
 		}
-		tables = append(tables, element.table())
 	}
-	return tables, true
+	return v.node.Children, true
 }
 
 // oneOrMore returns the table called key, or all tables if it is a list.

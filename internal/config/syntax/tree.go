@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/pelletier/go-toml/v2/unstable"
 )
@@ -141,6 +142,9 @@ func (n *Node) Holds(kind Kind) bool {
 // add appends a child, and returns it.
 func (n *Node) add(c *Node) *Node {
 	c.Parent, c.index = n, uint32(len(n.Children))
+	if n.Children == nil {
+		n.Children = make([]*Node, 0, 2) // most tables of a large file are real servers with a weight
+	}
 	n.Children = append(n.Children, c)
 	if n.Kind == Table && c.index >= fewKeys {
 		if n.names == nil {
@@ -379,5 +383,8 @@ func (g *treeBuilder) line(n *Node) int { return 1 + strings.Count(g.text[:n.Key
 
 // invalidText returns the offset of the first byte that is not UTF-8 text, or -1.
 func invalidText(text string) int {
-	return strings.IndexByte(strings.ToValidUTF8(text, "\x00"), 0)
+	if !utf8.ValidString(text) { // many times faster than the search
+		text = strings.ToValidUTF8(text, "\x00")
+	}
+	return strings.IndexByte(text, 0)
 }
