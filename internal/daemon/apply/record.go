@@ -32,8 +32,12 @@ func openServiceRecord(runDir string) (*serviceRecord, error) {
 	return r, err
 }
 
-// add records services before they are loaded.
+// add records services before they are loaded. The caller must not modify the map afterwards.
 func (r *serviceRecord) add(services map[ipvsctl.ServiceKey]bool) error {
+	if maps.Equal(services, r.current) {
+		r.current = services // frees the copy
+		return nil
+	}
 	union := maps.Clone(r.current)
 	maps.Copy(union, services)
 	return r.keep(union)

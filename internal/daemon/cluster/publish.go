@@ -19,6 +19,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/internal/util/retry"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -217,8 +218,8 @@ func routerOf(v node.View, own *Own, router *config.VRRP, at time.Time) peer.Rou
 // servesOf returns the addresses of this host that the configuration lists as real servers.
 func servesOf(v node.View, present []netif.PresentAddress) (all []netip.Addr) {
 	for _, a := range present {
-		if address := a.Prefix.Addr(); v.Reals[address] && !slices.Contains(all, address) {
-			all = append(all, address)
+		if _, real := slices.BinarySearchFunc(v.Reals(), a.Prefix.Addr(), netip.Addr.Compare); real {
+			all = slicesx.Include(all, a.Prefix.Addr())
 		}
 	}
 	slices.SortFunc(all, netip.Addr.Compare)

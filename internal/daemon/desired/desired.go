@@ -8,6 +8,7 @@ import (
 	"cmp"
 	"maps"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/arp"
@@ -112,11 +113,13 @@ func Compute(in Inputs) State {
 		d.Routing.Routes = append(d.Routing.Routes, moving.Routes...)
 		d.Routing.Rules = append(d.Routing.Rules, moving.Rules...)
 	}
+	var servers []member // reused for each pool
 	for listen, s := range config.Listeners(in.Config.Services) {
 		s := s.At(listen)
 		router, key := s.Router(listen), ServiceKey(s, listen)
 		role := in.Roles[router]
-		pool := decidePool(s.Pool, members(&s, listen, &in), in.Pools[key].Quorum, in.Now)
+		servers = members(servers, &s, listen, &in)
+		pool := decidePool(s.Pool, servers, in.Pools[key].Quorum, in.Now)
 		if pool.Unreached && in.Completed[key].After(in.unreachedSince(&s, listen)) {
 			pool.State = PoolOK
 		}
@@ -177,7 +180,7 @@ func service(s *config.Service, listen netip.AddrPort, pool Pool) ipvsctl.Servic
 		Key: ServiceKey(*s, listen), Scheduler: s.Scheduler, Flags: s.SchedulerBits(), Persistence: s.Persistence,
 		PersistencePrefix: persistencePrefix(s, listen), Engine: s.Attributes.PersistenceEngine, OnePacket: s.Attributes.OnePacket,
 	}
-	out.Dests = make([]ipvsctl.Dest, 0, len(pool.Entries)+1)
+	out.Dests = make([]ipvsctl.Dest, 0, len(pool.Entries))
 	add := func(real *config.Real, weight uint32) {
 		out.Dests = append(out.Dests, ipvsctl.Dest{
 			Key: DestKey(*real, listen), Forward: forwardOf(forwardBy(s, real)), Weight: weight,
@@ -203,9 +206,9 @@ func DestKey(real config.Real, listen netip.AddrPort) ipvsctl.DestKey {
 	return ipvsctl.DestKey{Address: real.Address, Port: cmp.Or(real.Port, listen.Port())}
 }
 
-// members returns the real servers of a service with their health.
-func members(s *config.Service, listen netip.AddrPort, in *Inputs) []member {
-	out, checked := make([]member, len(s.Real)), s.Checked()
+// members returns the real servers of a service with their health. It overwrites the list room, which may be nil.
+func members(room []member, s *config.Service, listen netip.AddrPort, in *Inputs) []member {
+	out, checked := slices.Grow(room[:0], len(s.Real))[:len(s.Real)], s.Checked()
 	for i := range s.Real {
 		out[i] = member{weight: s.Real[i].Weight, health: healthcheck.Up}
 		if len(in.Overrides) > 0 {

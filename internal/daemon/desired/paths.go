@@ -40,6 +40,9 @@ func (p *Probes) addPaths(cfg *config.Config) {
 	p.marks = make(map[path]uint32)
 	schedulers := make(map[path]string)
 	for listen, s := range config.Listeners(cfg.Services) {
+		if !s.Checked() {
+			continue
+		}
 		for _, real := range s.At(listen).Real {
 			for _, c := range s.ChecksOf(real) {
 				if way := pathOf(*s, c, real, listen); c.ThroughVIP && schedulers[way] == "" {

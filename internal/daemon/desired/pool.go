@@ -62,14 +62,14 @@ const (
 
 // Entry is the entry of a member in the kernel's table.
 type Entry struct {
-	In     bool
+	In bool
+	// Blamed is true if the member is down only because it does not answer at the virtual address.
+	Blamed bool
 	Weight uint32
 	// Full is the weight at the end of a slow start; zero if there is none in progress.
 	Full uint32
-	// Health is the health that the pool assumes. Blamed is true if the member is down only because
-	// it does not answer at the virtual address.
+	// Health is the health that the pool assumes.
 	Health healthcheck.Status
-	Blamed bool
 }
 
 // Pool is the result of applying the policy of a service to its real servers at one listener.

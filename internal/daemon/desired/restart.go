@@ -40,7 +40,7 @@ func (in Inputs) ResumeSlowStarts(live ipvsctl.LiveTable) map[string]time.Time {
 		if s.Pool.SlowStart == 0 || !loaded {
 			continue
 		}
-		pool := members(&s, listen, &in)
+		pool := members(nil, &s, listen, &in)
 		r := newRamp(s.Pool.SlowStart, pool)
 		for i, real := range s.Real {
 			dest := FindDest(service, DestKey(real, listen))

@@ -151,7 +151,7 @@ func (in Inputs) addListener(f Finding, s config.Service, listen netip.AddrPort)
 // tested returns when a server in use last passed a test along the path of clients. No test takes their path with NAT,
 // where a server answers the director directly, whatever its route to clients is.
 func (in Inputs) tested(s *config.Service, listen netip.AddrPort, pool desired.Pool) (at time.Time) {
-	if s.Forward != "dr" && s.Forward != "tun" {
+	if s.Forward != "dr" && s.Forward != "tun" || !s.Checked() {
 		return at
 	}
 	for i := range min(len(s.Real), len(pool.Entries)) {

@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -22,7 +24,6 @@ type Index struct {
 	ByBlock map[string][]string     // names of routers
 	ByGroup map[string][]string     // names of routers by VRRP.Group
 	Holders map[netip.Addr][]string // names of routers by virtual address
-	Reals   map[netip.Addr]bool     // true for the addresses of real servers, unless they are loopback addresses
 	Paths   []peer.Path             // to the other directors
 	Nodes   []string                // Config.Nodes
 	Sysctls []netif.Sysctl          // desired.Sysctls
@@ -31,6 +32,9 @@ type Index struct {
 	Schedulers []string      // of all services, sorted
 	Enforces   bool          // a router accepts only signed adverts
 	Interval   time.Duration // the shortest advert interval in Own; zero if Own is empty
+	// Reals returns the sorted addresses of the real servers, except for the director itself. They are sorted on first use, so that a
+	// reload reaches the kernel sooner.
+	Reals func() []netip.Addr
 
 	byName map[string]int // positions in Routers
 }
@@ -38,21 +42,19 @@ type Index struct {
 // NewIndex returns the index of a configuration.
 func NewIndex(c *config.Config) *Index {
 	x := &Index{
-		Config: c, Routers: c.Routers(), Own: desired.Routers(c), Paths: peerPaths(c), Nodes: c.Nodes(), Sysctls: desired.Sysctls(c),
+		Config: c, Routers: c.Routers(), Own: desired.Routers(c), Nodes: c.Nodes(), Sysctls: desired.Sysctls(c),
 		byName: map[string]int{}, ByBlock: map[string][]string{}, Holders: map[netip.Addr][]string{}, ByGroup: map[string][]string{},
-		Elsewhere: map[string][]netif.Address{}, Reals: map[netip.Addr]bool{},
+		Elsewhere: map[string][]netif.Address{},
 	}
+	x.Paths = peerPaths(c, x.Routers)
 	for i := range x.Own {
 		x.Interval = min(cmp.Or(x.Interval, x.Own[i].Interval), x.Own[i].Interval)
 	}
 	for i := range c.Services {
-		x.Schedulers = append(x.Schedulers, c.Services[i].Scheduler)
-		for _, real := range c.Services[i].Real {
-			x.Reals[real.Address] = !real.Local()
-		}
+		x.Schedulers = slicesx.Include(x.Schedulers, c.Services[i].Scheduler)
 	}
 	slices.Sort(x.Schedulers)
-	x.Schedulers = slices.Compact(x.Schedulers)
+	x.Reals = sync.OnceValue(func() []netip.Addr { return remoteReals(c) })
 	for i, v := range x.Routers {
 		block := config.Block(v.Name)
 		x.byName[v.Name] = i
@@ -72,6 +74,18 @@ func NewIndex(c *config.Config) *Index {
 		}
 	}
 	return x
+}
+
+func remoteReals(c *config.Config) (all []netip.Addr) {
+	for i := range c.Services {
+		for _, real := range c.Services[i].Real {
+			if !real.Local() {
+				all = append(all, real.Address)
+			}
+		}
+	}
+	slices.SortFunc(all, netip.Addr.Compare)
+	return slices.Clone(slices.Compact(all)) // services often share their servers
 }
 
 // Router returns a virtual router by its name, or nil if there is none.
@@ -104,10 +118,10 @@ func (x *Index) MovingWith(routers ...config.VRRP) (blocks []string) {
 
 // peerPaths returns the paths to the other directors. These are the paths that the adverts take, without duplicates. IPv6
 // is used only on interfaces without a path over IPv4.
-func peerPaths(c *config.Config) []peer.Path {
+func peerPaths(c *config.Config, routers []config.VRRP) []peer.Path {
 	var paths []peer.Path
 	for _, six := range []bool{false, true} {
-		for _, v := range c.Routers() {
+		for _, v := range routers {
 			p := peer.Path{Interface: v.Interface, IPv6: six, Peers: v.Peers}
 			served := func(q peer.Path) bool { return six && !q.IPv6 && q.Interface == p.Interface }
 			if v.Six() == six && !slices.ContainsFunc(paths, p.Equal) && !slices.ContainsFunc(paths, served) {

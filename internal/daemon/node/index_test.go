@@ -11,11 +11,11 @@ import (
 // Directors prefer IPv4 for their messages.
 func TestPeerPathsOfFamilies(t *testing.T) {
 	c := configtest.DualStack("lvs1")
-	if got := peerPaths(c); len(got) != 1 || got[0].IPv6 {
+	if got := NewIndex(c).Paths; len(got) != 1 || got[0].IPv6 {
 		t.Errorf("paths %+v, want one over IPv4", got)
 	}
 	c.VRRP[0].Addresses = c.VRRP[0].Addresses[1:]
-	if got, want := peerPaths(c), []peer.Path{{Interface: "eth0", IPv6: true}}; !reflect.DeepEqual(got, want) {
+	if got, want := NewIndex(c).Paths, []peer.Path{{Interface: "eth0", IPv6: true}}; !reflect.DeepEqual(got, want) {
 		t.Errorf("paths %+v, want %+v", got, want)
 	}
 }

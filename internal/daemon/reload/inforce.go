@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
@@ -45,6 +46,11 @@ func (l lastConfig) encode() ([]byte, error) {
 	// All times have the same length, so that a rollback fits into the file that it replaces.
 	previous.Until, previous.RolledBack = l.Until.UTC().Truncate(time.Second), l.RolledBack.UTC().Truncate(time.Second)
 	var b bytes.Buffer
+	size := 1 << 10 // for the headers
+	for _, h := range slices.Concat(running, previous.Previous) {
+		size += h.Size
+	}
+	b.Grow(size)
 	lines := json.NewEncoder(&b)
 	err := lines.Encode(running)
 	for _, t := range l.running {

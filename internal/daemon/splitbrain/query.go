@@ -1,7 +1,6 @@
 package splitbrain
 
 import (
-	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -54,7 +53,7 @@ func (q Query) Known(present []netif.PresentAddress) []netip.Addr {
 
 // serversOf returns the addresses of some real servers in one family.
 func serversOf(v node.View, four bool) []netip.Addr {
-	all := slicesx.Filter(slices.SortedFunc(maps.Keys(v.Reals), netip.Addr.Compare), func(a netip.Addr) bool { return v.Reals[a] && a.Is4() == four })
+	all := slicesx.Filter(v.Reals(), func(a netip.Addr) bool { return a.Is4() == four })
 	return all[:min(len(all), maxQueryAddresses)]
 }
 
