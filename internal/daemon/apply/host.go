@@ -30,6 +30,8 @@ type Host interface {
 	Addresses(ctx context.Context) ([]netif.PresentAddress, error)
 	// IPVS returns the kernel's IPVS. A node without services does not use IPVS, so its kernel need not support it.
 	IPVS() IPVS
+	// Counters reads services like IPVS().ReadServices, but changes of the table do not wait for its end.
+	Counters(ctx context.Context, keys []ipvsctl.ServiceKey) (ipvsctl.LiveTable, error)
 	// TableFingerprint returns a number that changes with the IPVS table. It is cheap, and might not cover settings
 	// that are rarely changed.
 	TableFingerprint(ctx context.Context) (uint64, error)

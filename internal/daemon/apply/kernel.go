@@ -27,8 +27,9 @@ type Kernel struct {
 	addresses *netif.Addresses
 	netif.Director
 	*arp.Announcer
-	ipvs *ipvsnl.Handle
-	log  *slog.Logger
+	ipvs     *ipvsnl.Handle
+	counters *ipvsnl.Handle // a second one, because a handle executes one call at a time
+	log      *slog.Logger
 }
 
 // NewKernel returns the host that this process runs on. It records the original values of kernel
@@ -44,12 +45,13 @@ func NewKernel(runDir string, log *slog.Logger) *Kernel {
 		Director:  netif.NewDirector(),
 		Announcer: arp.NewAnnouncer(arp.Open, log),
 		ipvs:      ipvsnl.New(),
+		counters:  ipvsnl.New(),
 		log:       log,
 	}
 }
 
-// Close closes the connection to the kernel. It changes nothing on the host.
-func (h *Kernel) Close() { _ = h.ipvs.Close() }
+// Close closes the connections to the kernel. It changes nothing on the host.
+func (h *Kernel) Close() { _, _ = h.ipvs.Close(), h.counters.Close() }
 
 func (h *Kernel) ChangeAddresses(ctx context.Context, desired []netif.Address, with map[netif.Address]netif.Attributes) (netif.AddressChange, error) {
 	h.addresses.Attributes = with
@@ -63,6 +65,10 @@ func (h *Kernel) Addresses(ctx context.Context) ([]netif.PresentAddress, error) 
 }
 
 func (h *Kernel) IPVS() IPVS { return h.ipvs }
+
+func (h *Kernel) Counters(ctx context.Context, keys []ipvsctl.ServiceKey) (ipvsctl.LiveTable, error) {
+	return h.counters.ReadServices(ctx, keys)
+}
 
 func (h *Kernel) TableFingerprint(context.Context) (uint64, error) { return ipvsnl.Fingerprint() }
 

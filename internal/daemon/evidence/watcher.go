@@ -18,6 +18,8 @@ import (
 const (
 	// readEvery is the pause between two readings of the traffic. The kernel updates its counters as often.
 	readEvery = 2 * time.Second
+	// readShare lengthens that pause for a huge table, to so many times the duration of reading its counters.
+	readShare = 10
 	// inspectEvery is the pause between two inspections of this host.
 	inspectEvery = 4 * time.Second
 	// sampleLimit and sampleBound limit the size and the duration of a sample. The time to read the whole connection
@@ -61,30 +63,28 @@ func (w Watcher) Run(ctx context.Context) {
 	var both sync.WaitGroup
 	defer both.Wait()
 	both.Go(func() {
-		w.repeat(ctx, readEvery, func(_ *config.Config, listeners []Listener) {
+		w.repeat(ctx, func(_ *config.Config, listeners []Listener) time.Duration {
 			if len(listeners)+len(traffic.services) > 0 {
 				services, err := w.Read(ctx, &traffic, listeners)
 				publish(func() { report.Services, report.Unread = services, err })
 			}
+			return max(readEvery, readShare*traffic.readTook)
 		})
 	})
-	w.repeat(ctx, inspectEvery, func(c *config.Config, _ []Listener) {
+	w.repeat(ctx, func(c *config.Config, _ []Listener) time.Duration {
 		now, before := time.Now(), len(entrances)
 		if entrances = age(now, entrances, w.Inspect(ctx, now, c)); before+len(entrances) > 0 {
 			publish(func() { report.Entrances = confirmed(entrances) })
 		}
+		return inspectEvery
 	})
 }
 
-// repeat calls a function with the present work until ctx ends.
-func (w Watcher) repeat(ctx context.Context, pause time.Duration, do func(*config.Config, []Listener)) {
+// repeat calls a function with the present work until ctx ends. The function returns the pause before its next call.
+func (w Watcher) repeat(ctx context.Context, do func(*config.Config, []Listener) time.Duration) {
 	for {
 		c, listeners, err := w.Work(ctx)
-		if err != nil {
-			return
-		}
-		do(c, listeners)
-		if syncx.Sleep(ctx, pause) != nil {
+		if err != nil || syncx.Sleep(ctx, do(c, listeners)) != nil {
 			return
 		}
 	}
@@ -98,7 +98,9 @@ func (k Kernel) Read(ctx context.Context, t *Traffic, listeners []Listener) (map
 	}
 	ctx, cancel := context.WithTimeout(ctx, kernelBound)
 	defer cancel()
+	began := time.Now()
 	table, err := k.Services(ctx, slicesx.Map(listeners, func(l Listener) ipvsctl.ServiceKey { return l.Key }))
+	t.readTook = min(time.Since(began), kernelBound) // the machine may have been suspended
 	var sample *Sample
 	if err == nil && t.NeedsSample(listeners, table) {
 		sample, err = k.sample(ctx)

@@ -81,6 +81,11 @@ func (h *Host) ipvs() ipvsctl.Handle {
 // IPVS returns a handle that records changes to the table and to the synchronisation daemons.
 func (h *Host) IPVS() IPVS { return &ipvs{Handle: h.ipvs(), FakeSync: h.FakeSync, Host: h} }
 
+// Counters implements apply.Host.
+func (h *Host) Counters(ctx context.Context, keys []ipvsctl.ServiceKey) (ipvsctl.LiveTable, error) {
+	return h.IPVS().ReadServices(ctx, keys)
+}
+
 // IPVS is the same as apply.IPVS. This package cannot import apply, because the tests of apply import this package.
 type IPVS = interface {
 	ipvsctl.Handle

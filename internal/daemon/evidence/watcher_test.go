@@ -1,0 +1,37 @@
+package evidence
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
+	"github.com/haldir-lb/haldir/ipvsctl"
+)
+
+func TestWatcherPausesLongerAfterASlowReading(t *testing.T) {
+	for took, want := range map[time.Duration]time.Duration{100 * time.Millisecond: 2 * time.Second, time.Second: 10 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			var began []time.Time
+			Watcher{
+				Kernel: Kernel{
+					Services: func(ctx context.Context, _ []ipvsctl.ServiceKey) (ipvsctl.LiveTable, error) {
+						began = append(began, time.Now())
+						return nil, syncx.Sleep(ctx, took)
+					},
+					Inspect: func(context.Context, time.Time, *config.Config) []doctor.Entrance { return nil },
+				},
+				Work: func(context.Context) (*config.Config, []Listener, error) { return nil, []Listener{{}}, nil },
+				Sink: func(Report) {},
+			}.Run(ctx)
+			if pause := began[1].Sub(began[0]) - took; pause != want {
+				t.Errorf("the pause after a reading of %v is %v, want %v", took, pause, want)
+			}
+		})
+	}
+}
