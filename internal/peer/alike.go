@@ -27,7 +27,11 @@ func groupAlike(routers []Router) []Alike {
 	if len(routers) <= alwaysFit {
 		return nil
 	}
-	sorted := slices.SortedFunc(slices.Values(routers), func(a, b Router) int { return cmp.Compare(a.Name, b.Name) })
+	sorted := make([]*Router, len(routers))
+	for i := range routers {
+		sorted[i] = &routers[i]
+	}
+	slices.SortFunc(sorted, func(a, b *Router) int { return cmp.Compare(a.Name, b.Name) })
 	var all []Alike
 	for i, r := range sorted {
 		at := slices.IndexFunc(all, func(a Alike) bool {
@@ -53,7 +57,8 @@ func groupAlike(routers []Router) []Alike {
 // configuration. It must be nil if the sender has a different configuration.
 func (m *Message) States(names []string) map[string]Router {
 	states := make(map[string]Router, max(len(names), len(m.Routers)))
-	names = slices.Sorted(slices.Values(names))
+	names = slices.Clone(names)
+	slices.Sort(names)
 	for _, a := range m.Alike {
 		for i, name := range names {
 			if i/8 < len(a.Of) && a.Of[i/8]>>(i%8)&1 == 1 {

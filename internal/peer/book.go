@@ -27,6 +27,11 @@ const (
 type Book struct {
 	self  string // the run of this director, whose messages are ignored
 	peers map[string]*entry
+	// latest is the last valid datagram, and its content. A page arrives again each second, and on each link.
+	latest struct {
+		payload string
+		page    page
+	}
 	// Expects reports whether the node with the given name and address is known from the configuration or from VRRP. If
 	// the book is full, expected nodes replace unexpected ones. Expects may be nil.
 	Expects func(node string, from netip.Addr) bool
@@ -68,7 +73,7 @@ func NewBook(self string) *Book {
 
 // Hear adds a datagram. It reports whether a message is now complete.
 func (b *Book) Hear(now time.Time, d Datagram) bool {
-	p, err := decode(d.Payload)
+	p, err := b.decode(d.Payload)
 	if err != nil || p.Run == b.self {
 		return false // forged, of another version, or our own
 	}
@@ -86,6 +91,18 @@ func (b *Book) Hear(now time.Time, d Datagram) bool {
 	}
 	e.links[d.Interface] = now
 	return !d.Watched && e.add(now, d, p)
+}
+
+// decode reads a datagram, unless it repeats the last one.
+func (b *Book) decode(payload []byte) (page, error) {
+	if len(payload) == 0 || string(payload) != b.latest.payload {
+		p, err := decode(payload)
+		if err != nil {
+			return page{}, err
+		}
+		b.latest.payload, b.latest.page = string(payload), p
+	}
+	return b.latest.page, nil
 }
 
 // add adds a page to the message of a director. It reports whether the message is now complete. A page arrives again
@@ -116,7 +133,7 @@ func (e *entry) add(now time.Time, d Datagram, p page) bool {
 	if e.pages[p.Page] != nil {
 		return false
 	}
-	e.pages[p.Page] = &p.Message
+	e.pages[p.Page] = new(p.Message)
 	if slices.Contains(e.pages, nil) {
 		return false
 	}
@@ -172,10 +189,11 @@ func (b *Book) makeRoom(now time.Time, e *entry) bool {
 	return true
 }
 
-// joined returns the message that consists of pages.
+// joined returns the message that consists of pages. It does not change them.
 func joined(pages []*Message) Message {
 	m := *pages[0]
-	for _, p := range pages[1:] {
+	m.Routers, m.Alike, m.Heard, m.NotUp, m.Orders, m.Events, m.Addresses = nil, nil, nil, nil, nil, nil, nil
+	for _, p := range pages {
 		m.Routers = append(m.Routers, p.Routers...)
 		m.Alike = append(m.Alike, p.Alike...)
 		m.Heard = append(m.Heard, p.Heard...)

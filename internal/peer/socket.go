@@ -170,9 +170,13 @@ type sockets struct {
 }
 
 // of returns the socket of a path, and opens it if necessary.
-func (r *sockets) of(ctx context.Context, p Path, interfaces []net.Interface) (*socket, error) {
+func (r *sockets) of(ctx context.Context, p Path) (*socket, error) {
 	if s := r.open[p.link()]; s != nil {
 		return s, nil
+	}
+	interfaces, err := net.Interfaces()
+	if err != nil {
+		return nil, fmt.Errorf("sending to other nodes on %s: %w", p.Interface, err)
 	}
 	i := slices.IndexFunc(interfaces, func(ifi net.Interface) bool { return ifi.Name == p.Interface })
 	if i < 0 {
@@ -188,11 +192,10 @@ func (r *sockets) of(ctx context.Context, p Path, interfaces []net.Interface) (*
 }
 
 // closeStale closes the sockets that no path uses, and those whose interface was replaced.
-func (r *sockets) closeStale(paths []Path, interfaces []net.Interface) {
+func (r *sockets) closeStale(paths []Path) {
 	for l, s := range r.open {
 		used := slices.ContainsFunc(paths, func(p Path) bool { return p.link() == l })
-		exists := slices.ContainsFunc(interfaces, func(ifi net.Interface) bool { return ifi.Name == l.ifname && ifi.Index == s.ifi.Index })
-		if !used || !exists {
+		if !used || !s.current() {
 			_ = s.conn.Close()
 			delete(r.open, l)
 		}

@@ -11,3 +11,5 @@ import (
 func bindTo(syscall.RawConn, string) error { return errors.ErrUnsupported }
 
 func (detour) send() error { return errors.ErrUnsupported }
+
+func (*socket) current() bool { return false }

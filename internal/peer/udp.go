@@ -47,7 +47,7 @@ func (u *UDP) SendBeacon(b Beacon, ifname string, to netip.Addr) {
 func (u *UDP) Run(ctx context.Context, sink func(Datagram)) error {
 	r := sockets{open: map[link]*socket{}, receive: func(s *socket) { u.receive(s, sink) }}
 	defer r.receivers.Wait()
-	defer r.closeStale(nil, nil)
+	defer r.closeStale(nil)
 	var last retry.LastError
 	var out *outgoing
 	for {
@@ -64,13 +64,10 @@ func (u *UDP) Run(ctx context.Context, sink func(Datagram)) error {
 		if out = u.last.Load(); out == previous {
 			continue
 		}
-		interfaces, err := net.Interfaces() // once for all paths, because it reads a table
-		errs := []error{err}
-		if err == nil {
-			r.closeStale(out.paths, interfaces)
-		}
+		r.closeStale(out.paths)
+		var errs []error
 		for _, p := range out.paths {
-			s, err := r.of(ctx, p, interfaces)
+			s, err := r.of(ctx, p)
 			if err == nil {
 				err = s.send(p, out.datagrams)
 			}
