@@ -49,7 +49,7 @@ type outbox struct {
 	valid     time.Duration // how long after sentAt the whole message is repeated
 	datagrams [][]byte      // the encoded form of sent
 	encoding  retry.LastError
-	spare     []peer.Router // reused for the comparison at each tick
+	spare     peer.Message // its lists are reused for the comparison at each tick
 
 	periodic bool      // a sign of life is due
 	urgent   allowance // of messages between two ticks
@@ -95,8 +95,7 @@ func (t *Table) Publish(v node.View, own *Own) [][]byte {
 			return nil
 		}
 	default:
-		m := t.message(v, own, out.sentAt, out.spare[:0])
-		if out.spare = m.Routers; m.Equal(&out.sent) {
+		if out.spare = t.message(v, own, out.sentAt, out.spare); out.spare.Equal(&out.sent) {
 			if v.Now.Sub(out.sentAt) < out.valid {
 				return t.sign(out.datagrams[:1], v.Now)
 			}
@@ -104,7 +103,7 @@ func (t *Table) Publish(v node.View, own *Own) [][]byte {
 		}
 	}
 	out.seq++
-	m := t.message(v, own, v.Now, []peer.Router{})
+	m := t.message(v, own, v.Now, peer.Message{Routers: []peer.Router{}})
 	datagrams, err := peer.Encode(m)
 	if err != nil {
 		if out.encoding.Record(err) {
@@ -147,10 +146,11 @@ func (t *Table) sign(datagrams [][]byte, now time.Time) [][]byte {
 }
 
 // message returns the state of this director. Its ages refer to the time at, so that it can be compared with an earlier message.
-// It appends the routers to the given list.
-func (t *Table) message(v node.View, own *Own, at time.Time, routers []peer.Router) peer.Message {
+// It overwrites the long lists of the message room.
+func (t *Table) message(v node.View, own *Own, at time.Time, room peer.Message) peer.Message {
 	m := peer.Message{
-		Node: v.Config.Node, Run: t.run, Seq: t.out.seq, Release: own.Release, Config: v.Config.Digest(), Routers: slices.Grow(routers, len(v.Routers)),
+		Node: v.Config.Node, Run: t.run, Seq: t.out.seq, Release: own.Release, Config: v.Config.Digest(),
+		Routers: slices.Grow(room.Routers[:0], len(v.Routers)), Heard: slices.Grow(room.Heard[:0], len(own.Claims)),
 		Targets: len(own.Probes.Users) - len(own.Probes.Reached), Serves: servesOf(v, own.Present), Orders: own.Orders.PeerOrders(),
 		DropsReceived: own.Firewall.In, DropsSent: own.Firewall.Out,
 	}

@@ -134,7 +134,7 @@ func (v *Pair) newest(matches func(*peer.Peer) bool) *peer.Peer {
 }
 
 func (v *Pair) routerFacts(block config.VRRP) verdict.Router {
-	out := verdict.Router{Name: block.Name, Address: block.Name, Unnamed: v.unnamed}
+	out := verdict.Router{Name: block.Name, Address: block.Name, Unnamed: v.unnamed, On: make([]verdict.On, 0, len(v.nodes))}
 	if moved := block.Moved(); len(moved) > 0 {
 		out.Address = moved[0].String()
 	} else if len(block.Addresses) > 0 {

@@ -159,11 +159,13 @@ func Judge(f Facts) Verdict {
 	v := Verdict{State: OK, Served: true}
 	type group struct {
 		finding
-		routers []Router
+		first            Router
+		names, addresses []string // of all its routers
 	}
 	var groups []*group
+	var masters []On // reused for each router
 	for _, r := range f.Routers {
-		masters := slicesx.Filter(r.On, func(on On) bool { return on.Master })
+		masters = slices.DeleteFunc(append(masters[:0], r.On...), func(on On) bool { return !on.Master })
 		r.Unwatched = r.Unwatched || r.Lost != "" || len(masters) == 1 && len(f.unserved([]string{masters[0].Node})) > 0
 		found := f.judge(r, masters)
 		if found.state == NotServed && len(masters) > 0 {
@@ -175,21 +177,22 @@ func Judge(f Facts) Verdict {
 		}
 		i := slices.IndexFunc(groups, func(g *group) bool { return g.finding == found })
 		if i < 0 {
-			i, groups = len(groups), append(groups, &group{finding: found})
+			i, groups = len(groups), append(groups, &group{finding: found, first: r})
 		}
-		groups[i].routers = append(groups[i].routers, r)
+		g := groups[i]
+		g.names, g.addresses = append(g.names, r.Name), append(g.addresses, r.Address)
 	}
 	slices.SortStableFunc(groups, func(a, b *group) int { return cmp.Compare(b.state.rank(), a.state.rank()) })
 	services := f.unserved(v.By)
 	for _, g := range groups {
 		if g.state != OK || v.Served && len(services) == 0 { // an outage is never followed by "OK"
-			v.Lines = append(v.Lines, g.sentence(g.routers, len(groups) > 1))
+			v.Lines = append(v.Lines, g.sentence(list(g.names), list(g.addresses), len(groups) > 1))
 		}
 	}
 	if len(groups) == 0 {
 		v.Lines = []string{"OK: no virtual router is configured."}
 	} else {
-		v.State, v.Remedy = groups[0].state, f.remedy(groups[0].state, groups[0].routers[0])
+		v.State, v.Remedy = groups[0].state, f.remedy(groups[0].state, groups[0].first)
 	}
 	if len(services) > 0 {
 		v.State, v.Served, v.Remedy = NotServed, false, f.poolRemedy()
@@ -389,8 +392,7 @@ var beginnings = map[State]string{
 
 // sentence returns the line of the verdict for some virtual routers. If the argument named is true, the line includes
 // the routers' names.
-func (g finding) sentence(routers []Router, named bool) string {
-	addresses := list(slicesx.Map(routers, func(r Router) string { return r.Address }))
+func (g finding) sentence(names, addresses string, named bool) string {
 	switch {
 	case g.state == TwoMasters && g.holder != "":
 		return fmt.Sprintf("Another host has %s: %s.", addresses, g.text)
@@ -399,7 +401,7 @@ func (g finding) sentence(routers []Router, named bool) string {
 	case g.state == NotServed:
 		return fmt.Sprintf("Nobody has %s: %s.", addresses, g.text)
 	case named:
-		return fmt.Sprintf("%s (%s): %s.", beginnings[g.state], list(slicesx.Map(routers, func(r Router) string { return r.Name })), g.text)
+		return fmt.Sprintf("%s (%s): %s.", beginnings[g.state], names, g.text)
 	}
 	return fmt.Sprintf("%s: %s.", beginnings[g.state], g.text)
 }
