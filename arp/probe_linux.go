@@ -148,7 +148,7 @@ func receive(conn *packet.Conn, deadline time.Time, parse parser) (Claim, error)
 // former master may have answered. Claims needs CAP_NET_RAW.
 func (a *Announcer) Claims(ctx context.Context, ifname string, held func(netip.Addr) bool, sink func(Claim)) error {
 	a.Expect(ifname) // this host may have to announce addresses here soon
-	conn, ifi, err := listen(ifname, etherTypeARP, anyARP())
+	conn, ifi, err := listen(ifname, etherTypeARP, withSender())
 	if err != nil {
 		return fmt.Errorf("listening for ARP on %s: %w", ifname, err)
 	}
@@ -198,6 +198,17 @@ func listenForClaims(ctx context.Context, conn *packet.Conn, parse parser, sink 
 
 // anyARP accepts every ARP packet.
 func anyARP() []bpf.Instruction { return []bpf.Instruction{bpf.RetConstant{Val: maxPacket}} }
+
+// withSender accepts the ARP packets that have a sender address. Probes have none, so they claim nothing, and a master with hundreds of
+// addresses would wake its backup for each of them.
+func withSender() []bpf.Instruction {
+	return []bpf.Instruction{
+		bpf.LoadAbsolute{Off: 14, Size: 4},
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: 0, SkipTrue: 1},
+		bpf.RetConstant{Val: maxPacket},
+		bpf.RetConstant{Val: 0},
+	}
+}
 
 // fromType accepts ICMPv6 messages whose type is at least kind and at most 136 (neighbour advertisement).
 func fromType(kind uint32) []bpf.Instruction {
