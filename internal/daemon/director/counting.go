@@ -8,7 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/cluster"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/util/syncx"
+	"github.com/haldir-lb/haldir/internal/util/alarm"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -22,7 +22,9 @@ const (
 // countConnections regularly counts the connections until ctx ends, as long as they are synchronised
 // with another director.
 func (d *Director) countConnections(ctx context.Context) {
-	for syncx.Sleep(ctx, cluster.CountInterval) == nil {
+	timer := d.Pulse.Timer()
+	defer timer.Stop()
+	for alarm.Sleep(ctx, timer, cluster.CountInterval) == nil {
 		var n *api.SyncConnections
 		if len(desired.SyncDaemons(d.reloader.State().Config)) > 0 {
 			n, _ = countLearned(ctx, d.Host) // after an error the other directors get no count

@@ -10,8 +10,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/alarm"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
-	"github.com/haldir-lb/haldir/internal/util/syncx"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -46,6 +46,8 @@ type Watcher struct {
 	Work func(context.Context) (*config.Config, []Listener, error)
 	// Sink receives each new report.
 	Sink func(Report)
+	// Timer returns a new timer for the pauses.
+	Timer func() alarm.Timer
 }
 
 // Run watches until ctx ends.
@@ -82,9 +84,11 @@ func (w Watcher) Run(ctx context.Context) {
 
 // repeat calls a function with the present work until ctx ends. The function returns the pause before its next call.
 func (w Watcher) repeat(ctx context.Context, do func(*config.Config, []Listener) time.Duration) {
+	timer := w.Timer()
+	defer timer.Stop()
 	for {
 		c, listeners, err := w.Work(ctx)
-		if err != nil || syncx.Sleep(ctx, do(c, listeners)) != nil {
+		if err != nil || alarm.Sleep(ctx, timer, do(c, listeners)) != nil {
 			return
 		}
 	}

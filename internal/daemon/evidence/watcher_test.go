@@ -8,6 +8,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/util/alarm"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -26,8 +27,9 @@ func TestWatcherPausesLongerAfterASlowReading(t *testing.T) {
 					},
 					Inspect: func(context.Context, time.Time, *config.Config) []doctor.Entrance { return nil },
 				},
-				Work: func(context.Context) (*config.Config, []Listener, error) { return nil, []Listener{{}}, nil },
-				Sink: func(Report) {},
+				Work:  func(context.Context) (*config.Config, []Listener, error) { return nil, []Listener{{}}, nil },
+				Sink:  func(Report) {},
+				Timer: alarm.Runtime,
 			}.Run(ctx)
 			if pause := began[1].Sub(began[0]) - took; pause != want {
 				t.Errorf("the pause after a reading of %v is %v, want %v", took, pause, want)

@@ -1,7 +1,10 @@
 // Package alarm has the timers of loops that wake up many times a second, for years.
 package alarm
 
-import "time"
+import (
+	"context"
+	"time"
+)
 
 // Timer is a timer for one goroutine.
 type Timer interface {
@@ -12,6 +15,20 @@ type Timer interface {
 	C() <-chan time.Time
 	// Stop ends the timer. It must not be used afterwards.
 	Stop()
+}
+
+// Sleep waits for d with a timer. If ctx ends first, it returns the cause.
+func Sleep(ctx context.Context, t Timer, d time.Duration) error {
+	until := time.Now().Add(d)
+	for time.Now().Before(until) { // the timer may still fire for an earlier time
+		t.Set(until)
+		select {
+		case <-t.C():
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	return nil
 }
 
 // Runtime returns a timer of the Go runtime, which also follows the fake time of a test.

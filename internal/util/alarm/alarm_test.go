@@ -1,6 +1,9 @@
 package alarm
 
 import (
+	"context"
+	"errors"
+	"runtime"
 	"testing"
 	"time"
 )
@@ -17,5 +20,24 @@ func TestTimerFiresAtTheLastTimeSet(t *testing.T) {
 			}
 		}
 		timer.Stop()
+	}
+}
+
+func TestSleepIgnoresAnEarlierExpiry(t *testing.T) {
+	const wait = 20 * time.Millisecond
+	timer := Kernel()
+	defer timer.Stop()
+	timer.Set(time.Now())
+	for runtime.GOOS == "linux" && len(timer.C()) == 0 { // a timer of the runtime keeps no expiry
+		runtime.Gosched()
+	}
+	began := time.Now()
+	if err := Sleep(t.Context(), timer, wait); err != nil || time.Since(began) < wait {
+		t.Errorf("slept for %v, want %v: %v", time.Since(began), wait, err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := Sleep(ctx, timer, time.Hour); !errors.Is(err, context.Canceled) {
+		t.Errorf("after the end of the context: %v", err)
 	}
 }
