@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
@@ -20,7 +19,7 @@ func TestClaimantIsIdentifiedByItsOtherAddresses(t *testing.T) {
 	present := []netif.PresentAddress{{Address: configtest.VIP}, {Address: netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.2/24")}}}
 	for _, cloud := range []bool{false, true} {
 		v := node.View{Index: node.NewIndex(configtest.Pair("lvs1")), Now: time.Now()}
-		d, r := New(nil, slog.New(slog.DiscardHandler)), &otherMaster{role: desired.Role{State: vrrp.Master}}
+		d, r := New(nil, slog.New(slog.DiscardHandler)), &otherMaster{role: ownRole{State: vrrp.Master}}
 		d.others["edge"] = r
 		q := Query{Interface: "eth0", Addresses: []netip.Addr{vip}, servers: serversOf(v, true), virtual: v.Holders, routers: []string{"edge"}}
 		a := Answer{Query: q, Claimants: map[netip.Addr]string{vip: mac}, Known: map[netip.Addr]string{}}

@@ -35,7 +35,7 @@ const (
 
 // otherMaster is what a master knows of a second one.
 type otherMaster struct {
-	role     desired.Role  // of this node; while it hands over, evidence does not count
+	role     ownRole       // of this node; while it hands over, evidence does not count
 	interval time.Duration // between the adverts of the router
 	settled  time.Time     // until then, the previous master may still have the addresses
 	queryAt  time.Time     // when the next query is due; zero while one runs
@@ -52,10 +52,16 @@ type otherMaster struct {
 	ended       time.Time // when it gave way, as it reports; zero if it has not reported that
 }
 
+// ownRole is the part of a desired.Role that the evidence depends on.
+type ownRole struct {
+	State              vrrp.State
+	Since, MasterSince time.Time
+}
+
 // enter updates the evidence after a change of this node's role.
 func (r *otherMaster) enter(role desired.Role, interval time.Duration) {
 	previous := r.role
-	r.role, r.interval = role, interval
+	r.role, r.interval = ownRole{role.State, role.Since, role.MasterSince}, interval
 	switch {
 	case !role.State.Holds():
 		if previous.State.Holds() && r.Since.IsZero() {

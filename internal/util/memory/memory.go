@@ -4,6 +4,7 @@ package memory
 
 import (
 	"context"
+	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
@@ -46,15 +47,10 @@ func worthTrimming(trimmed, before, now heap) bool {
 func Trim(ctx context.Context, timer alarm.Timer) {
 	defer timer.Stop()
 	var trimmed, before heap
-	for {
-		timer.Set(time.Now().Add(lookEvery))
-		select {
-		case <-ctx.Done():
-			return
-		case <-timer.C():
-		}
+	for alarm.Sleep(ctx, timer, lookEvery) == nil {
 		now := readHeap()
 		if worthTrimming(trimmed, before, now) {
+			runtime.GC() // a sync.Pool keeps its buffers through one collection
 			debug.FreeOSMemory()
 			now = readHeap()
 			trimmed = now
