@@ -15,9 +15,13 @@ func (s Service) Servers() []Real {
 	return append(slices.Clip(s.Real), *s.Pool.Sorry)
 }
 
-// RemoteServers returns the Servers, except for the director itself.
+// RemoteServers returns the Servers, except for the director itself. The result may share memory with s.
 func (s Service) RemoteServers() []Real {
-	return slicesx.Filter(s.Servers(), func(r Real) bool { return !r.Local() })
+	all := s.Servers()
+	if !slices.ContainsFunc(all, Real.Local) {
+		return all
+	}
+	return slicesx.Filter(all, func(r Real) bool { return !r.Local() })
 }
 
 // ServersHaveVIP reports whether the servers of s must have its virtual addresses.

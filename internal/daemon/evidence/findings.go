@@ -218,6 +218,9 @@ func (in Inputs) Listeners() (all []Listener) {
 			protocol, _ := ipvsctl.ParseProtocol(s.Protocol) // the configuration has validated it
 			l := Listener{Key: desired.ServiceKey(*s, listen), Protocol: protocol, Marked: s.MarkedAt(listen)}
 			l.Replies = protocol == ipvsctl.UDP && in.replies(s.At(listen), listen)
+			if all == nil {
+				all = make([]Listener, 0, len(in.Config.Services))
+			}
 			all = append(all, l)
 		}
 	}

@@ -52,9 +52,13 @@ func (q Query) Known(present []netif.PresentAddress) []netip.Addr {
 }
 
 // serversOf returns the addresses of some real servers in one family.
-func serversOf(v node.View, four bool) []netip.Addr {
-	all := slicesx.Filter(v.Reals(), func(a netip.Addr) bool { return a.Is4() == four })
-	return all[:min(len(all), maxQueryAddresses)]
+func serversOf(v node.View, four bool) (some []netip.Addr) {
+	for _, a := range v.Reals() {
+		if a.Is4() == four && len(some) < maxQueryAddresses {
+			some = append(some, a)
+		}
+	}
+	return some
 }
 
 // Answer is the result of a query.
