@@ -73,6 +73,7 @@ func (d Daemon) Supervise(ctx context.Context, uptime time.Duration) error {
 			}
 			cmd := exec.Command(path, args...)
 			cmd.Args[0] = os.Args[0]
+			cmd.Env = append(os.Environ(), memory.SmallPages())
 			cmd.Stdout, cmd.Stderr = d.Stdout, d.Stderr
 			return cmd
 		},

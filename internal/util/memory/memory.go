@@ -4,9 +4,11 @@ package memory
 
 import (
 	"context"
+	"os"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"strings"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/util/alarm"
@@ -57,4 +59,10 @@ func Trim(ctx context.Context, timer alarm.Timer) {
 		}
 		before = now
 	}
+}
+
+// SmallPages returns the environment variable that keeps the heap of a new Go process out of transparent huge pages. Debian and RHEL
+// enable those, and they double the private memory of an idle node. Settings in the GODEBUG of this process take precedence.
+func SmallPages() string {
+	return strings.TrimSuffix("GODEBUG=disablethp=1,"+os.Getenv("GODEBUG"), ",")
 }

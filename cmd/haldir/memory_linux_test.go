@@ -1,0 +1,29 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// The Go runtime ignores a setting that it no longer knows, so this test asks the kernel.
+func TestHeapsHaveNoHugePages(t *testing.T) {
+	m := newMachine(t)
+	m.serves()
+	running := pids(m.master(func(s api.Status) bool { return pids(s)["checker"] != 0 }))
+	_, err := os.Stat("/sys/kernel/mm/transparent_hugepage")
+	possible := err == nil
+	// The heap grows in steps of 4 MiB. The flag nh stands for "no huge pages".
+	heap := regexp.MustCompile(`(?m)^\w+[048c]00000-\w+[048c]00000 rw-p .*\n(?:[A-UW-Z].*\n)+VmFlags:.* nh`)
+	for _, role := range []string{"speaker", "checker", "director"} {
+		mappings, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps", running[role]))
+		testenv.Must(t, err)
+		if possible && !heap.Match(mappings) {
+			t.Errorf("the heap of the %s may get huge pages", role)
+		}
+	}
+}
