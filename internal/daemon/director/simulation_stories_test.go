@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -140,6 +141,25 @@ func TestEndOfAMaintenanceCallsOffOneThatWaits(t *testing.T) {
 		for range cap(ended) {
 			if err := <-ended; !errors.Is(err, handover.ErrCalledOff) {
 				t.Errorf("maintenance on: %v, want %v", err, handover.ErrCalledOff)
+			}
+		}
+	})
+}
+
+func TestLocalReloadNamesTheNodeThatNoLongerFollows(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startSimulation(t, 0)
+		defer s.end()
+		n := s.both[0]
+		s.powerOff(n.other)
+		if s.edit(n, s.fresh(n)); !s.send(n, true) {
+			s.fail("the change was refused")
+		}
+		for _, want := range []bool{true, false} { // the second reload ends no promise
+			s.edit(n, s.fresh(n))
+			losses := s.reconfigure(n, "reload", api.ReconfigureRequest{}).Losses
+			if strings.Contains(strings.Join(losses, "\n"), n.other.name+" will no longer follow") != want {
+				s.fail("the losses are %q, want a warning: %v", losses, want)
 			}
 		}
 	})

@@ -72,7 +72,6 @@ func newConfigs(r *reload.Reloader, state *statefile.Folder, env node.Env, wake 
 	if c.confirmed.Digest != "" && c.confirmed.Digest != r.State().Settled() { // this node has started with other files
 		c.confirmed = api.Confirmed{Stamp: c.confirmed.Stamp}
 	}
-	r.OnLocalChange(c.withdraw)
 	return c
 }
 
@@ -104,6 +103,14 @@ func (c *configs) replacing(digests ...string) []string {
 // offersTo reports whether a partner would accept the present offer, with the configuration that it last ran.
 func (c *configs) offersTo(name string) bool {
 	return slices.Contains(c.replacing(), c.known.all()[name].Digest)
+}
+
+// missedBy reports whether a partner still has to follow the present offer.
+func (c *configs) missedBy(name string) bool {
+	runs := c.known.all()[name].Digest
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return runs != c.confirmed.Digest && slices.Contains(c.confirmed.Replaced, runs)
 }
 
 // others returns the configurations of the partners, by node.

@@ -80,6 +80,7 @@ func New(n Node, o Options, env node.Env) *Pair {
 		p.link = o.Connect(p, env)
 	}
 	p.configs = newConfigs(o.Reloader, o.StateFolder, env, p.Wake)
+	p.Reloader.OnLocalChange(p.withdrawOffer)
 	p.Shared = slices.Concat(o.Shared, []Shared{orders{p}, p.configs})
 	p.exchanges = syncx.Rounds[[]api.Partnership]{Run: p.exchangeOnce, Start: env.Go}
 	p.last.Store(&outcome{})

@@ -235,6 +235,18 @@ func (p *Pair) awayAllTheTime(asked []api.Partnership) []api.Partnership {
 	})
 }
 
+// withdrawOffer ends the offer of the last confirmed change. It returns a warning for each absent partner that was said to follow it.
+func (p *Pair) withdrawOffer() (warnings []string) {
+	for _, o := range p.last.Load().results {
+		if o.Problem != "" && p.configs.missedBy(o.Node) {
+			warnings = append(warnings, o.Node+" will no longer follow the last confirmed change, and may take over with its old configuration "+
+				"(remedy: copy the files there before haldir starts)")
+		}
+	}
+	p.configs.withdraw()
+	return warnings
+}
+
 // Keep implements api.Partner.
 func (p *Pair) Keep(ctx context.Context) (api.ConfirmResult, error) {
 	return p.Reloader.Confirm(ctx, reload.AllNodes, p.configs.installed)

@@ -183,7 +183,7 @@ func (r *Reloader) activate(ctx context.Context, request api.ReconfigureRequest,
 		result.Until, result.RolledBack = status.OptionalTime(s.Until), status.OptionalTime(s.RolledBack)
 	})
 	if request.Change == nil && !before.WaitsOnPair() && before.Config.Digest() != next.Config.Digest() {
-		r.onLocalChange()
+		next.losses = append(next.losses, r.onLocalChange()...)
 	}
 	result.Losses = next.losses
 	r.env.Log.Info("configuration reloaded", "changes", summary(result.Changes))

@@ -79,7 +79,7 @@ func TestNodeDoesNotReturnToTheFilesOfAnotherOne(t *testing.T) {
 
 func TestCorrectedFilesAreInstalledAfterARollback(t *testing.T) {
 	r, local := started(t), 0
-	r.OnLocalChange(func() { local++ })
+	r.OnLocalChange(func() []string { local++; return nil })
 	for _, host := range []int{2, 3} {
 		result := reconfigure(t, r, sent(fileOf(host)))
 		_, err := r.Confirm(t.Context(), AllNodes, func(Installed) {})

@@ -85,17 +85,17 @@ type Reloader struct {
 
 	mu            sync.Mutex
 	state         State
-	onLocalChange func()
+	onLocalChange func() (losses []string)
 }
 
 // New returns a Reloader. Its method First must be called before all others.
 func New(n Node, o Options, env node.Env) *Reloader {
-	return &Reloader{Options: o, node: n, env: env, turn: syncx.NewTurn(), rereading: syncx.NewTurn(), onLocalChange: func() {}}
+	return &Reloader{Options: o, node: n, env: env, turn: syncx.NewTurn(), rereading: syncx.NewTurn(), onLocalChange: func() []string { return nil }}
 }
 
 // OnLocalChange sets a function that is called when a reload or a rollback has changed only this node. It must be set before the first
-// reload.
-func (r *Reloader) OnLocalChange(f func()) { r.onLocalChange = f }
+// reload. The function returns what clients may lose by that.
+func (r *Reloader) OnLocalChange(f func() (losses []string)) { r.onLocalChange = f }
 
 // State returns the present state.
 func (r *Reloader) State() State {
