@@ -20,6 +20,7 @@ func Reload(request api.ReconfigureRequest, result api.ReloadResult) string {
 		}
 		if n.Later != "" {
 			fmt.Fprintf(&b, "%s will follow once the change is confirmed and it can be reached: %s\n", n.Node, n.Later)
+			fmt.Fprintf(&b, "if %s returns before that, it may take over with its old configuration\n", n.Node)
 			continue
 		}
 		fmt.Fprintf(&b, "on %s:\n%s", n.Node, cmp.Or(listChanges(n.ReloadResult), "no difference\n"))
@@ -62,15 +63,17 @@ func describeRollback(result api.ReloadResult) string {
 	case len(result.Changes) == 0:
 		text, also = "nothing to undo on this node", "rolled back on"
 	}
+	restart := ""
 	for _, o := range result.Others {
-		missed := "follows when its time to confirm is over"
-		if o.Problem == api.PartnerSilent {
-			missed = "was not asked"
+		missed := "was not asked"
+		if o.Problem != "" && o.Problem != api.PartnerSilent {
+			missed = "was not reached"
+			restart += o.Node + " rolls back when its time to confirm is over, if haldir still runs there. A start applies its files, so check those first\n"
 		}
 		text += aboutOther(o, also, missed)
 	}
 	if result.RolledBack != nil {
 		text += "; the file on disk is unchanged: correct it before the next reload or restart applies it"
 	}
-	return text + "\n"
+	return text + "\n" + restart
 }

@@ -17,6 +17,7 @@ a weight
 on lvs1:
 no difference
 lvs3 will follow once the change is confirmed and it can be reached: it is silent
+if lvs3 returns before that, it may take over with its old configuration
 will be undone at 03:04:05 unless you run haldir confirm
 `
 	if got := Reload(api.ReconfigureRequest{Pair: true}, result); got != want {
@@ -25,13 +26,14 @@ will be undone at 03:04:05 unless you run haldir confirm
 }
 
 func TestRollbackNamesTheNodes(t *testing.T) {
+	const later = "lvs2 rolls back when its time to confirm is over, if haldir still runs there. A start applies its files, so check those first\n"
 	here := []string{"a weight"}
 	for want, result := range map[string]api.ReloadResult{
-		"a weight\nrolled back only on this node\n":                                                {Changes: here},
-		"a weight\nrolled back on this node; also on lvs2\n":                                       {Changes: here, Others: []api.Partnership{{Node: "lvs2"}}},
-		"a weight\nrolled back on this node; lvs2 follows when its time to confirm is over: EOF\n": {Changes: here, Others: []api.Partnership{{Node: "lvs2", Problem: "EOF"}}},
-		"a weight\nrolled back on this node; lvs2 was not asked: it is silent\n":                   {Changes: here, Others: []api.Partnership{{Node: "lvs2", Problem: api.PartnerSilent}}},
-		"nothing to undo on this node; rolled back on lvs2\n":                                      {Others: []api.Partnership{{Node: "lvs2"}}},
+		"a weight\nrolled back only on this node\n":                               {Changes: here},
+		"a weight\nrolled back on this node; also on lvs2\n":                      {Changes: here, Others: []api.Partnership{{Node: "lvs2"}}},
+		"a weight\nrolled back on this node; lvs2 was not reached: EOF\n" + later: {Changes: here, Others: []api.Partnership{{Node: "lvs2", Problem: "EOF"}}},
+		"a weight\nrolled back on this node; lvs2 was not asked: it is silent\n":  {Changes: here, Others: []api.Partnership{{Node: "lvs2", Problem: api.PartnerSilent}}},
+		"nothing to undo on this node; rolled back on lvs2\n":                     {Others: []api.Partnership{{Node: "lvs2"}}},
 	} {
 		if got := Reload(api.ReconfigureRequest{Previous: true}, result); got != want {
 			t.Errorf("%+v: %q, want %q", result, got, want)
