@@ -63,7 +63,7 @@ type Service struct {
 type Traffic struct {
 	services map[ipvsctl.ServiceKey]*service
 	flows    flows
-	readTook time.Duration // how long the last reading of the counters took
+	readTook [2]time.Duration // how long the last two readings of the counters took
 }
 
 type service struct {

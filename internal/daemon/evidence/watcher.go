@@ -70,7 +70,7 @@ func (w Watcher) Run(ctx context.Context) {
 				services, err := w.Read(ctx, &traffic, listeners)
 				publish(func() { report.Services, report.Unread = services, err })
 			}
-			return max(readEvery, readShare*traffic.readTook)
+			return max(readEvery, readShare*min(traffic.readTook[0], traffic.readTook[1])) // one slow reading may be a stall of the machine
 		})
 	})
 	w.repeat(ctx, func(c *config.Config, _ []Listener) time.Duration {
@@ -104,7 +104,7 @@ func (k Kernel) Read(ctx context.Context, t *Traffic, listeners []Listener) (map
 	defer cancel()
 	began := time.Now()
 	table, err := k.Services(ctx, slicesx.Map(listeners, func(l Listener) ipvsctl.ServiceKey { return l.Key }))
-	t.readTook = min(time.Since(began), kernelBound) // the machine may have been suspended
+	t.readTook = [2]time.Duration{t.readTook[1], min(time.Since(began), kernelBound)}
 	var sample *Sample
 	if err == nil && t.NeedsSample(listeners, table) {
 		sample, err = k.sample(ctx)

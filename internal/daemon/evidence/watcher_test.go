@@ -13,7 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-func TestWatcherPausesLongerAfterASlowReading(t *testing.T) {
+func TestWatcherPausesLongerAfterTwoSlowReadings(t *testing.T) {
 	for took, want := range map[time.Duration]time.Duration{100 * time.Millisecond: 2 * time.Second, time.Second: 10 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -31,8 +31,10 @@ func TestWatcherPausesLongerAfterASlowReading(t *testing.T) {
 				Sink:  func(Report) {},
 				Timer: alarm.Runtime,
 			}.Run(ctx)
-			if pause := began[1].Sub(began[0]) - took; pause != want {
-				t.Errorf("the pause after a reading of %v is %v, want %v", took, pause, want)
+			for i, want := range []time.Duration{2 * time.Second, want} {
+				if pause := began[i+1].Sub(began[i]) - took; pause != want {
+					t.Errorf("the pause after %d readings of %v is %v, want %v", i+1, took, pause, want)
+				}
 			}
 		})
 	}
