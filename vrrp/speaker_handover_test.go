@@ -113,9 +113,9 @@ func TestIneligibleRouterTakesNoPartUntilItIsEligible(t *testing.T) {
 
 		// The router is eligible again before the handover has ended.
 		a.Set([]vrrp.RouterConfig{held}, nil)
+		w.want("13.21875s a sends 0", "13.21875s a: master to leaving: maintenance")
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
-		w.want("13.21875s a sends 0", "13.21875s a sends 200",
-			"13.21875s a: master to leaving: maintenance", "13.21875s a: leaving to master: eligible again")
+		w.want("13.21875s a sends 200", "13.21875s a: leaving to master: eligible again")
 
 		// The return of a link does not start an ineligible router.
 		a.Set([]vrrp.RouterConfig{held}, nil)
