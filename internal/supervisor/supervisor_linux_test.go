@@ -170,7 +170,11 @@ func refusing() (*exec.Cmd, bool) {
 func TestRefusedStartIsNotACrashLoop(t *testing.T) {
 	s := newStage(t)
 	s.commands[Director] = refusing
-	s.supervisor.Log = slog.New(onWarning(func(message string) { t.Errorf("it warns: %s", message) }))
+	s.supervisor.Log = slog.New(onWarning(func(message string) {
+		if message != "real-time scheduling refused" { // as it is without root
+			t.Errorf("it warns: %s", message)
+		}
+	}))
 	s.begin()
 	if err := s.ended(); !errors.Is(err, ErrRefused) {
 		t.Errorf("the supervisor ended with %v, want %v", err, ErrRefused)
