@@ -1,6 +1,7 @@
 package evidence
 
 import (
+	"maps"
 	"net/netip"
 	"strings"
 	"testing"
@@ -33,6 +34,11 @@ func TestServesNeedsEvidence(t *testing.T) {
 	}
 	nat, udp := func(in *Inputs) { in.Config.Services[0].Forward = "nat" }, func(in *Inputs) { in.Config.Services[0].Protocol = "udp" }
 	passes := tested(healthcheck.ReasonConnected, time.Second)
+	falling := func(in *Inputs) {
+		verdict := in.Health[test]
+		verdict.Falling = 1
+		in.Health[test] = verdict
+	}
 	type changes = []func(*Inputs)
 	for name, c := range map[string]struct {
 		changes changes
@@ -43,6 +49,7 @@ func TestServesNeedsEvidence(t *testing.T) {
 		"a test passes":         {changes{passes}, "passed a test", true},
 		"the test has no reply": {changes{tested("", time.Second)}, "no test at the virtual address", false},
 		"the test is old":       {changes{tested(healthcheck.ReasonConnected, time.Hour)}, "no test at the virtual address", false},
+		"the test just failed":  {changes{passes, falling}, "no test at the virtual address", false},
 		"UDP by DR":             {changes{udp, passes}, `via = "vip"`, false},
 		"NAT without clients":   {changes{nat, passes}, "only a client tests the way back", false},
 		"NAT with a client":     {changes{nat, traffic(Outcome{Completed: epoch})}, "a client of web at 192.0.2.100:80 got an answer", true},
@@ -70,6 +77,19 @@ func TestServesNeedsEvidence(t *testing.T) {
 		if in.Roles["edge"] = (desired.Role{State: vrrp.Backup}); len(in.Findings())+len(in.Listeners()) > 0 {
 			t.Errorf("%s: a backup has findings or listeners", name)
 		}
+	}
+}
+
+func TestCompletedOmitsFailingAndIdleListeners(t *testing.T) {
+	working := ipvsctl.ServiceKey{FWMark: 1}
+	report := Report{Services: map[ipvsctl.ServiceKey]Service{
+		working:     {Outcome: Outcome{Completed: epoch}},
+		{FWMark: 2}: {Outcome: Outcome{Completed: epoch, Failed: minFailures}},
+		{FWMark: 3}: {},
+	}}
+	want := map[ipvsctl.ServiceKey]time.Time{working: epoch}
+	if got := report.Completed(); !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
 

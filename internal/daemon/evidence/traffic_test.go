@@ -18,6 +18,7 @@ var (
 	alice   = netip.MustParseAddr("198.51.100.7")
 	bob     = netip.MustParseAddr("198.51.100.8")
 	self    = netip.MustParseAddr("192.0.2.2")
+	remote  = netip.MustParseAddr("198.51.100.9") // a client of another director, which synchronises its connections
 )
 
 // kernel imitates IPVS with one service. TestVerdictAgreesWithClients in package lab uses the real one.
@@ -100,6 +101,7 @@ func (k *kernel) read() {
 		if !k.large {
 			sample.Entries = append(sample.Entries, ipvsctl.Connection{
 				Protocol: k.listener.Protocol, Client: client, Virtual: vip, Dest: netip.AddrPortFrom(servers[e.server].Address, 80), State: e.state, Expires: e.until.Sub(k.now),
+				Learned: client.Addr() == remote,
 			})
 		}
 	}
@@ -221,6 +223,18 @@ func TestOnlyNewCompleteConnectionsAreEvidence(t *testing.T) {
 	}
 }
 
+func TestSynchronisedConnectionsAreNoEvidence(t *testing.T) {
+	k := newKernel(ipvsctl.TCP, ipvsctl.DR)
+	k.run(16, func() { k.succeed(remote, 0, 1) })
+	if !k.last.Completed.IsZero() {
+		t.Errorf("a connection of another director counts as completed: %+v", k.last)
+	}
+	alarm := k.run(16, func() { k.fail(remote, 0, 1) })
+	if alarm {
+		t.Errorf("the attempts at another director count as failed: %+v", k.last)
+	}
+}
+
 func TestAlarmEnds(t *testing.T) {
 	for name, c := range map[string]struct {
 		after   func(*kernel)
@@ -259,6 +273,19 @@ func TestDatagramsFailOnlyIfAnswersAreDue(t *testing.T) {
 		if k.run(15, func() { k.connect(alice, 0, "UDP", 70) }); alarm || k.failing()[0] != c.want || k.last.Completed.IsZero() != (c.answered == 0) {
 			t.Errorf("%s: %+v, want a failure: %v", name, k.last, c.want)
 		}
+	}
+}
+
+func TestResetOfTheCountersHidesNoFailure(t *testing.T) {
+	k := newKernel(ipvsctl.UDP, ipvsctl.NAT)
+	k.run(100, func() {
+		k.connect(alice, 0, "UDP", 70)
+		k.dests[0].Stats.OutPackets++
+	})
+	k.dests[0].Stats = ipvsctl.Stats{}
+	k.run(15, func() { k.connect(alice, 0, "UDP", 70) })
+	if !slices.Equal(k.last.Suspects, []netip.Addr{servers[0].Address}) {
+		t.Errorf("%+v, want a failure of the first server", k.last)
 	}
 }
 
