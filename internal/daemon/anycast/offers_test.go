@@ -168,6 +168,31 @@ func TestRecoveryEndsTheLinger(t *testing.T) {
 	m.want(node.Offered, "", "address", "route", "service")
 }
 
+func TestLingeringAddressIsNotOfferedBeforeItWasChecked(t *testing.T) {
+	m := offering(t, block+web)
+	m.set(healthcheck.Down, m.bird())
+	m.want(node.Withdrawn, "process bird is down", "route", "service")
+	clear(m.in.Trackers.Health) // as in a new director process
+	m.want(node.Withdrawn, "process bird has not been checked", "route", "service")
+}
+
+func TestPoolThatServesWithoutHealthyServersKeepsTheOffer(t *testing.T) {
+	for state, setting := range map[desired.PoolState]string{
+		desired.PoolSorry: "sorry = '192.0.2.9'\n",
+		desired.PoolPanic: "panic = '50%'\n",
+	} {
+		t.Run(string(state), func(t *testing.T) {
+			m := offering(t, block+web+setting)
+			m.set(healthcheck.Down, rs1, rs2)
+			m.want(node.Offered, "", "address", "route", "service")
+			service := m.view.Config.Services[0]
+			if got := m.state.Pools[desired.ServiceKey(service, service.Listen[0])].State; got != state {
+				t.Errorf("the state of the pool is %q, want %q", got, state)
+			}
+		})
+	}
+}
+
 func TestUnknownStatesWithdrawNothing(t *testing.T) {
 	m := offering(t, block+web)
 	clear(m.in.Trackers.Health) // as in a new director process
