@@ -4,9 +4,11 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -16,5 +18,28 @@ func TestAddressThatBecomesAnycastIsNotLost(t *testing.T) {
 	lines, _ := Losses(configtest.Pair("lvs1"), next, map[string]Role{"edge": {State: vrrp.Master}}, nil)
 	if text := strings.Join(lines, "\n"); !strings.Contains(text, "192.0.2.100 becomes an anycast address") || strings.Contains(text, "no longer answers") {
 		t.Errorf("got the losses %q", lines)
+	}
+}
+
+func TestAnycastBlockHasNoLastResortForAMissingServer(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	c.Anycast = []config.Anycast{{Name: "routed"}}
+	server := config.Tracker{Kind: config.TrackCheck, Subject: "server", Check: &config.Check{Type: "tcp"}}
+	var neverUp TrackerStates
+	if f := neverUp.Factor(c, c.VRRP[0], server); !f.LastResort {
+		t.Errorf("for a virtual router: %+v, want a last resort", f)
+	}
+	if f := neverUp.Factor(c, c.Anycast[0].Block(), server); f.LastResort {
+		t.Errorf("for an anycast block: %+v, want no last resort", f)
+	}
+}
+
+func TestRemovedServiceStaysWhileItsAddressLingers(t *testing.T) {
+	now := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
+	key := configtest.WebKey
+	lingering := AnycastAddress{Address: key.Address, Until: now.Add(time.Second), Services: []ipvsctl.ServiceKey{key}}
+	state := Compute(Inputs{Config: &config.Config{}, Anycast: []AnycastAddress{lingering}, Now: now})
+	if !state.Untouched[key] {
+		t.Errorf("the untouched services are %v, want %v", state.Untouched, key)
 	}
 }

@@ -138,6 +138,28 @@ func TestOnlyMissingServerIsExcusedUntilItWasUp(t *testing.T) {
 	}
 }
 
+// A replica must not get the addresses, even if its tracker only looks for a server and has never been up.
+func TestLeaderTrackerThatIsDownBarsTheNode(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	leader := config.Tracker{Kind: config.TrackCheck, Subject: "primary", Check: &config.Check{Type: "tcp"}, Leader: true}
+	c.VRRP[0].Track = []config.Tracker{leader}
+	for name, test := range map[string]struct {
+		last healthcheck.Verdict
+		want vrrp.Reason
+	}{
+		"the check fails":         {healthcheck.Verdict{Reason: healthcheck.ReasonTimeout}, vrrp.ReasonTracker},
+		"the server is a replica": {healthcheck.Verdict{Reason: healthcheck.ReasonNotLeader}, vrrp.ReasonNotLeader},
+		"the check is rising":     {healthcheck.Verdict{Reason: healthcheck.ReasonConnected, Rising: 1}, vrrp.ReasonNotLeader},
+	} {
+		test.last.Status = healthcheck.Down
+		r := TrackerStates{Health: map[string]healthcheck.Verdict{leader.Target(): test.last}}
+		got := EffectivePriorities(c, c.VRRP, r, nil)["edge"]
+		if got.Ineligible() != test.want {
+			t.Errorf("%s: %+v, want not eligible because of %q", name, got, test.want)
+		}
+	}
+}
+
 // A tracker is forgotten when it leaves the configuration.
 func TestProvenTrackersAreThoseOfTheConfiguration(t *testing.T) {
 	c := configtest.Pair("lvs1")
