@@ -47,6 +47,17 @@ func newRig(t *testing.T) *rig {
 	return r
 }
 
+// newBackup returns the backup lvs1, which has just started and has stopped its unit.
+func newBackup(t *testing.T, others ...Driver) *rig {
+	c := configtest.Pair("lvs1")
+	drivers := append(others, &fakeDriver{Spec{Mode: Exclusive, Name: "unit"}})
+	view := node.View{Index: node.NewIndex(c), Now: noon, Roles: map[string]desired.Role{"edge": {State: vrrp.Backup}}}
+	r := &rig{t, NewSet(drivers...), view}
+	r.Configure(c, noon)
+	r.run(nil, "free unit")
+	return r
+}
+
 // hear makes the backup report where the pulled resource is.
 func (r *rig) hear(move string) {
 	edge := peer.Router{Name: "edge", State: "backup", Priority: 100, Units: peer.Away, Move: peer.Move{State: move}}
@@ -95,6 +106,16 @@ func TestPlannedLeaveLetsTheSuccessorActFirst(t *testing.T) {
 	r.run(nil, "get address", "get unit")
 }
 
+func TestIneligibleBackupIsNoSuccessor(t *testing.T) {
+	r := newRig(t)
+	r.view.Peers[0].Routers[0].Why = "maintenance"
+	r.Leave(r.view, []string{"edge"}, NewLeave(Shutdown, noon))
+	if asks := r.Moves()["edge"].Asks; asks != "" {
+		t.Errorf("the master asks %q to take the address", asks)
+	}
+	r.run(nil, "free unit")
+}
+
 func TestLeavesOfDifferentCausesEndSeparately(t *testing.T) {
 	r := newRig(t)
 	r.Leave(r.view, []string{"edge"}, NewLeave(Planned, noon))
@@ -123,6 +144,9 @@ func TestBarredMasterKeepsItsRoleUntilTheDeadline(t *testing.T) {
 			if got := r.view.Now.Sub(noon); got != test.keeps {
 				t.Errorf("it resigns after %v, want %v", got, test.keeps)
 			}
+			r.view.Roles["edge"] = desired.Role{State: vrrp.Init}
+			r.Advance(r.view, func(string) bool { return false })
+			r.awaits("", "") // the leave ends with the role
 		})
 	}
 }
@@ -184,4 +208,36 @@ func TestBetterBackupWantsTheUnitsOnlyIfItPreempts(t *testing.T) {
 			t.Errorf("preempt = %v: it reports %q, want %q", preempt, got, want)
 		}
 	}
+}
+
+func TestUnitWaitsForTheFirstMessageOfAnotherNode(t *testing.T) {
+	r := newBackup(t)
+	r.Hear(r.view)
+	r.view.Roles["edge"] = desired.Role{State: vrrp.Master}
+	r.run(nil)
+	const want = "unit, which has not stopped on the other node, cannot start"
+	if got := r.Lacks(r.view)["edge"]; got != want {
+		t.Errorf("it reports %q, want %q", got, want)
+	}
+	r.view.Now = noon.Add(peer.Silence)
+	r.Hear(r.view)
+	r.run(nil, "get unit")
+}
+
+func TestUnitDoesNotWaitForADeadMaster(t *testing.T) {
+	r := newBackup(t)
+	master := peer.Router{Name: "edge", State: "master", Priority: 200, Units: peer.Here}
+	r.view.Peers = []peer.Peer{{Message: peer.Message{Node: "lvs2", Routers: []peer.Router{master}}, Last: noon}}
+	r.Hear(r.view)
+	r.view.Roles["edge"] = desired.Role{State: vrrp.Master, Reason: vrrp.ReasonMasterDown}
+	r.run(nil, "get unit")
+}
+
+func TestUnitWaitsForTheAddress(t *testing.T) {
+	r := newBackup(t, &fakeDriver{Spec{Mode: Pulled, Name: "address"}})
+	r.hear(peer.Away)
+	r.view.Roles["edge"] = desired.Role{State: vrrp.Master}
+	r.run(errors.New("the cloud refuses"), "get address")
+	r.view.Now = r.Next()
+	r.run(nil, "get address", "get unit")
 }
