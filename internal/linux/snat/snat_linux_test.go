@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
@@ -19,6 +20,28 @@ var addr = netip.MustParseAddr
 var both = []Rule{
 	{Protocol: unix.IPPROTO_TCP, From: addr("192.0.2.100"), To: addr("192.0.2.100"), Ports: Ports{80, 80}, Source: addr("10.1.0.1"), ServerPorts: []Ports{{8080, 8080}}},
 	{Protocol: unix.IPPROTO_UDP, From: addr("2001:db8::100"), To: addr("2001:db8::10f"), Ports: Ports{53, 59}, Source: addr("2001:db8::100"), ServerPorts: []Ports{{53, 59}}},
+}
+
+// The first chain that translates a connection decides. A masqueraded connection does not survive a takeover.
+func TestSourcesAreReplacedBeforeTheHostMasquerades(t *testing.T) {
+	masquerading := *nftables.ChainPriorityNATSource
+	for _, f := range families {
+		sources := f.chains(both)[0]
+		if *sources.Priority >= masquerading {
+			t.Errorf("family %d: the priority is %d, want less than %d", f.table, *sources.Priority, masquerading)
+		}
+	}
+}
+
+func TestOnlyTCPHasRulesAgainstStrays(t *testing.T) {
+	for protocol, want := range map[uint8]int{unix.IPPROTO_TCP: 1, unix.IPPROTO_UDP: 0} {
+		rule := both[0]
+		rule.Protocol = protocol
+		strays := families[0].chains([]Rule{rule})[1]
+		if len(strays.rules) != want {
+			t.Errorf("protocol %d: chain %s has %d rules, want %d", protocol, strays.Name, len(strays.rules), want)
+		}
+	}
 }
 
 // TestRulesAreKeptAndRemoved reads the rules with nft. The stories of the lab send packets through them.
