@@ -11,9 +11,28 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/reload"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
+
+func TestCleanupPlanFollowsAReload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := running(t)
+		defer n.end()
+		next := configtest.Pair("lvs1")
+		next.VRRP[0].Interval = 2 * time.Second
+		n.reload(next)
+		var plan apply.CleanupPlan
+		testenv.Must(t, statefile.Load(filepath.Join(n.runDir, "will.json"), &plan))
+		if len(plan.Routers) != 1 {
+			t.Fatalf("the cleanup plan is %+v, want one router", plan)
+		}
+		if got, want := plan.Routers[0].Interval, next.VRRP[0].Interval; got != want {
+			t.Errorf("the cleanup plan has the interval %v, want %v", got, want)
+		}
+	})
+}
 
 // The missing configuration is the only sign of an emptied run directory. It returns in the background, here while the loop still
 // opens the socket again.

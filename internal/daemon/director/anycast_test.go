@@ -1,0 +1,37 @@
+package director
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+)
+
+// A reload has removed the address. No event and no change of a role marks the end of its linger.
+func TestLingerOfAnAnycastAddressEndsOnTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := stopped(t, configtest.Pair("lvs1"), Options{})
+		address := netip.MustParseAddr("203.0.113.10")
+		accepts := func() bool { return slices.Contains(d.host.desired.Routing.Routes, netif.LocalRoute(address)) }
+		now := time.Now()
+		end := now.Add(10 * time.Millisecond)
+		d.offers.Addresses = []desired.AnycastAddress{{Address: address, Until: end}}
+		d.touch()
+		d.reconcile(now)
+		if !accepts() {
+			t.Fatal("the lingering address has no local route")
+		}
+		if next := d.next(now); !next.Equal(end) {
+			t.Errorf("the next turn is at %v, want %v", next, end)
+		}
+		d.reconcile(end)
+		if accepts() {
+			t.Error("the address still has its local route after the linger")
+		}
+	})
+}
