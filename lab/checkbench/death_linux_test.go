@@ -12,11 +12,10 @@ import (
 )
 
 // BenchmarkDeath lets all real servers fail at once and measures the time until they are down.
-// haldir uses a timeout of 250 ms and a fall of 2, keepalived its minimum: a timeout of one
-// second and one retry.
+// Both programs wait 250 ms for an answer, repeat a failed check after 250 ms, and count the second failure.
 func BenchmarkDeath(b *testing.B) {
 	testenv.Root(b)
-	const count = 100
+	const count, timeout = 100, 250 * time.Millisecond
 	for _, death := range []struct {
 		name string
 		die  func(*farm) error
@@ -30,7 +29,9 @@ func BenchmarkDeath(b *testing.B) {
 			targets := targetsAt(f, "tcp", "", time.Second)
 			for i := range targets {
 				t := &targets[i]
-				t.Timeout, t.EveryDoubt, t.Fall = 250*time.Millisecond, 250*time.Millisecond, 2
+				t.Timeout = timeout
+				t.EveryDoubt = timeout
+				t.Fall = 2
 			}
 			awaitUp := p.checkAndCount(targets)
 			awaitUp(count)
@@ -40,7 +41,7 @@ func BenchmarkDeath(b *testing.B) {
 		b.Run("keepalived/"+death.name, func(b *testing.B) {
 			testenv.IPVS(b)
 			f := newFarm(b, count)
-			startKeepalived(b, f)
+			startKeepalived(b, f, timeout)
 			f.awaitVisits(b)
 			during(2 * time.Second)
 			reportDeath(b, f, death.die, count, func(n int) {

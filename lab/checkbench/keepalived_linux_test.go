@@ -23,7 +23,7 @@ func BenchmarkTCPBesideKeepalived(b *testing.B) {
 	for _, count := range []int{200, 1000} {
 		b.Run(fmt.Sprintf("keepalived/targets=%d", count), func(b *testing.B) {
 			f := newFarm(b, count)
-			p := startKeepalived(b, f)
+			p := startKeepalived(b, f, time.Second)
 			f.awaitVisits(b)
 			during(5 * time.Second)
 			measure(b, p, f, time.Second, 2*window)
@@ -42,8 +42,8 @@ func BenchmarkTCPBesideKeepalived(b *testing.B) {
 }
 
 // startKeepalived starts keepalived, which checks the servers of a farm once a second, and
-// returns its checker process.
-func startKeepalived(b *testing.B, f *farm) observed {
+// returns its checker process. A check ends after the timeout, and a failed one is repeated once after the same time.
+func startKeepalived(b *testing.B, f *farm, timeout time.Duration) observed {
 	b.Helper()
 	name, err := exec.LookPath("keepalived")
 	if err != nil {
@@ -51,8 +51,9 @@ func startKeepalived(b *testing.B, f *farm) observed {
 	}
 	var conf strings.Builder
 	fmt.Fprintf(&conf, "virtual_server 127.0.0.1 9999 {\n delay_loop 1\n lb_algo rr\n lb_kind NAT\n protocol TCP\n")
+	check := fmt.Sprintf("  TCP_CHECK {\n   connect_timeout %[1]v\n   retry 1\n   delay_before_retry %[1]v\n  }\n", timeout.Seconds())
 	for i := range f.visits {
-		fmt.Fprintf(&conf, " real_server %s %d {\n  TCP_CHECK {\n   connect_timeout 1\n   retry 1\n   delay_before_retry 1\n  }\n }\n", addressOf(i), f.port)
+		fmt.Fprintf(&conf, " real_server %s %d {\n%s }\n", addressOf(i), f.port, check)
 	}
 	conf.WriteString("}\n")
 	folder := b.TempDir()
@@ -60,7 +61,7 @@ func startKeepalived(b *testing.B, f *farm) observed {
 	if err := os.WriteFile(path, []byte(conf.String()), 0o600); err != nil {
 		b.Fatal(err)
 	}
-	cmd := exec.Command(name, "-n", "-l", "-C", "-f", path, "-p", filepath.Join(folder, "pid"), "-c", filepath.Join(folder, "checkers.pid"))
+	cmd := exec.Command(name, testenv.KeepalivedArguments(testenv.KeepalivedChecker, path)...)
 	log, err := os.Create(filepath.Join(folder, "log"))
 	if err != nil {
 		b.Fatal(err)
@@ -80,7 +81,7 @@ func startKeepalived(b *testing.B, f *farm) observed {
 	})
 	child := 0
 	testenv.Await(b, "keepalived's checker process", func() bool {
-		text, err := os.ReadFile(filepath.Join(folder, "checkers.pid"))
+		text, err := os.ReadFile(testenv.KeepalivedChecker.PIDFile(path))
 		if err != nil {
 			return false
 		}

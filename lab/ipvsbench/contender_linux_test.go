@@ -79,7 +79,7 @@ func startKeepalived(b *testing.B, ns *testenv.Netns, size bulk) contender {
 	if err := os.WriteFile(c.config, []byte(size.keepalived(10)), 0o600); err != nil {
 		b.Fatal(err)
 	}
-	c.pid, c.end = launch(b, ns, program, "-n", "-l", "-C", "-f", c.config, "-p", filepath.Join(dir, "pid"), "-c", filepath.Join(dir, "checkers.pid"))
+	c.pid, c.end = launch(b, ns, program, testenv.KeepalivedArguments(testenv.KeepalivedChecker, c.config)...)
 	return c
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -130,7 +131,7 @@ func (p *pair) joined(i int) {
 	during(p.Spec.Lab.Interval)
 }
 
-// BenchmarkProcessDeath kills each process of haldir on the master many times, and keepalived once.
+// BenchmarkProcessDeath kills one process of the master at a time: each child process of haldir, and that of keepalived.
 func BenchmarkProcessDeath(b *testing.B) {
 	for _, interval := range intervals {
 		b.Run(interval.String(), func(b *testing.B) {
@@ -224,27 +225,27 @@ func (p *pair) watchOwners() (conflicts func() []time.Time) {
 	return func() []time.Time { stop(); p.must(<-ended); return found }
 }
 
-// killKeepalived kills all processes of keepalived on the master. Its host stays up and keeps the
-// virtual addresses, so after the takeover both nodes may have them.
+// killKeepalived kills the VRRP process of keepalived on the master, and lets its parent restart it. Each kill gets a
+// new pair, because the parent delays the restart of a process that died again within a minute.
 func killKeepalived(b *testing.B, interval time.Duration, haldir, keepalived string) {
-	p := newPair(b, interval, true, haldir, keepalived)
-	conflicts := p.watchOwners()
-	p.mark("kill")
-	p.programs[0].kill()
-	p.master(1)
-	const watched = 5 * time.Second
-	during(watched)
-	shared := conflicts()
-	lost := uint64(0)
-	for _, r := range p.account() {
-		if r.Phase == "kill" {
-			lost += r.Failed()
-		}
+	var total cost
+	shared := 0
+	n := count(interval, 10)
+	for i := range n {
+		p := newPair(b, interval, true, haldir, keepalived)
+		conflicts := p.watchOwners()
+		p.mark("kill")
+		p.advert(1)
+		during(phase(i, interval))
+		p.must(syscall.Kill(keepalivedChild(b, p.keepalivedConf(0)), syscall.SIGKILL))
+		during(5 * interval) // longer than a backup waits
+		p.servedBy(0)
+		shared += len(conflicts())
+		report, _ := lab.Find(p.account(), "udp", "kill")
+		total.add(report)
+		p.stop(1)
+		p.stop(0)
 	}
-	both := time.Duration(0)
-	if n := len(shared); n > 0 {
-		both = shared[n-1].Sub(shared[0])
-	}
-	record(fmt.Sprintf("SIGKILL of keepalived at %v: requests lost, time with two owners within %v", interval, watched), "",
-		"-", fmt.Sprintf("%d, %.1f s", lost, both.Seconds()), "-")
+	what := fmt.Sprintf("%d x SIGKILL of the VRRP process at %v: without loss, worst; probes with two owners", n, interval)
+	record(what, "", "-", fmt.Sprintf("%v; %d", total, shared), "-")
 }

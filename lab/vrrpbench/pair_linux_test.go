@@ -14,6 +14,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/lab"
 	"github.com/haldir-lb/haldir/lab/traffic"
@@ -90,14 +91,13 @@ func (p *pair) start(i int) {
 		p.must(n.StartDirector())
 		return
 	}
-	conf := filepath.Join(n.RunDir(), "keepalived.conf")
 	mode := ""
 	if !p.Spec.Lab.Preempt {
 		mode = "  nopreempt\n"
 	}
-	// Without a router_id, keepalived waits for seconds for a lookup of the host name, and misses the first fault.
-	text := fmt.Sprintf(`global_defs {
-  router_id lab
+	text := keepalivedGlobals(n.Name) + fmt.Sprintf(`track_file yield {
+  file %s
+  init_file 0 overwrite
 }
 vrrp_instance lab {
   version 3
@@ -106,14 +106,64 @@ vrrp_instance lab {
   virtual_router_id 51
   priority %d
   advert_int %v
+  track_file {
+    yield weight -100
+  }
 %s  virtual_ipaddress {
     %s/24 dev %s
   }
 }
-`, lab.Interface, 254-4*i, p.Spec.Lab.Interval.Seconds(), mode, p.Spec.VIP(), lab.Interface)
-	p.must(os.WriteFile(conf, []byte(text), 0o644))
+`, p.yieldFile(i), lab.Interface, 254-4*i, p.Spec.Lab.Interval.Seconds(), mode, p.Spec.VIP(), lab.Interface)
+	p.must(os.WriteFile(p.keepalivedConf(i), []byte(text), 0o644))
 	inside := func(f func()) { p.must(n.Do(func() error { f(); return nil })) }
-	p.programs[i] = begin(p.B, inside, n.LogPath("keepalived"), keepalivedArguments(p.keepalived, conf)...)
+	p.programs[i] = beginKeepalived(p.B, inside, n.LogPath("keepalived"), p.keepalived, p.keepalivedConf(i))
+}
+
+func (p *pair) keepalivedConf(i int) string {
+	return filepath.Join(p.nodes[i].RunDir(), "keepalived.conf")
+}
+
+// yieldFile returns the file that lowers the priority of a node's keepalived while it contains 1.
+func (p *pair) yieldFile(i int) string { return filepath.Join(p.nodes[i].RunDir(), "yield") }
+
+// failover moves the address from the first node to the second while both run. keepalived has no command for that, so
+// its operators lower the priority.
+func (p *pair) failover() {
+	p.Helper()
+	if p.keepalived != "" {
+		p.must(os.WriteFile(p.yieldFile(0), []byte("1\n"), 0o644))
+		return
+	}
+	result, err := p.api(0).Failover(p.ctx, api.FailoverRequest{})
+	p.must(err)
+	if !result.Done {
+		p.Fatalf("failover: %+v", result)
+	}
+}
+
+// failback undoes failover.
+func (p *pair) failback() {
+	p.Helper()
+	if p.keepalived != "" {
+		p.must(os.WriteFile(p.yieldFile(0), []byte("0\n"), 0o644))
+		return
+	}
+	_, err := p.api(0).Failback(p.ctx)
+	p.must(err)
+}
+
+func (p *pair) api(i int) *api.Client {
+	return api.NewClient(filepath.Join(p.nodes[i].RunDir(), api.SocketName))
+}
+
+// ready waits until the second node can take over.
+func (p *pair) ready() {
+	p.Helper()
+	if p.keepalived != "" {
+		p.joined(1)
+		return
+	}
+	p.must(p.AwaitWell(p.ctx))
 }
 
 func (p *pair) stop(i int) {

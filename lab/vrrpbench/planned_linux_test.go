@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
 // cost is the effect of several handovers on the client.
@@ -12,6 +14,15 @@ type cost struct {
 	clean, all int // handovers without loss, and all
 	lost       uint64
 	worst      time.Duration // longest outage
+}
+
+func (c *cost) add(r traffic.Report) {
+	c.all++
+	if r.Failed() == 0 {
+		c.clean++
+	}
+	c.lost += r.Failed()
+	c.worst = max(c.worst, r.Gap.Duration)
 }
 
 func (c cost) String() string {
@@ -24,7 +35,7 @@ func (c cost) String() string {
 // handOverAndBack stops the preferred node and starts it again. Each is a phase of the client.
 func (p *pair) handOverAndBack(i int) {
 	p.Helper()
-	p.mark(fmt.Sprint("handover ", i))
+	p.mark(fmt.Sprint("stop ", i))
 	p.stop(0)
 	p.servedBy(1)
 	p.mark(fmt.Sprint("return ", i))
@@ -33,34 +44,43 @@ func (p *pair) handOverAndBack(i int) {
 	p.servedBy(0)
 }
 
-// planned calls handOverAndBack n times, and returns the costs by kind of phase.
+// failoverAndBack moves the address to the second node and back, while both nodes run. Each is a phase of the client.
+func (p *pair) failoverAndBack(i int) {
+	p.Helper()
+	p.ready()
+	p.mark(fmt.Sprint("failover ", i))
+	p.failover()
+	p.servedBy(1)
+	p.mark(fmt.Sprint("failback ", i))
+	p.failback()
+	p.servedBy(0)
+}
+
+// planned plays each kind of planned handover n times, and returns the costs by kind of phase.
 func (p *pair) planned(n int) map[string]cost {
 	p.Helper()
 	for i := range n {
 		p.handOverAndBack(i)
+		p.failoverAndBack(i)
 	}
 	costs := map[string]cost{}
 	for _, r := range p.account() {
 		kind, _, _ := strings.Cut(r.Phase, " ")
 		c := costs[kind]
-		c.all++
-		if r.Failed() == 0 {
-			c.clean++
-		}
-		c.lost += r.Failed()
-		c.worst = max(c.worst, r.Gap.Duration)
+		c.add(r)
 		costs[kind] = c
 	}
 	return costs
 }
 
 func recordPlanned(how string, haldir, keepalived map[string]cost) {
-	for _, kind := range []struct{ name, words string }{{"handover", "planned handover"}, {"return", "return of a better master"}} {
-		record(fmt.Sprintf("%s %s: without loss, worst", kind.words, how), "", haldir[kind.name].String(), keepalived[kind.name].String(), "all, 0 lost")
+	for _, kind := range []string{"stop", "return", "failover", "failback"} {
+		what := fmt.Sprintf("planned %s %s: without loss, worst", kind, how)
+		record(what, "", haldir[kind].String(), keepalived[kind].String(), "all, 0 lost")
 	}
 }
 
-// BenchmarkPlanned stops the preferred node cleanly and starts it again.
+// BenchmarkPlanned stops the preferred node cleanly and starts it again. It also moves the address while both nodes run.
 func BenchmarkPlanned(b *testing.B) {
 	for _, interval := range intervals[1:] {
 		b.Run(interval.String(), func(b *testing.B) {

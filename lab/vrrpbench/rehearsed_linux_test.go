@@ -1,17 +1,12 @@
 package vrrpbench
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/supervisor"
-	"github.com/haldir-lb/haldir/lab"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
@@ -83,23 +78,11 @@ func killing(role supervisor.Role) func(*pair, int) time.Time {
 // handOverOnRequest moves the master role to the other node and back, like an operator.
 func (p *pair) handOverOnRequest(i int) time.Time {
 	p.Helper()
-	client := api.NewClient(filepath.Join(p.nodes[0].RunDir(), api.SocketName))
-	p.must(lab.Await(p.ctx, "a pair that is ready", func(ctx context.Context) error {
-		status, err := client.Status(ctx)
-		if err == nil && !status.Pair.Well() {
-			err = errors.New(status.Pair.Text)
-		}
-		return err
-	}))
+	p.ready()
 	p.mark(fmt.Sprint("failover ", i))
-	result, err := client.Failover(p.ctx, api.FailoverRequest{})
-	p.must(err)
-	if !result.Done {
-		p.Fatalf("failover %d: %+v", i, result)
-	}
+	p.failover()
 	p.servedBy(1)
-	_, err = client.Failback(p.ctx)
-	p.must(err)
+	p.failback()
 	p.servedBy(0)
 	return time.Now()
 }

@@ -83,21 +83,15 @@ func (m *many) keepalived(binary, node string) *program {
 		priority = priorityB
 	}
 	var text strings.Builder
-	text.WriteString("global_defs {\n  router_id " + node + "\n}\n")
+	// By default it sends five announcements of an address before it turns to the next one. haldir spreads its own.
+	text.WriteString(keepalivedGlobals(node, "vrrp_garp_master_repeat 1"))
 	m.each(func(link, vrid int, address netip.Prefix) {
 		fmt.Fprintf(&text, "vrrp_instance r%d_%d {\n  version 3\n  state BACKUP\n  interface %s\n  virtual_router_id %d\n  priority %d\n  advert_int %v\n  virtual_ipaddress {\n    %s dev %s\n  }\n}\n",
 			link, vrid, linkName(link), vrid, priority, m.interval.Seconds(), address, linkName(link))
 	})
 	conf := filepath.Join(m.dir, node+".conf")
 	m.write(conf, text.String())
-	return begin(m.B, m.inside(node), m.logPath(node), keepalivedArguments(binary, conf)...)
-}
-
-// keepalivedArguments returns the command that runs only VRRP, in the foreground. It removes the PID
-// files of a killed keepalived, which a reboot would remove.
-func keepalivedArguments(binary, conf string) []string {
-	_, _ = os.Remove(conf+".pid"), os.Remove(conf+".vrrp.pid")
-	return []string{binary, "--dont-fork", "--log-console", "--vrrp", "--use-file", conf, "--pid", conf + ".pid", "--vrrp_pid", conf + ".vrrp.pid"}
+	return beginKeepalived(m.B, m.inside(node), m.logPath(node), binary, conf)
 }
 
 func (m *many) write(name, text string) {
