@@ -11,6 +11,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/drill/report"
 	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
@@ -22,6 +23,7 @@ const demoBound = 110 * time.Second
 type DemoOptions struct {
 	Options
 	// Spec is the cluster: at least two directors, and two real servers if the cluster balances load.
+	// On a slow machine the client sends fewer requests than Spec asks for.
 	Spec Spec
 	Out  io.Writer
 	// Kernel is the name of the kernel in the first line.
@@ -148,7 +150,7 @@ func (d *demo) title(kernel string) string {
 
 // play runs all acts and returns the client's reports.
 func (d *demo) play(ctx context.Context) ([]traffic.Report, error) {
-	for _, prepare := range []func(context.Context) error{d.setUp, d.elect, d.send} {
+	for _, prepare := range []func(context.Context) error{d.setUp, d.elect, d.chooseRate, d.send} {
 		if err := prepare(ctx); err != nil {
 			return nil, err
 		}
@@ -226,7 +228,8 @@ func (d *demo) send(ctx context.Context) error {
 	if d.client, err = d.cluster.StartClient(ctx, d.tick); err != nil {
 		return err
 	}
-	d.say("The client sends %d UDP requests and %d TCP connections a second to %s.", d.spec.Client.UDP, d.spec.Client.TCP, d.spec.VIP())
+	d.say("Each second the client sends %s and opens %s to %s.",
+		phrase.Count(d.spec.Client.UDP, "UDP request"), phrase.Count(d.spec.Client.TCP, "TCP connection"), d.spec.VIP())
 	if err := d.calm(ctx, "d1"); err != nil {
 		return err
 	}
@@ -329,12 +332,31 @@ func (d *demo) calm(ctx context.Context, master string) error {
 	if d.spec.balances() {
 		by = d.spec.nodeNames(KindReal)
 	}
-	good := 0
-	return d.client.Until(ctx, "udp", fmt.Sprintf("answers by %v to every request", by), func(t traffic.Tick) bool {
-		good++
-		if t.Sent == 0 || t.Good() != t.Sent || len(t.Answered) != len(by) || slices.ContainsFunc(by, func(name string) bool { return t.Answered[name] == 0 }) {
-			good = 0
-		}
-		return good >= 20
-	})
+	period := calmPeriod{servers: by}
+	return d.client.Until(ctx, "udp", fmt.Sprintf("answers by %v to every request", by), period.add)
+}
+
+// calmPeriod is the time in which only the expected servers have answered, and no request has failed.
+type calmPeriod struct {
+	servers []string
+	ticks   int
+	missing []string // the servers that have not answered in this time
+}
+
+// add adds a tick, and reports whether the period is long enough. At a low rate, not every server answers in each tick.
+func (p *calmPeriod) add(t traffic.Tick) bool {
+	expected := 0
+	for _, name := range p.servers {
+		expected += t.Answered[name]
+	}
+	if expected != t.Sent {
+		p.ticks = 0
+		return false
+	}
+	if p.ticks == 0 {
+		p.missing = slices.Clone(p.servers)
+	}
+	p.ticks++
+	p.missing = slices.DeleteFunc(p.missing, func(name string) bool { return t.Answered[name] > 0 })
+	return p.ticks >= 20 && len(p.missing) == 0
 }

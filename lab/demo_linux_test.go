@@ -146,3 +146,49 @@ func TestDemoReportsTheRateOfItsClient(t *testing.T) {
 		}
 	}
 }
+
+func TestDemoChoosesARateThatTheMachineCanHold(t *testing.T) {
+	wanted := Requests{UDP: 1000, TCP: 20, Timeout: time.Second}
+	for _, c := range []struct {
+		achieved float64
+		udp, tcp int
+	}{
+		{achieved: 990, udp: 1000, tcp: 20},
+		{achieved: 900, udp: 200, tcp: 4},
+		{achieved: 128, udp: 20, tcp: 1},
+		{achieved: 0, udp: 10, tcp: 1},
+	} {
+		want := Requests{UDP: c.udp, TCP: c.tcp, Timeout: time.Second}
+		if got := wanted.sustainable(c.achieved); got != want {
+			t.Errorf("after a trial with %v requests a second: %+v, want %+v", c.achieved, got, want)
+		}
+	}
+}
+
+func TestCalmPeriodNeedsAnswersOfAllServersAndNoLoss(t *testing.T) {
+	byOne := traffic.Tick{Sent: 1, Answered: map[string]int{"r1": 1}}
+	byTwo := traffic.Tick{Sent: 1, Answered: map[string]int{"r2": 1}}
+	byStranger := traffic.Tick{Sent: 1, Answered: map[string]int{"d1": 1}}
+	lost := traffic.Tick{Sent: 1}
+	inTurn := slices.Repeat([]traffic.Tick{byOne, byTwo}, 10)
+	for _, c := range []struct {
+		name  string
+		ticks []traffic.Tick
+		want  bool
+	}{
+		{"the servers answer in turn", inTurn, true},
+		{"too short", inTurn[1:], false},
+		{"one server is silent", slices.Repeat([]traffic.Tick{byOne}, 30), false},
+		{"a loss starts it again", slices.Concat(inTurn, []traffic.Tick{lost}, inTurn[1:]), false},
+		{"so does another server", slices.Concat(inTurn, []traffic.Tick{byStranger}, inTurn[1:]), false},
+	} {
+		period := calmPeriod{servers: []string{"r1", "r2"}}
+		calm := false
+		for _, tick := range c.ticks {
+			calm = period.add(tick)
+		}
+		if calm != c.want {
+			t.Errorf("%s: calm = %v, want %v", c.name, calm, c.want)
+		}
+	}
+}

@@ -31,10 +31,11 @@ func newLabDemo(out output) *cobra.Command {
 	interval := lab.DefaultSpec(lab.ForwardNone).Lab.Interval
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "Show failovers under a thousand requests per second",
+		Short: "Show failovers, and what a client notices",
 		Long: `Show two machines with one address: an election, the death of a process, the crash and
 the return of the master, and a planned stop. Then show a pair that balances to two real
-servers. A client sends a thousand requests per second, and a table shows the results.
+servers. A client sends a thousand requests per second, or fewer on a slow machine, and
+a table shows the results.
 
 If this kernel has no ip_vs, the second part runs in a guest kernel, which boots during
 the first part. If that is impossible, the demonstration ends after the first part.
