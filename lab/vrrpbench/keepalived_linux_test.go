@@ -13,12 +13,13 @@ import (
 // keepalivedGlobals returns the global settings of keepalived, with further lines.
 //
 //   - Without a router_id, it waits for seconds for a lookup of the host name, and misses the first fault.
-//   - It gets the real-time priority of haldir's speaker.
+//   - It gets the real-time priority of haldir's speaker, and may raise it, as its log advises.
 //   - With that priority it ends if it computes for 10 ms without a pause, unless vrrp_rlimit_rttime allows more.
 func keepalivedGlobals(node string, more ...string) string {
 	return fmt.Sprintf(`global_defs {
   router_id %s
   vrrp_rt_priority 10
+  max_auto_priority 99
   vrrp_rlimit_rttime 60000000
   %s
 }

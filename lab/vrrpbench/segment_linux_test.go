@@ -2,6 +2,7 @@ package vrrpbench
 
 import (
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -33,7 +34,25 @@ func newMany(b *testing.B, count, links int, interval time.Duration) *many {
 			ns.Do(b, func() { testenv.Must(b, testenv.SetUp(linkName(i), fmt.Sprintf("10.%d.0.%d/16", i, host+1))) })
 		}
 	}
+	m.awaitLinks()
 	return m
+}
+
+// awaitLinks waits until the kernel reports all links as running. That can be a second after they have a carrier, and
+// only keepalived would wait for it.
+func (m *many) awaitLinks() {
+	m.Helper()
+	for _, ns := range []*testenv.Netns{m.a, m.b} {
+		for i := range m.links {
+			testenv.Await(m.B, linkName(i)+" to run", func() bool {
+				var link *net.Interface
+				var err error
+				ns.Do(m.B, func() { link, err = net.InterfaceByName(linkName(i)) })
+				testenv.Must(m.B, err)
+				return link.Flags&net.FlagRunning != 0
+			})
+		}
+	}
 }
 
 // each calls f for each virtual router.
