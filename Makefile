@@ -31,15 +31,15 @@ PACKAGES ?=
 test:
 	@$(GO) run ./lab/testrun $(PACKAGES)
 
-test-all:
+test-all: test
 	@$(GO) run ./lab/testrun -all $(PACKAGES)
 
 test-packages:
 	GO=$(GO) scripts/test-packages
 
-# The random sequences of commands and faults, without the race detector.
+# The random sequences of commands and faults, without the race detector. make test has the first 200 of 1,000.
 test-sequences:
-	$(GO) test -timeout 30m -run '^(TestSimulatedPairs|TestRoleEndsWhereItWorks)$$' ./internal/daemon/director
+	$(GO) test -timeout 30m -run '^(TestSimulatedPairs|TestRoleEndsWhereItWorks)$$' ./internal/daemon/director -seed 200 -sequences 800
 
 lint:
 	@echo gofmt -l . && files="$$("$$($(GO) env GOROOT)/bin/gofmt" -l .)" && \

@@ -61,7 +61,7 @@ func TestServicesInEveryWayOfForwarding(t *testing.T) {
 	story := func(t *testing.T, forward string) {
 		p := newPair(t, dual(forward))
 		checks := []func([]traffic.Report){p.forwards()}
-		if forward == ForwardDR || !testing.Short() {
+		if forward == ForwardDR || !testenv.Abridged(t) {
 			checks = append(checks, p.losesRealServer())
 		}
 		checks = append(checks, p.crashes())
@@ -69,7 +69,7 @@ func TestServicesInEveryWayOfForwarding(t *testing.T) {
 		for _, check := range checks {
 			check(reports)
 		}
-		if !testing.Short() {
+		if !testenv.Abridged(t) {
 			p.traced()
 			p.examined()
 		}

@@ -9,12 +9,7 @@ permissions:
   contents: read
 
 jobs:
-  make:
-    name: make ${{ matrix.target }}
-    strategy:
-      fail-fast: false
-      matrix:
-        target: [test, test-all]
+  test:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     # The tests install Debian's packages, and need root for network namespaces.
@@ -26,4 +21,4 @@ jobs:
         with:
           fetch-depth: 0 # Compatibility is tested against the commit of the last release.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: make ${{ matrix.target }}
+      - run: .ci/run

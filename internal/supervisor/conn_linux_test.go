@@ -101,7 +101,7 @@ func links(t *testing.T, test func(t *testing.T, a, b Link)) {
 
 func TestLinkCarriesMessagesOfAnySizeBothWays(t *testing.T) {
 	sizes := []int{0, 1, 60 << 10, 64 << 10, 200 << 10}
-	if !testing.Short() {
+	if !testenv.Abridged(t) {
 		sizes = append(sizes, 8<<20)
 	}
 	links(t, func(t *testing.T, a, b Link) {

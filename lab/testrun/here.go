@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -25,50 +26,68 @@ const bound = 30 * time.Minute
 // the tests wait more than they compute.
 var atOnce = strconv.Itoa(2 * runtime.NumCPU())
 
+// longestFirst selects all packages, in the order that ends soonest.
+var longestFirst = []string{"./cmd/haldir", "./lab", "./lab/examples", "./internal/daemon/director", "./..."}
+
 // here runs tests on this machine's kernel.
 type here struct{ short bool }
 
 func (h here) run(ctx context.Context, r *runner, tests []name) (*testjson.Execution, error) {
-	args, cgo := []string{"test", "-json", "-vet=off", "-p=" + atOnce, "-timeout=" + bound.String()}, "CGO_ENABLED=0"
-	if h.short {
-		args = append(args, "-short")
-	} else {
-		// Everything has to be compiled again for the race detector, which needs cgo.
-		args, cgo = append(args, "-race"), "CGO_ENABLED=1"
+	haldir, err := filepath.Abs(binary)
+	if err != nil {
+		return nil, err
 	}
-	switch {
-	case tests != nil:
-	case len(r.packages) > 0:
-		args = append(args, r.packages...)
-	default:
-		args = append(args, "./cmd/haldir", "./lab", "./lab/examples", "./internal/daemon/director", "./...") // the longest first
+	// The race detector needs cgo, and everything has to be compiled again for it.
+	mode, cgo := "-race", "CGO_ENABLED=1"
+	if h.short {
+		mode, cgo = "-short", "CGO_ENABLED=0"
+	}
+	cmd := exec.CommandContext(ctx, "go", r.goTest(mode, tests)...)
+	cmd.Env = append(os.Environ(), cgo, required, "HALDIR_BINARY="+haldir)
+	return r.scan(cmd)
+}
+
+// withoutRoot runs the short tests on this machine's kernel, as an ordinary user.
+type withoutRoot struct{}
+
+func (withoutRoot) run(ctx context.Context, r *runner, tests []name) (*testjson.Execution, error) {
+	args := append([]string{"go"}, r.goTest("-short", tests)...)
+	return r.scan(exec.CommandContext(ctx, "scripts/without-root", args...))
+}
+
+// goTest returns the arguments of the go command that runs the tests, or all if the list is empty.
+func (r *runner) goTest(mode string, tests []name) []string {
+	args := []string{"test", "-json", "-vet=off", "-p=" + atOnce, "-timeout=" + bound.String(), mode}
+	if len(tests) == 0 {
+		packages := r.packages
+		if len(packages) == 0 {
+			packages = longestFirst
+		}
+		return slices.Concat(args, []string{"-run=" + everyTest}, packages)
 	}
 	for _, t := range tests { // a failure to repeat
 		args = append(args, "-count=1", "-run="+pattern(t), t.pkg)
 	}
-	return r.scan(ctx, cgo, args)
+	return args
 }
 
-// pattern returns the value of the -run flag that selects the tests. The value is empty for a whole package.
+// everyTest is the value of the -run flag for a whole package. Without that flag, long tests skip.
+const everyTest = "."
+
+// pattern returns the value of the -run flag that selects the tests.
 func pattern(tests ...name) string {
 	var names []string
 	for _, t := range tests {
 		if t.test == "" {
-			return ""
+			return everyTest
 		}
 		names = append(names, t.test)
 	}
 	return "^(" + strings.Join(names, "|") + ")$"
 }
 
-// scan runs the go command and prints the results of the tests.
-func (r *runner) scan(ctx context.Context, cgo string, args []string) (*testjson.Execution, error) {
-	haldir, err := filepath.Abs(binary)
-	if err != nil {
-		return nil, err
-	}
-	cmd := exec.CommandContext(ctx, "go", args...)
-	cmd.Env = append(os.Environ(), cgo, required, "HALDIR_BINARY="+haldir)
+// scan runs go test and prints the results of the tests.
+func (r *runner) scan(cmd *exec.Cmd) (*testjson.Execution, error) {
 	stdout, err1 := cmd.StdoutPipe()
 	stderr, err2 := cmd.StderrPipe()
 	if err := errors.Join(err1, err2, cmd.Start()); err != nil {

@@ -1,6 +1,6 @@
-// Command testrun implements make test and, with -all, make test-all. It installs the tools and tests
+// Command testrun implements make test and, with -all, the rest of make test-all. It installs the tools and tests
 // every package on this kernel. Tests that skip because this kernel lacks something run again in a guest.
-// make test-all also lints, and tests the .deb and the .rpm. See CONTRIBUTING.md.
+// make test-all also lints, tests the .deb and the .rpm, and tests without root. See CONTRIBUTING.md.
 package main
 
 import (
@@ -57,31 +57,84 @@ func (r *runner) run(ctx context.Context, kernels []string) error {
 	if err := r.prepare(ctx); err != nil {
 		return err
 	}
-	heading := "Tests on this machine's kernel"
+	stage := r.short
 	if r.all {
-		heading = "Lint, and the tests on this machine's kernel with the race detector"
+		stage = r.rest
 	}
-	r.heading(heading)
+	if err := stage(ctx, kernels); err != nil {
+		return err
+	}
+	r.found.summary(r.out)
+	return nil
+}
+
+// short runs the short tests, which are those of make test.
+func (r *runner) short(ctx context.Context, kernels []string) error {
+	if err := writeDone(doneFile, nil); err != nil {
+		return err
+	}
+	r.heading("Tests on this machine's kernel")
+	lacking, err := r.onThisKernel(ctx, kernels)
+	if err != nil || len(lacking) == 0 {
+		return err
+	}
+	r.heading("Tests of features that this kernel lacks, on Linux " + kernels[0])
+	e, err := r.tested(ctx, inGuest{kernels[0], true}, lacking)
+	if err != nil {
+		return err
+	}
+	return writeDone(doneFile, passedInFull(e))
+}
+
+// rest runs what make test-all adds to make test.
+func (r *runner) rest(ctx context.Context, kernels []string) error {
+	done, err := takeDone(doneFile)
+	if err != nil {
+		return err
+	}
+	r.heading("Lint, and the tests on this machine's kernel with the race detector")
 	r.beginChores(ctx)
-	var fetching sync.WaitGroup
-	fetching.Go(func() { r.fetch(ctx, kernels) })
-	lacking, err := r.tested(ctx, here{short: !r.all}, nil)
+	lacking, err := r.onThisKernel(ctx, kernels)
 	if err == nil && len(lacking) > 0 {
-		fetching.Wait()
-		err = r.guests(ctx, kernels, lacking)
+		err = r.guests(ctx, kernels, lacking, done)
 	}
 	r.finishChores(ctx)
-	if err == nil {
-		r.found.summary(r.out)
+	if err != nil {
+		return err
 	}
+	r.heading("The short tests without root")
+	_, err = r.tested(ctx, withoutRoot{}, nil)
 	return err
 }
 
-// guests runs the tests of features that this machine's kernel lacks, in guests with these kernels.
-func (r *runner) guests(ctx context.Context, kernels []string, lacking []name) error {
-	r.heading("Tests of features that this kernel lacks, on Linux " + kernels[0])
-	if _, err := r.tested(ctx, inGuest{kernels[0], !r.all}, lacking); err != nil {
-		return err
+// onThisKernel runs the tests on this machine's kernel, while it fetches the kernels for the guests. It returns the
+// tests that skipped because something is missing.
+func (r *runner) onThisKernel(ctx context.Context, kernels []string) (lacking []name, err error) {
+	var fetching sync.WaitGroup
+	fetching.Go(func() { r.fetch(ctx, kernels) })
+	e, err := r.tested(ctx, here{short: !r.all}, nil)
+	if err != nil {
+		return nil, err
+	}
+	lacking = skippedTests(e)
+	if len(lacking) > 0 {
+		fetching.Wait()
+	}
+	return lacking, nil
+}
+
+// guests runs the tests of features that this machine's kernel lacks, in guests with these kernels. The first guest
+// leaves out those that are done.
+func (r *runner) guests(ctx context.Context, kernels []string, lacking, done []name) error {
+	for _, t := range done {
+		r.found.merge(outcomes{t: passed})
+	}
+	long := slices.DeleteFunc(slices.Clone(lacking), func(t name) bool { return slices.Contains(done, t) })
+	if len(long) > 0 {
+		r.heading("Long tests of features that this kernel lacks, on Linux " + kernels[0])
+		if _, err := r.tested(ctx, inGuest{kernels[0], false}, long); err != nil {
+			return err
+		}
 	}
 	return r.otherKernels(ctx, kernels[1:], r.onEveryKernel(lacking))
 }
@@ -138,13 +191,13 @@ type place interface {
 	run(ctx context.Context, r *runner, tests []name) (*testjson.Execution, error)
 }
 
-// tested runs tests and records the results. It returns the tests that skipped because something is missing.
-func (r *runner) tested(ctx context.Context, at place, tests []name) (lacking []name, err error) {
+// tested runs tests and records the results. It returns their first run.
+func (r *runner) tested(ctx context.Context, at place, tests []name) (*testjson.Execution, error) {
 	e, err := at.run(ctx, r, tests)
 	if err != nil {
 		return nil, err
 	}
-	return skippedTests(e), r.record(ctx, at, tests, e)
+	return e, r.record(ctx, at, tests, e)
 }
 
 // record notes the results of tests that have run. It repeats each failure once, alone.

@@ -13,7 +13,7 @@ func init() { runtime.GOMAXPROCS(1) }
 
 // The race detector makes a random sequence five times slower, so it gets only some. make test-sequences runs all of them.
 func init() {
-	manySequences = 100
+	*sequences = 100
 	if err := flag.Set("rapid.checks", "10"); err != nil {
 		panic(err)
 	}

@@ -24,13 +24,11 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
+// make test-sequences continues after the default seeds.
 var (
-	sequences = flag.Int("sequences", 0, "how many sequences TestSimulatedPairs draws")
+	sequences = flag.Int("sequences", 200, "how many sequences TestSimulatedPairs draws")
 	firstSeed = flag.Int("seed", 0, "the seed of the first sequence of TestSimulatedPairs")
 )
-
-// manySequences is how many are drawn without that flag and without -short.
-var manySequences = 1000
 
 // TestSimulatedPairs draws sequences of commands and faults, and compares the pair with what its operator may expect:
 //
@@ -45,12 +43,6 @@ var manySequences = 1000
 // The name of a subtest is its seed; -seed NAME -sequences 1 repeats it. The seed does not fix the order of goroutines that are ready at
 // the same moment, so a failure that depends on it needs -count too.
 func TestSimulatedPairs(t *testing.T) {
-	count := *sequences
-	if count == 0 {
-		if count = manySequences; testing.Short() {
-			count = 200
-		}
-	}
 	if memory, err := os.MkdirTemp("/dev/shm", "haldir"); err == nil { // fsync costs nothing there
 		t.Cleanup(func() { _ = os.RemoveAll(memory) })
 		t.Setenv("TMPDIR", memory)
@@ -58,7 +50,7 @@ func TestSimulatedPairs(t *testing.T) {
 	// The goroutines take turns, so a second processor would only spin.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
-	for seed := *firstSeed; seed < *firstSeed+count; seed++ {
+	for seed := *firstSeed; seed < *firstSeed+*sequences; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := startSimulation(t, uint64(seed))
