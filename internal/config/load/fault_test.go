@@ -1,7 +1,6 @@
 package load
 
 import (
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -31,9 +30,8 @@ func TestFaultsStart(t *testing.T) {
 	}
 }
 
-// inRelease is the source of a test that prints with which of some files a node of the last release starts. It lacks
-// the names of the loader's package and function.
-const inRelease = `package %s
+// inRelease is the source of a test that prints with which of some files a node of the last release starts.
+const inRelease = `package load
 
 import (
 	"os"
@@ -48,7 +46,7 @@ func TestStarts(t *testing.T) {
 		opt.Begins = true
 		func() {
 			defer func() { recover() }() // a panic is no start
-			if _, err := %s(file, opt); err == nil {
+			if _, err := Files(file, opt); err == nil {
 				os.Stdout.WriteString("starts with " + file + "\n")
 			}
 		}()
@@ -62,11 +60,8 @@ func TestFilesOfLastReleaseStillStart(t *testing.T) {
 	source, number := testenv.LastReleaseSource(t)
 	files, err := filepath.Abs("testdata/*/*.toml")
 	testenv.Must(t, err)
-	loader, test := "internal/config/load", fmt.Sprintf(inRelease, "load", "Files")
-	if _, err := os.Stat(filepath.Join(source, loader)); err != nil { // up to 0.3.0
-		loader, test = "internal/config", fmt.Sprintf(inRelease, "config", "Load")
-	}
-	testenv.Must(t, os.WriteFile(filepath.Join(source, loader, "starts_test.go"), []byte(test), 0o644))
+	const loader = "internal/config/load"
+	testenv.Must(t, os.WriteFile(filepath.Join(source, loader, "starts_test.go"), []byte(inRelease), 0o644))
 	cmd := exec.Command("go", "test", "-count=1", "-vet=off", "-run=^TestStarts$", "-v", "./"+loader)
 	cmd.Dir, cmd.Env = source, append(os.Environ(), "CGO_ENABLED=0", "FILES="+files)
 	out, err := cmd.CombinedOutput()
