@@ -2,7 +2,6 @@ package probe
 
 import (
 	"context"
-	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -47,9 +46,7 @@ func measured(t *testing.T, target Target, timeout time.Duration, fn func(p Prob
 
 func TestFailedStartLeavesNoDescriptorOpen(t *testing.T) {
 	testenv.Root(t)
-	if err := testenv.SetUp("lo", "192.0.2.1/32"); !errors.Is(err, os.ErrExist) { // it stays for the next run of -count
-		testenv.Must(t, err)
-	}
+	testenv.Must(t, testenv.SetUp("lo", "192.0.2.1/32"))
 	open := func() int {
 		files, err := os.ReadDir("/proc/self/fd")
 		testenv.Must(t, err)

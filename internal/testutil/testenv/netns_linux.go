@@ -50,6 +50,7 @@ func Main(m *testing.M) int {
 
 // SetUp sets an interface of the current network namespace up and adds addresses, such as
 // "192.0.2.1/24". The kernel uses them at once, without duplicate address detection.
+// An address may exist already, as in the second run of -count.
 func SetUp(name string, addresses ...string) error {
 	link, err := netlink.LinkByName(name)
 	if err == nil {
@@ -61,7 +62,7 @@ func SetUp(name string, addresses ...string) error {
 			break
 		}
 		address.Flags = unix.IFA_F_NODAD
-		err = netlink.AddrAdd(link, address)
+		err = netlink.AddrReplace(link, address)
 	}
 	return err
 }
