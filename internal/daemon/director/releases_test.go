@@ -17,15 +17,22 @@ import (
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/load"
+	"github.com/haldir-lb/haldir/internal/daemon/anycast"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/checker"
+	"github.com/haldir-lb/haldir/internal/daemon/cluster"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
 	"github.com/haldir-lb/haldir/internal/daemon/reload"
+	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
+	"github.com/haldir-lb/haldir/internal/daemon/splitbrain"
+	"github.com/haldir-lb/haldir/internal/drill/history"
+	"github.com/haldir-lb/haldir/internal/drill/report"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -39,16 +46,37 @@ import (
 //	supervisor.json  what the supervisor passes to the new program at the end of an upgrade
 //	directors.jsonl  datagrams between the directors
 //
-// testdata/earlier has files of 0.1.0 for the configuration of these tests, and in unconfirmed those of 0.2.0.
+// Since 0.4.0 the pair has a key, a pair without IPVS is upgraded, and the folder stories has further recordings:
+//
+//	healthy      a drill, handovers, a maintenance, a firewall that drops adverts, and a stop
+//	unconfirmed  a reload of the pair that waits for a confirmation
+//	confirmed    the other node after the confirmation of such a reload
+//	removed      a removed real server that still drains
+//	trackers     trackers that are not checked yet, down, or were never up
+//	leader       a leader, a replica, and a database that does not answer
+//	units        a unit that runs, is stopped, fails and does not start; a script stands in for systemd
+//	cloud        an address that moves, and a refusal; a script stands in for the cloud
+//	lacks        a route that the kernel refuses, an interface that fails, and a different configuration
+//	many         one message about 101 virtual routers, in several datagrams
+//	anycast      one address that is offered, and one that is withdrawn
+//
+// Files of unexported types are in testdata/releases of their packages. testdata/earlier has files of 0.1.0 for the
+// configuration of these tests, and in unconfirmed those of 0.2.0.
 
 // reader checks that this version loses nothing of some JSON.
 type reader func(testing.TB, []byte)
 
-func recording(t *testing.T, path ...string) []byte {
-	t.Helper()
-	data, err := os.ReadFile(filepath.Join(path...))
-	testenv.Must(t, err)
-	return data
+// withFile runs a subtest for each recording and each of its stories that has a file.
+func withFile(t *testing.T, name string, test func(t *testing.T, folder string)) {
+	testenv.Recordings(t, func(t *testing.T, folder string) {
+		test(t, folder)
+		paths, err := filepath.Glob(filepath.Join(folder, "stories", "*", name))
+		testenv.Must(t, err)
+		for _, path := range paths {
+			story := filepath.Dir(path)
+			t.Run(filepath.Base(story), func(t *testing.T) { test(t, story) })
+		}
+	})
 }
 
 func TestFilesOfEarlierReleasesAreReadWhole(t *testing.T) {
@@ -62,29 +90,43 @@ func TestFilesOfEarlierReleasesAreReadWhole(t *testing.T) {
 		"health.json":          testenv.ReadsWhole[healthCache],
 		"maintenance.json":     testenv.ReadsWhole[api.Maintenance],
 		"overrides.json":       testenv.ReadsWhole[desired.Overrides],
+		"advert-keys.json":     testenv.ReadsWhole[cluster.SavedKeys],
+		"anycast.json":         testenv.ReadsWhole[anycast.Offers],
+		"backups.json":         testenv.ReadsWhole[load.Backups],
+		"confirmed.json":       testenv.ReadsWhole[api.Confirmed],
+		"directors.json":       testenv.ReadsWhole[map[string]splitbrain.Location],
+		"drills.json":          testenv.ReadsWhole[history.History],
+		"lacks.json":           testenv.ReadsWhole[map[string]track.Lack],
+		"orders.json":          testenv.ReadsWhole[desired.Overrides],
+		"taken.json":           testenv.ReadsWhole[map[string]resource.Taken],
 	}
 	readAll := func(t *testing.T, folder string) {
 		run, _ := filepath.Glob(filepath.Join(folder, "run", "*.json"))
 		state, _ := filepath.Glob(filepath.Join(folder, "state", "*.json"))
 		for _, path := range slices.Concat(run, state) {
-			readers[filepath.Base(path)](t, recording(t, path))
+			readers[filepath.Base(path)](t, testenv.Recorded(t, path))
 		}
-		for event := range bytes.Lines(recording(t, journal.Path(filepath.Join(folder, "state")))) {
+		drills, _ := filepath.Glob(filepath.Join(folder, "state", "drills", "*.json"))
+		for _, path := range drills {
+			testenv.ReadsWhole[report.Report](t, testenv.Recorded(t, path))
+		}
+		for event := range bytes.Lines(testenv.Recorded(t, journal.Path(filepath.Join(folder, "state")))) {
 			testenv.ReadsWhole[journal.Event](t, event)
 		}
 		running := inForce(t, folder)
-		_, text, _ := strings.Cut(string(recording(t, folder, "run", "in-force")), "\n")
+		_, text, _ := strings.Cut(string(testenv.Recorded(t, folder, "run", "in-force")), "\n")
+		text, _, _ = strings.Cut(text, `{"`) // package reload tests the rollback that follows
 		if len(running) != 1 || running[0].Text != text {
 			t.Errorf("the running configuration is %v, want %q", running, text)
 		}
 	}
-	testenv.Recordings(t, readAll)
+	withFile(t, "state", readAll)
 	readAll(t, "testdata/earlier")
 }
 
 func TestStatusKeepsTheFieldsOfEarlierReleases(t *testing.T) {
-	testenv.Recordings(t, func(t *testing.T, folder string) {
-		testenv.ReadsWhole[api.Status](t, recording(t, folder, "status.json"))
+	withFile(t, "status.json", func(t *testing.T, folder string) {
+		testenv.ReadsWhole[api.Status](t, testenv.Recorded(t, folder, "status.json"))
 	})
 }
 
@@ -106,6 +148,7 @@ func TestProcessesOfEarlierReleasesAreUnderstood(t *testing.T) {
 		speaker.KindStanding:       testenv.ReadsWhole[speaker.Standing],
 		speaker.KindTransition:     testenv.ReadsWhole[vrrp.Transition],
 		speaker.KindForeseen:       testenv.ReadsWhole[vrrp.Transition],
+		speaker.KindBlocked:        testenv.ReadsWhole[speaker.Blocked],
 		speaker.KindShutdown:       withoutBody,
 		speaker.KindStopped:        withoutBody,
 		checker.KindTargets:        testenv.ReadsWhole[checker.Targets],
@@ -116,7 +159,7 @@ func TestProcessesOfEarlierReleasesAreUnderstood(t *testing.T) {
 		checker.KindHistory:        testenv.ReadsWhole[checker.History],
 	}
 	testenv.Recordings(t, func(t *testing.T, folder string) {
-		for line := range bytes.Lines(recording(t, folder, "processes.jsonl")) {
+		for line := range bytes.Lines(testenv.Recorded(t, folder, "processes.jsonl")) {
 			var m supervisor.Message
 			testenv.Must(t, json.Unmarshal(line, &m))
 			if read, known := readers[m.Kind]; known {
@@ -125,36 +168,63 @@ func TestProcessesOfEarlierReleasesAreUnderstood(t *testing.T) {
 				t.Errorf("this version has no messages of the kind %q", m.Kind)
 			}
 		}
-		testenv.ReadsWhole[supervisor.ExecState](t, recording(t, folder, "supervisor.json"))
+		testenv.ReadsWhole[supervisor.ExecState](t, testenv.Recorded(t, folder, "supervisor.json"))
 	})
 }
 
 // In a pair of two versions, each node understands the other, and both have the same names for the same file and its
 // checks. Otherwise they would report different configurations.
 func TestDirectorsOfEarlierReleasesAreUnderstood(t *testing.T) {
-	testenv.Recordings(t, func(t *testing.T, folder string) {
+	withFile(t, "directors.jsonl", func(t *testing.T, folder string) {
 		c, err := load.Texts(inForce(t, folder), load.Options{Node: "lvs1"})
 		testenv.Must(t, err)
-		probes, now := desired.NewProbes(c), time.Now()
-		for datagram := range bytes.Lines(recording(t, folder, "directors.jsonl")) {
-			book := peer.NewBook("this run")
-			if !book.Hear(now, peer.Datagram{From: netip.MustParseAddr("192.0.2.2"), Interface: "eth0", Payload: datagram}) {
-				t.Fatalf("refused: %s", datagram)
-			}
-			m := book.Peers(now)[0].Message
-			ours, err := peer.Encode(m)
+		probes := desired.NewProbes(c)
+		for _, recorded := range recordedMessages(t, folder) {
+			recorded.Alike = nil // Encode derives the groups from the routers
+			ours, err := peer.Encode(recorded.Message)
 			testenv.Must(t, err)
-			testenv.Contains(t, ours[0], datagram)
-			if m.Config != c.Digest() {
-				t.Errorf("the digest of the configuration is %s, want %s", c.Digest(), m.Config)
+			if len(ours) != len(recorded.datagrams) {
+				t.Fatalf("the message has %d datagrams, want %d", len(ours), len(recorded.datagrams))
 			}
-			for _, check := range m.NotUp {
+			for i, datagram := range recorded.datagrams {
+				testenv.Contains(t, ours[i], datagram)
+			}
+			if recorded.Config != c.Digest() {
+				t.Errorf("the digest of the configuration is %s, want %s", c.Digest(), recorded.Config)
+			}
+			for _, check := range recorded.NotUp {
 				if !probes.Has(check.ID) {
 					t.Errorf("this version has no check %q", check.ID)
 				}
 			}
 		}
 	})
+}
+
+// recordedMessage is a message of an earlier release as this version reads it, and its datagrams without signatures.
+type recordedMessage struct {
+	peer.Message
+	datagrams [][]byte
+}
+
+func recordedMessages(t *testing.T, folder string) (all []recordedMessage) {
+	t.Helper()
+	const self = "this run"
+	now, from := time.Now(), netip.MustParseAddr("192.0.2.2")
+	book := peer.NewBook(self)
+	var pending [][]byte
+	for line := range bytes.Lines(testenv.Recorded(t, folder, "directors.jsonl")) {
+		datagram, _, _ := peer.NewSigner(self).Verify(now, nil, line) // package cluster tests the signature
+		pending = append(pending, datagram)
+		if book.Hear(now, peer.Datagram{From: from, Interface: "eth0", Payload: datagram}) {
+			all = append(all, recordedMessage{book.Peers(now)[0].Message, pending})
+			book, pending = peer.NewBook(self), nil
+		}
+	}
+	if len(pending) > 0 {
+		t.Fatalf("refused: %s", pending)
+	}
+	return all
 }
 
 // The node stays in maintenance, and keeps its orders and events.
@@ -222,7 +292,7 @@ func inForce(t *testing.T, folder string) (texts []config.Text) {
 		texts = found
 		return &config.Config{}, nil
 	}})
-	testenv.Must(t, os.WriteFile(d.files.run.Path(reload.InForceFile), recording(t, folder, "run", "in-force"), 0o600))
+	testenv.Must(t, os.WriteFile(d.files.run.Path(reload.InForceFile), testenv.Recorded(t, folder, "run", "in-force"), 0o600))
 	_, err := d.reloader.First(true)
 	testenv.Must(t, err)
 	return texts

@@ -2,8 +2,6 @@ package netif
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
@@ -11,10 +9,13 @@ import (
 
 // After an upgrade, this version restores the sysctls that an earlier release has changed.
 func TestSysctlRecordsOfEarlierReleasesAreReadWhole(t *testing.T) {
-	testenv.Recordings(t, func(t *testing.T, folder string) {
-		data, err := os.ReadFile(filepath.Join(folder, "sysctls.json"))
-		testenv.Must(t, err)
-		testenv.ReadsWhole[undoRecord](t, data)
-		testenv.Contains(t, data, fmt.Appendf(nil, `{"version": %d}`, recordVersion))
-	})
+	read := func(name string) func(*testing.T, string) {
+		return func(t *testing.T, folder string) {
+			data := testenv.Recorded(t, folder, name)
+			testenv.ReadsWhole[undoRecord](t, data)
+			testenv.Contains(t, data, fmt.Appendf(nil, `{"version": %d}`, recordVersion))
+		}
+	}
+	testenv.Recordings(t, read("sysctls.json"))
+	testenv.RecordingsSince(t, "0.4.0", read("realserver-sysctls.json"))
 }

@@ -3,18 +3,34 @@ package testenv
 import (
 	"encoding/json"
 	"fmt"
+	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 )
 
-// recorded lists the releases that cannot be built any more. Tests use recordings of them instead.
-var recorded = []string{"0.1.0", "0.2.0"}
+// recorded lists the releases whose files and messages are in testdata/releases, oldest first. The recordings last longer
+// than the modules that a build of these releases needs.
+var recorded = []string{"0.1.0", "0.2.0", "0.4.0"}
 
-// Recordings runs a subtest for each release of which the package has a recording in testdata/releases.
+// Recordings runs a subtest for each release, with the folder of its recording in the package's testdata/releases.
 func Recordings(t *testing.T, test func(t *testing.T, folder string)) {
-	for _, release := range recorded {
+	RecordingsSince(t, recorded[0], test)
+}
+
+// RecordingsSince is Recordings without the releases before first.
+func RecordingsSince(t *testing.T, first string, test func(t *testing.T, folder string)) {
+	for _, release := range recorded[slices.Index(recorded, first):] {
 		t.Run(release, func(t *testing.T) { test(t, filepath.Join("testdata", "releases", release)) })
 	}
+}
+
+// Recorded returns the content of a recorded file. The elements of its path are joined.
+func Recorded(tb testing.TB, path ...string) []byte {
+	tb.Helper()
+	data, err := os.ReadFile(filepath.Join(path...))
+	Must(tb, err)
+	return data
 }
 
 // ReadsWhole checks that the type T loses nothing of some JSON: written again, it has every field with the same value.

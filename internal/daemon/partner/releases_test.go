@@ -1,0 +1,14 @@
+package partner
+
+import (
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// After an upgrade, this version still knows the partner, also while that node is away.
+func TestAcquaintancesOfEarlierReleasesAreReadWhole(t *testing.T) {
+	testenv.RecordingsSince(t, "0.4.0", func(t *testing.T, folder string) {
+		testenv.ReadsWhole[map[string]acquaintance](t, testenv.Recorded(t, folder, "partners.json"))
+	})
+}

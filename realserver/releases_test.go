@@ -1,0 +1,18 @@
+package realserver
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// After an upgrade, this version reports the state of a running Keeper, and restores the tunnels.
+func TestRecordsOfEarlierReleasesAreReadWhole(t *testing.T) {
+	testenv.RecordingsSince(t, "0.4.0", func(t *testing.T, folder string) {
+		testenv.ReadsWhole[Record](t, testenv.Recorded(t, folder, keeperRecord))
+		tunnels := testenv.Recorded(t, folder, tunnelRecord)
+		testenv.ReadsWhole[tunnelUndo](t, tunnels)
+		testenv.Contains(t, tunnels, fmt.Appendf(nil, `{"version": %d}`, tunnelUndoVersion))
+	})
+}
