@@ -47,12 +47,7 @@ func measured(t *testing.T, target Target, timeout time.Duration, fn func(p Prob
 func TestFailedStartLeavesNoDescriptorOpen(t *testing.T) {
 	testenv.Root(t)
 	testenv.Must(t, testenv.SetUp("lo", "192.0.2.1/32"))
-	open := func() int {
-		files, err := os.ReadDir("/proc/self/fd")
-		testenv.Must(t, err)
-		return len(files)
-	}
-	before := open()
+	before := openDescriptors(t)
 	err := newLocal(nil).Start(t.Context(), Options{Targets: []Target{
 		{Address: netip.MustParseAddrPort("127.0.0.1:80"), Protocol: "tcp", Rate: 1},
 		{Address: netip.MustParseAddrPort("192.0.2.1:80"), Protocol: "tcp", Rate: 1},
@@ -60,9 +55,26 @@ func TestFailedStartLeavesNoDescriptorOpen(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "this machine has 192.0.2.1 itself") {
 		t.Errorf("Start = %v, want an error about the second target", err)
 	}
-	if after := open(); after != before {
-		t.Errorf("%d descriptors are open, %d before", after, before)
+	// Descriptors of earlier tests may close in the meantime, so their number proves nothing.
+	for number, target := range openDescriptors(t) {
+		if before[number] != target {
+			t.Errorf("descriptor %s is still open: %s", number, target)
+		}
 	}
+}
+
+// openDescriptors returns the target of each descriptor of this process.
+func openDescriptors(t *testing.T) map[string]string {
+	t.Helper()
+	files, err := os.ReadDir("/proc/self/fd")
+	testenv.Must(t, err)
+	targets := make(map[string]string)
+	for _, file := range files {
+		if target, err := os.Readlink("/proc/self/fd/" + file.Name()); err == nil {
+			targets[file.Name()] = target
+		}
+	}
+	return targets
 }
 
 func TestLocalMeasuresHTTP(t *testing.T) {
