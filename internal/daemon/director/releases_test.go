@@ -52,6 +52,7 @@ import (
 //	unconfirmed  a reload of the pair that waits for a confirmation
 //	confirmed    the other node after the confirmation of such a reload
 //	removed      a removed real server that still drains
+//	outage       a real server that lacks the virtual address
 //	trackers     trackers that are not checked yet, down, or were never up
 //	leader       a leader, a replica, and a database that does not answer
 //	units        a unit that runs, is stopped, fails and does not start; a script stands in for systemd
@@ -292,7 +293,8 @@ func inForce(t *testing.T, folder string) (texts []config.Text) {
 		texts = found
 		return &config.Config{}, nil
 	}})
-	testenv.Must(t, os.WriteFile(d.files.run.Path(reload.InForceFile), testenv.Recorded(t, folder, "run", "in-force"), 0o600))
+	saved := testenv.Recorded(t, folder, "run", "in-force")
+	testenv.Must(t, os.WriteFile(d.files.run.Path(reload.InForceFile), saved, 0o600))
 	_, err := d.reloader.First(true)
 	testenv.Must(t, err)
 	return texts

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// recorded lists the releases whose files and messages are in testdata/releases, oldest first. The recordings last longer
-// than the modules that a build of these releases needs.
+// recorded lists the releases whose files and messages are in testdata/releases, oldest first. The recordings
+// last longer than the modules that a build of these releases needs.
 var recorded = []string{"0.1.0", "0.2.0", "0.4.0"}
 
 // Recordings runs a subtest for each release, with the folder of its recording in the package's testdata/releases.
