@@ -9,7 +9,7 @@ import (
 
 // After an upgrade, this version reports the state of a running Keeper, and restores the tunnels.
 func TestRecordsOfEarlierReleasesAreReadWhole(t *testing.T) {
-	testenv.RecordingsSince(t, "0.4.0", func(t *testing.T, folder string) {
+	testenv.RecordingsSince(t, "0.3.0", func(t *testing.T, folder string) {
 		testenv.ReadsWhole[Record](t, testenv.Recorded(t, folder, keeperRecord))
 		tunnels := testenv.Recorded(t, folder, tunnelRecord)
 		testenv.ReadsWhole[tunnelUndo](t, tunnels)

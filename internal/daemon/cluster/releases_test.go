@@ -11,7 +11,7 @@ import (
 
 // In a pair of two versions, both nodes derive the same signatures and proofs from the same key.
 func TestSignaturesOfEarlierReleasesAreValid(t *testing.T) {
-	testenv.RecordingsSince(t, "0.4.0", func(t *testing.T, folder string) {
+	testenv.RecordingsSince(t, "0.3.0", func(t *testing.T, folder string) {
 		var saved SavedKeys
 		testenv.Must(t, json.Unmarshal(testenv.Recorded(t, folder, "advert-keys.json"), &saved))
 		keys := [][]byte{messageKey(saved.Used[0])}

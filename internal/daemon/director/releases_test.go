@@ -46,7 +46,8 @@ import (
 //	supervisor.json  what the supervisor passes to the new program at the end of an upgrade
 //	directors.jsonl  datagrams between the directors
 //
-// Since 0.4.0 the pair has a key, a pair without IPVS is upgraded, and the folder stories has further recordings:
+// Since 0.3.0 the pair has a key, and a pair without IPVS is upgraded. The folder stories has further recordings, all
+// of them since 0.4.0:
 //
 //	healthy      a drill, handovers, a maintenance, a firewall that drops adverts, and a stop
 //	unconfirmed  a reload of the pair that waits for a confirmation

@@ -10,7 +10,7 @@ import (
 
 // The recorded reload waits for a confirmation. After an upgrade, this version can still roll it back.
 func TestRollbackOfEarlierReleasesIsReadWhole(t *testing.T) {
-	testenv.RecordingsSince(t, "0.4.0", func(t *testing.T, folder string) {
+	testenv.RecordingsSince(t, "0.3.0", func(t *testing.T, folder string) {
 		last, err := readLastConfig(filepath.Join(folder, InForceFile))
 		testenv.Must(t, err)
 		if len(last.running) != 1 || len(last.previous) != 1 || last.Until.IsZero() {

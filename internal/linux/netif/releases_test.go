@@ -17,5 +17,5 @@ func TestSysctlRecordsOfEarlierReleasesAreReadWhole(t *testing.T) {
 		}
 	}
 	testenv.Recordings(t, read("sysctls.json"))
-	testenv.RecordingsSince(t, "0.4.0", read("realserver-sysctls.json"))
+	testenv.RecordingsSince(t, "0.3.0", read("realserver-sysctls.json"))
 }
