@@ -264,7 +264,7 @@ type scene struct {
 // scenes returns the faults and repairs while the client sends requests.
 func (d *demo) scenes() ([]scene, error) {
 	crash := []scene{d.masterCrashes(), {
-		act:    act{phase: "node", title: "d1 comes back", step: Step{Do: "reboot", Node: "d1"}},
+		act:    act{phase: "node", title: "d1 comes back", step: Step{Do: "reboot", Node: "d1"}, spotless: true},
 		name:   "It returns.",
 		begins: "d1 boots. It listens for adverts, and then takes over again, because it has the higher priority.",
 		master: "d1", ends: "d1 is master again.",

@@ -10,6 +10,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/nldump"
 )
 
 // everyRole is the order in which KillAll stops processes. The supervisor is first, so that it
@@ -88,7 +89,27 @@ func (n *Node) Reboot(ctx context.Context) error {
 		}
 		return err
 	})
-	return errors.Join(err, n.Restore())
+	return errors.Join(err, n.Restore(), n.ForgetNeighbours())
+}
+
+// ForgetNeighbours removes the neighbours that the node's kernel has not resolved, as a real reboot does. If the kernel
+// asked for one while the cable was cut, it would hold back packets for up to a second, until it asks again.
+func (n *Node) ForgetNeighbours() error {
+	neighbours, err := nldump.Whole(context.Background(), func() ([]netlink.Neigh, error) {
+		return n.ns.links.NeighList(0, netlink.FAMILY_ALL)
+	})
+	if err != nil {
+		return fmt.Errorf("listing the neighbours of %s: %w", n.Name, err)
+	}
+	for _, neighbour := range neighbours {
+		if neighbour.State != netlink.NUD_INCOMPLETE {
+			continue
+		}
+		if err := n.ns.links.NeighDel(&neighbour); err != nil && !errors.Is(err, syscall.ENOENT) {
+			return fmt.Errorf("removing neighbour %s of %s: %w", neighbour.IP, n.Name, err)
+		}
+	}
+	return nil
 }
 
 // Cut cuts the node's cable: both ends lose carrier. Restore ends it.

@@ -1,9 +1,15 @@
 package lab
 
 import (
+	"net"
+	"net/netip"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netlink"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
@@ -141,4 +147,34 @@ func TestPartitionSeparatesOnlyTheDirectors(t *testing.T) {
 		t.Fatal(err)
 	}
 	reaches(t, d1, d2)
+}
+
+func TestRebootEndsTheWaitForAnUnansweredARPRequest(t *testing.T) {
+	p := newPair(t, DefaultSpec(ForwardNone))
+	d1 := p.Node("d1")
+	absent := host(p.Spec.families()[0].segment, 77)
+	waiting := func() bool {
+		neighbours := testenv.List(t, func() ([]netlink.Neigh, error) { return d1.ns.links.NeighList(0, netlink.FAMILY_V4) })
+		return slices.ContainsFunc(neighbours, func(n netlink.Neigh) bool {
+			return n.IP.Equal(absent.AsSlice()) && n.State == netlink.NUD_INCOMPLETE
+		})
+	}
+	testenv.Must(t, d1.ns.sysctl([2]string{"net/ipv4/neigh/" + Interface + "/retrans_time_ms", "60000"}))
+	testenv.Must(t, d1.Crash())
+	testenv.Await(t, "the kernel of d1 to ask for a neighbour", func() bool {
+		_ = d1.Do(func() error {
+			conn, err := net.Dial("udp", netip.AddrPortFrom(absent, 9).String())
+			if err != nil {
+				return err
+			}
+			defer conn.Close()
+			_, err = conn.Write([]byte("anybody there?"))
+			return err
+		})
+		return waiting()
+	})
+	testenv.Must(t, d1.Reboot(bound(t, patience)))
+	if waiting() {
+		t.Error("after the reboot, d1 still waits for an answer to its request from before")
+	}
 }

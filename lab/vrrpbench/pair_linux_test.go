@@ -209,6 +209,7 @@ func (p *pair) reboot(i int) {
 	}))
 	p.start(i)
 	p.must(n.Restore())
+	p.must(n.ForgetNeighbours())
 }
 
 // master waits until a node has the virtual address.
