@@ -41,7 +41,7 @@ func launch(b *testing.B, ns *testenv.Netns, program string, args ...string) (pi
 		_ = cmd.Process.Signal(syscall.SIGTERM)
 		_ = cmd.Wait()
 		if text, err := os.ReadFile(log.Name()); err == nil && b.Failed() {
-			b.Logf("%s:\n%.4000s", program, text)
+			b.Logf("the end of the log of %s:\n%s", program, text[max(len(text)-4000, 0):])
 		}
 		_ = log.Close()
 	})

@@ -8,7 +8,7 @@ import (
 
 // figures are the results of one program with many virtual routers.
 type figures struct {
-	start, death         time.Duration // until one node is master of all
+	start, death         time.Duration // until one node is master of all; a death counts from the last advert
 	cpuMaster, cpuBackup float64       // percent of a core
 	pss                  float64       // MB of the master's processes
 	sockets              int
@@ -49,9 +49,8 @@ func (m *many) measure(start func(node string) *program) (f figures) {
 	f.cpuBackup = 100 * (b.cpu() - before).Seconds() / time.Since(since).Seconds()
 	f.pss = a.pss()
 	atA.reset()
-	died := time.Now()
 	a.kill()
-	f.death = atA.all(m.count).Sub(died)
+	f.death = atA.all(m.count).Sub(atB.latest())
 	b.stop()
 	return f
 }

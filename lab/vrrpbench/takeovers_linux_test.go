@@ -40,8 +40,9 @@ func (t *takeovers) add(died, first, last time.Time) {
 	t.spread, t.last = append(t.spread, last.Sub(first)), append(t.last, last.Sub(died))
 }
 
-// takeOver starts a program on both nodes and kills it on the master. It returns the time of that,
-// and when the other node got its first and its last virtual address.
+// takeOver starts a program on both nodes and kills it on the master. It returns the time of the master's last
+// advert, and when the other node got its first and its last virtual address. The time of the kill would favour a
+// program that happens to be killed late in its interval.
 func (m *many) takeOver(start func(node string) *program) (died, first, last time.Time) {
 	m.Helper()
 	adverts := listen(m.B, m.b, m.links, m.interval)
@@ -50,11 +51,10 @@ func (m *many) takeOver(start func(node string) *program) (died, first, last tim
 	b := start("b")
 	during(span(10 * time.Second)) // let the start and the announcements finish
 	got := watchAddresses(m.B, m.b)
-	died = time.Now()
 	a.kill()
 	first, last = got.all(m.count)
 	b.stop()
-	return died, first, last
+	return adverts.latest(), first, last
 }
 
 // addresses records when a host gets new addresses.

@@ -2,7 +2,9 @@ package vrrpbench
 
 import (
 	"encoding/binary"
+	"maps"
 	"net"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -150,6 +152,13 @@ func (w *wire) all(count int) time.Time {
 		}
 	}
 	return latest
+}
+
+// latest returns when the last advert arrived.
+func (w *wire) latest() time.Time {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.MaxFunc(slices.Collect(maps.Values(w.last)), time.Time.Compare)
 }
 
 // late returns the delays of the adverts. An advert is late if more than an interval has passed
