@@ -29,7 +29,8 @@ type session struct {
 	ended   <-chan struct{}         // closed by end
 	begin   func()                  // gives QEMU normal priority after Options.Begin
 
-	ready   bool // the guest has booted
+	started time.Time // before the guest's clock began
+	ready   bool      // the guest has booted
 	results []Result
 }
 
@@ -41,6 +42,7 @@ func (s *session) run(parent context.Context, initrd *os.File) ([]Result, error)
 	m := &machine{argv: s.options.qemu(s.kernel), initrd: initrd, kernelLog: s.options.KernelLog}
 	s.ended, s.begin = ctx.Done(), func() { foreground(m.process.Pid) }
 	s.options.Progress.begin("booting Linux " + s.kernel.Release + " under QEMU")
+	s.started = time.Now()
 	err := m.run(ctx, s.converse)
 	switch {
 	case err == nil:
@@ -56,12 +58,11 @@ func (s *session) run(parent context.Context, initrd *os.File) ([]Result, error)
 // converse waits for the guest to boot, and makes it run each step. It returns io.EOF if the guest ends too early.
 func (s *session) converse(to io.Writer, from io.Reader) error {
 	steps, frames := gob.NewEncoder(to), gob.NewDecoder(from)
-	booted, err := s.await(frames, s.options.BootTimeout, fmt.Errorf("%w within %v", ErrBoot, s.options.BootTimeout))
+	_, err := s.await(frames, s.options.BootTimeout, fmt.Errorf("%w within %v", ErrBoot, s.options.BootTimeout))
 	if err != nil {
 		return err
 	}
 	s.ready = true
-	bootedAt := time.Now()
 	if err := s.hold(); err != nil {
 		return err
 	}
@@ -80,7 +81,7 @@ func (s *session) converse(to io.Writer, from io.Reader) error {
 			return err
 		}
 		s.results = append(s.results, ended.Result)
-		if err := checkClock(time.Since(bootedAt), ended.Clock-booted.Clock); err != nil {
+		if err := checkClock(time.Since(s.started), ended.Clock); err != nil {
 			return err
 		}
 		s.options.OnResult(ended.Result)
@@ -127,8 +128,8 @@ func (s *session) hold() error {
 	}
 }
 
-// checkClock returns an error if the guest's clock is faster than the host's. A slower one is
-// normal, because frames can arrive late.
+// checkClock returns an error if the guest's clock is faster than the host's. A slower one is normal, because it
+// begins later, and frames can arrive late.
 func checkClock(host, guest time.Duration) error {
 	const slack = 500 * time.Millisecond
 	if guest > host+host/10+slack {

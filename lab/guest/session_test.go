@@ -42,7 +42,7 @@ func newSession(t *testing.T, stdout, stderr io.Writer) *session {
 		t.Fatal(err)
 	}
 	steps := []Step{{Args: []string{"first"}}, {Args: []string{"second"}, Timeout: time.Second}}
-	return &session{options: o, steps: steps, end: func(error) {}}
+	return &session{options: o, steps: steps, end: func(error) {}, started: time.Now()}
 }
 
 func TestConverseCollectsOutputAndResults(t *testing.T) {
@@ -86,6 +86,16 @@ func TestConverseRefuses(t *testing.T) {
 				t.Errorf("converse = %v, want %v", err, test.want)
 			}
 		})
+	}
+}
+
+// A busy host may read the frame about the boot seconds after the guest has sent it.
+func TestLateFirstFrameIsNoFastClock(t *testing.T) {
+	s := newSession(t, nil, nil)
+	s.started = time.Now().Add(-10 * time.Second)
+	frames := sent(t, wire.Frame{Clock: 5 * time.Second}, ended(8*time.Second, Result{}), ended(9*time.Second, Result{}))
+	if err := s.converse(io.Discard, frames); err != nil {
+		t.Errorf("converse = %v, want no error", err)
 	}
 }
 
