@@ -17,8 +17,8 @@ import (
 )
 
 func TestDemonstrationOfBalancing(t *testing.T) {
-	testenv.IPVS(t)
 	testenv.Long(t)
+	testenv.IPVS(t)
 	var page report.Report
 	demonstrated(t, DemoOptions{Spec: DefaultSpec(ForwardDR), Report: &page},
 		"Election. d1 becomes master", "All real servers answer",

@@ -56,6 +56,7 @@ func (s Spec) everyWay() string {
 // TestEveryWayToReceiveOnOneRealServerAtOnce lets the same two real servers receive packets in all
 // ways at the same time, over IPv4 and IPv6.
 func TestEveryWayToReceiveOnOneRealServerAtOnce(t *testing.T) {
+	testenv.Long(t)
 	testenv.IPVS(t)
 	if out, err := exec.Command("modprobe", "fou").CombinedOutput(); err != nil {
 		t.Fatalf("loading fou: %v: %s", err, out)

@@ -125,6 +125,7 @@ func (c *Cluster) callUntil(ctx context.Context, what string, want func(string) 
 // TestPersistenceDrainAndSorryServer follows a client. It stays with its real server, gets another one
 // when that is drained, and the sorry server when no other is left.
 func TestPersistenceDrainAndSorryServer(t *testing.T) {
+	testenv.Long(t)
 	testenv.IPVS(t)
 	c := newCluster(t, held(), Options{Haldir: haldirBinary(t)})
 	must := func(err error) { t.Helper(); testenv.Must(t, err) }

@@ -9,6 +9,7 @@ import (
 // The virtual address is public, and the real servers have private addresses. Their replies reach the
 // client through a different router than the requests.
 func TestPrivateRealServersAnswerThroughTheirOwnRouter(t *testing.T) {
+	testenv.Long(t)
 	testenv.IPVS(t)
 	spec := dual(ForwardDR)
 	spec.Lab.PrivateReal = true

@@ -9,6 +9,7 @@ import (
 // The cluster has no other machines: the master forwards to itself and to the backup, which has the
 // virtual address on lo. A change of roles must not undo the setup as real server.
 func TestTwoMachinesAreDirectorsAndRealServersAtOnce(t *testing.T) {
+	testenv.Long(t)
 	testenv.IPVS(t)
 	spec := dual(ForwardDR)
 	spec.Lab.RealServers, spec.Lab.DirectorsServe = 0, true

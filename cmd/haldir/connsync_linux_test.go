@@ -12,8 +12,8 @@ import (
 
 // The kernel binds the sync daemons to the interface and its address when they start. Both can change later.
 func TestConnectionSyncFollowsItsInterface(t *testing.T) {
-	testenv.IPVS(t)
 	testenv.Long(t)
+	testenv.IPVS(t)
 	m := newMachine(t)
 	m.addLate()
 	m.append(service + "[connection_sync]\ninterface = \"late\"\nid = 51\n")
