@@ -282,7 +282,7 @@ func (d *demo) scenes() ([]scene, error) {
 			step: Step{Do: "kill", Node: "d1", Process: string(supervisor.Director)},
 		},
 		name: "A process dies.",
-		begins: fmt.Sprintf("kill -9 %d ends the process that sets up d1. The address stays, and another process still sends adverts.",
+		begins: fmt.Sprintf("kill -9 %d ends d1's director process, which manages its addresses. The address stays, and another process still sends adverts.",
 			running[supervisor.Director]),
 		master: "d1", ends: "The process has restarted, and d1 is still master.",
 	}}, crash, []scene{{
@@ -301,7 +301,7 @@ func (d *demo) masterCrashes() scene {
 			why: fmt.Sprintf("a backup waits 3 x %v and a skew of %v for the next advert", interval, (masterDown - 3*interval).Round(time.Millisecond)),
 		},
 		name: "The master crashes.",
-		begins: fmt.Sprintf("All processes of d1 are killed, and its cable is cut. d2 waits %v for an advert, then takes over.",
+		begins: fmt.Sprintf("All processes of d1 are killed, and its cable is cut. d2 takes over %v after d1's last advert.",
 			masterDown.Round(time.Millisecond)),
 		master: "d2", ends: "d2 is master, and all requests are answered again.",
 	}

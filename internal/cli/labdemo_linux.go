@@ -115,7 +115,7 @@ func (c *labDemoCommand) labDemo(ctx context.Context, parts []lab.Spec, reported
 		}
 		options := lab.DemoOptions{Spec: spec, Out: os.Stdout, Kernel: kernelRelease()}
 		if _, inside := guest.Inside(); inside {
-			options.Kernel += " (guest)"
+			options.Kernel += " (an emulated guest, which is slow)"
 		}
 		if reported {
 			options.Report = new(report.Report)
