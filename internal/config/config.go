@@ -137,6 +137,8 @@ type VRRP struct {
 	Track []Tracker
 	// KeepIfAllDown keeps the addresses on the last master while a tracker without a weight is down on every node.
 	KeepIfAllDown bool
+	// Linger is how long open TCP connections may finish on this node after it has handed over. Zero means not at all.
+	Linger time.Duration
 	// Units lists the systemd units that run only on the master, in the order in which they start.
 	Units []string
 	// Move holds the programs that move cloud addresses to the master. It may be nil.

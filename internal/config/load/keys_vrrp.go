@@ -138,6 +138,13 @@ var vrrpKeys = newSection("[[vrrp]]",
 		help: "Whether the last master keeps the addresses while trackers without a weight are down on every node. By default no node has them then. It is the same on all nodes.",
 	},
 	key{
+		name: "linger", kind: span{high: time.Minute}, preset: `"0s"`, sample: `"30s"`, traits: brief | implied | late,
+		in: in(func(v *config.VRRP) *time.Duration { return &v.Linger }),
+		help: "How long open TCP connections may finish on the old master after a handover, while new ones go to the new " +
+			"master (docs/connections.md). The nodes have to be on one Ethernet segment. Not with `units`, `move` or a " +
+			"tracker with `leader`.",
+	},
+	key{
 		name: "units", kind: special(unitLegal), traits: brief | late, sample: `["wg-quick@wg0.service"]`, value: valueOf(func(v *config.VRRP) any { return v.Units }),
 		form: "a list of names of systemd units",
 		help: "Units of systemd that run only on the master. They start in this order when it has the addresses, and stop before a handover. Disable them, so that systemd does not start them at boot.",

@@ -1,0 +1,21 @@
+package load
+
+// checkLinger refuses a linger that cannot work, and warns of one that might not.
+func (doc *document) checkLinger(b *vrrpBlock) {
+	if b.Linger == 0 {
+		return
+	}
+	if why := doc.config.LingerObstacle(b.VRRP); why != "" {
+		doc.report.add(b.at("linger"), problem{
+			message: "connections cannot finish on the old master: " + why,
+			legal:   "no linger in this block",
+		})
+		return
+	}
+	if len(b.peers) > 0 {
+		doc.report.warn(b.at("linger"), problem{
+			message: "with peers, this may be a routed network or a cloud. Connections finish on the old master only if " +
+				"both nodes are on one Ethernet segment, and both may send from the virtual addresses",
+		})
+	}
+}

@@ -1,0 +1,39 @@
+package load
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+)
+
+const lingerBlock = `[[vrrp]]
+name = "edge"
+interface = "eth0"
+router_id = 51
+addresses = ["192.0.2.100/24"]
+`
+
+func TestLingerIsRefusedWhereItCannotWork(t *testing.T) {
+	const linger = "linger = \"10s\"\n"
+	for keys, want := range map[string]string{
+		`linger = "-1s"`:                     "1m",
+		`linger = "61s"`:                     "1m",
+		linger + `units = ["wg.service"]`:    "its units run only on the master",
+		linger + `move.take = ["/bin/true"]`: "a cloud delivers packets",
+		linger + `track = [{ check = { port = 8008 }, leader = true }]`: "no longer the leader",
+	} {
+		_, err := Files(write(t, "linger.toml", lingerBlock+keys), testHost())
+		if !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: %v, want an error with %q", keys, err, want)
+		}
+	}
+}
+
+func TestLingerWithPeersCausesWarning(t *testing.T) {
+	text := lingerBlock + "linger = \"10s\"\npeers = [\"192.0.2.1\", \"192.0.2.2\"]\n"
+	c := load(t, write(t, "linger.toml", text), testHost())
+	if c.VRRP[0].Linger != 10*time.Second || !strings.Contains(c.Warnings.Error(), "one Ethernet segment") {
+		t.Errorf("linger %v, warnings: %v", c.VRRP[0].Linger, c.Warnings)
+	}
+}
