@@ -60,6 +60,7 @@ func New(release string, stdout, stderr io.Writer) *cobra.Command {
 	addGroup(root, "The daemon", newRun(raw), newUpgrade(out), newCleanup(raw), newVersion(out, release))
 	root.AddCommand(newSpeaker(raw), newDirector(raw, release), newChecker(raw), newSuccessor(raw))
 	explain(root)
+	completeNames(root)
 	root.SetFlagErrorFunc(explainFlag)
 	return root
 }

@@ -1,0 +1,137 @@
+package cli
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/haldir-lb/haldir/internal/api"
+)
+
+// completionTimeout limits how long a shell waits for the daemon.
+const completionTimeout = 2 * time.Second
+
+// lister returns the names that can follow the earlier arguments of a command.
+type lister func(status api.Status, earlier []string) []string
+
+// listerOf returns the lister for a word of a command's usage line, or nil if the daemon knows no such names.
+func listerOf(cmd *cobra.Command, word string) lister {
+	switch strings.Trim(word, "[].") {
+	case "ROUTER":
+		return routerNames
+	case "NODE":
+		return nodeNames
+	case "SERVICE":
+		return serviceNames
+	case "REAL":
+		return realNames
+	case "NAME":
+		if cmd.Name() == "status" {
+			return statusNames
+		}
+	}
+	return nil
+}
+
+// completeNames lets the shell complete the names that the running daemon knows, in a command and its subcommands.
+func completeNames(cmd *cobra.Command) {
+	for _, below := range cmd.Commands() {
+		completeNames(below)
+	}
+	if cmd.Flags().Lookup("socket") == nil {
+		return
+	}
+	cmd.ValidArgsFunction = completeArgument
+	for flag, list := range map[string]lister{"service": serviceNames, "real": allRealNames} {
+		complete := func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+			return completions(cmd, list, args, typed)
+		}
+		_ = cmd.RegisterFlagCompletionFunc(flag, complete) // most commands have no such flag
+	}
+}
+
+// completeArgument completes the argument that follows args.
+func completeArgument(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+	words := strings.Fields(cmd.Use)[1:]
+	position := len(args)
+	if strings.Contains(cmd.Use, "...") {
+		position = min(position, len(words)-1)
+	}
+	if position >= len(words) {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	list := listerOf(cmd, words[position])
+	if list == nil {
+		return nil, cobra.ShellCompDirectiveDefault
+	}
+	return completions(cmd, list, args, typed)
+}
+
+// completions returns the names that begin with what was typed. There are none if the daemon does not answer.
+func completions(cmd *cobra.Command, list lister, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+	daemon := daemonFlags{
+		runDir: cmd.Flag("run-dir").Value.String(),
+		socket: cmd.Flag("socket").Value.String(),
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
+	defer cancel()
+	status, err := daemon.client().Status(ctx)
+	if err != nil {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	names := slices.DeleteFunc(list(status, args), func(name string) bool { return !strings.HasPrefix(name, typed) })
+	slices.Sort(names)
+	return slices.Compact(names), cobra.ShellCompDirectiveNoFileComp
+}
+
+func routerNames(status api.Status, _ []string) []string {
+	var names []string
+	for _, router := range status.Routers {
+		names = append(names, strings.TrimSuffix(router.Name, "/ipv6"))
+	}
+	return names
+}
+
+func nodeNames(status api.Status, _ []string) []string {
+	names := []string{status.Node}
+	for _, director := range status.Directors {
+		names = append(names, director.Node)
+	}
+	return names
+}
+
+func serviceNames(status api.Status, _ []string) []string {
+	var names []string
+	for _, service := range status.Services {
+		names = append(names, service.Name)
+	}
+	return names
+}
+
+// statusNames returns everything that haldir status can show in detail.
+func statusNames(status api.Status, _ []string) []string {
+	names := slices.Concat(routerNames(status, nil), serviceNames(status, nil))
+	for _, block := range status.Anycast {
+		names = append(names, block.Name)
+	}
+	return names
+}
+
+// realNames returns the addresses of the real servers of the service that the first argument names.
+func realNames(status api.Status, earlier []string) []string {
+	status.Services = slices.DeleteFunc(status.Services, func(s api.ServiceStatus) bool { return s.Name != earlier[0] })
+	return allRealNames(status, nil)
+}
+
+func allRealNames(status api.Status, _ []string) []string {
+	var names []string
+	for _, service := range status.Services {
+		for _, server := range service.Real {
+			names = append(names, server.Address.Addr().String())
+		}
+	}
+	return names
+}

@@ -1,0 +1,68 @@
+package cli
+
+import (
+	"encoding/json"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+func TestShellCompletesNamesOfTheDaemon(t *testing.T) {
+	servers := func(addresses ...string) (list []api.RealStatus) {
+		for _, address := range addresses {
+			list = append(list, api.RealStatus{Address: netip.MustParseAddrPort(address)})
+		}
+		return list
+	}
+	status := api.Status{
+		Node:      "lvs1",
+		Directors: []api.DirectorStatus{{Node: "lvs2"}},
+		Routers:   []api.RouterStatus{{Name: "edge"}, {Name: "edge/ipv6"}, {Name: "inner"}},
+		Anycast:   []api.AnycastStatus{{Name: "any"}},
+		Services: []api.ServiceStatus{
+			{Name: "web", Real: servers("192.0.2.11:80", "192.0.2.12:80")},
+			{Name: "web", Real: servers("192.0.2.11:443")},
+			{Name: "dns", Real: servers("192.0.2.53:53")},
+		},
+	}
+	runDir := t.TempDir()
+	listener, err := net.Listen("unix", filepath.Join(runDir, api.SocketName))
+	testenv.Must(t, err)
+	daemon := http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_ = json.NewEncoder(w).Encode(status)
+	})}
+	go func() { _ = daemon.Serve(listener) }()
+	defer daemon.Close()
+
+	for line, want := range map[string]string{
+		"status DIR ":                  "any dns edge inner web",
+		"status DIR web e":             "edge",
+		"status DIR --real ":           "192.0.2.11 192.0.2.12 192.0.2.53",
+		"failover DIR ":                "edge inner",
+		"maintenance on DIR ":          "lvs1 lvs2",
+		"maintenance on DIR lvs1 ":     "",
+		"drain DIR ":                   "dns web",
+		"drain DIR web ":               "192.0.2.11 192.0.2.12",
+		"drill server DIR dns ":        "192.0.2.53",
+		"drill interface DIR ":         "",
+		"zero DIR w":                   "web",
+		"status --run-dir=/no/daemon ": "",
+	} {
+		args := strings.Split("__complete "+strings.Replace(line, "DIR", "--run-dir="+runDir, 1), " ")
+		var out strings.Builder
+		Run(t.Context(), "1.2.3", args, &out, io.Discard)
+		words := strings.Fields(out.String())
+		got := words[:len(words)-1] // the last line is for the shell
+		if !slices.Equal(got, strings.Fields(want)) {
+			t.Errorf("haldir %s: %q, want %q", line, got, want)
+		}
+	}
+}
