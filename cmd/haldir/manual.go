@@ -65,10 +65,14 @@ var (
 	item     = regexp.MustCompile(`(?m)^- (.*)$`)
 )
 
-// firstPage returns haldir(8): how to set up a pair, from the README, and a list of the commands.
+// installation matches the paragraph of the README on building the packages, and the command that installs one.
+var installation = regexp.MustCompile("(?m)^.*`make dist`.*\n\n    apt install .*\n")
+
+// firstPage returns haldir(8): the quick start of the README without the installation, and a list of the commands.
 func firstPage(root *cobra.Command, readme string, date time.Time) []byte {
 	_, guide, _ := strings.Cut(readme, "\n## Quick start")
 	guide, _, _ = strings.Cut(guide, "\n## ")
+	guide = installation.ReplaceAllString(guide, "")
 	var b strings.Builder
 	fmt.Fprintf(&b, "haldir 8 %q haldir Haldir\n==\n# NAME\nhaldir - %s\n# SYNOPSIS\n**haldir** *COMMAND*\n\n# QUICK START%s\n# COMMANDS\n", date.Format("Jan 2006"), root.Short, guide)
 	for _, cmd := range root.Commands() {

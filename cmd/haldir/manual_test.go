@@ -21,8 +21,13 @@ func TestManualPageOfKeysFitsATerminal(t *testing.T) {
 	if out, err := write.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	if first, err := os.ReadFile(filepath.Join(folder, "haldir.8")); err != nil || !strings.Contains(string(first), "[[vrrp]]") {
-		t.Errorf("haldir(8) lacks the quick start of the README (error %v)", err)
+	first, err := os.ReadFile(filepath.Join(folder, "haldir.8"))
+	testenv.Must(t, err)
+	if !strings.Contains(string(first), "[[vrrp]]") {
+		t.Error("haldir(8) lacks the quick start of the README")
+	}
+	if strings.Contains(string(first), "apt install") {
+		t.Error("haldir(8) explains the installation to somebody who has installed it")
 	}
 	var warnings strings.Builder
 	man := exec.Command(program, "--warnings", "--local-file", filepath.Join(folder, "haldir.toml.5"))
