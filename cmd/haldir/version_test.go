@@ -54,7 +54,8 @@ func TestVersionIsThatOfTheDocuments(t *testing.T) {
 	}
 	packages := regexp.MustCompile(`haldir[_:-](\d+\.\d+\.\d+)`)
 	for _, name := range []string{
-		"README.md", "docs/install.md", "etc/examples/cloud-init.yaml", "etc/examples/compose.yaml", "etc/examples/playbook.yml", "etc/examples/pod.yaml",
+		"README.md", "docs/install.md", "docs/production.md",
+		"etc/examples/cloud-init.yaml", "etc/examples/compose.yaml", "etc/examples/playbook.yml", "etc/examples/pod.yaml",
 	} {
 		for _, found := range packages.FindAllStringSubmatch(read(name), -1) {
 			if found[1] != number {

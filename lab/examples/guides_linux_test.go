@@ -60,6 +60,7 @@ func TestCommandsOfTheGuidesWorkOnAPair(t *testing.T) {
 	}
 
 	healthy()
+	lvs1.run("cd /run\n" + testenv.Commands(t, "docs/troubleshooting.md", "haldir version"))
 	lvs1.run(testenv.InSentence(t, "docs/reference/host.md", "ip -d address") + testenv.InSentence(t, "docs/reference/host.md", "ip route show"))
 	for command, want := range map[string]string{
 		testenv.InSentence(t, "docs/troubleshooting.md", "tcpdump"):     "192.0.2.2 > 224.0.0.18: VRRP",

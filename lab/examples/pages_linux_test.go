@@ -27,7 +27,7 @@ func TestCommandsEncryptAndExtendThePairKey(t *testing.T) {
 	defer func() { _ = os.RemoveAll(disk) }()
 	h.run("mkdir /var/lib/systemd; mount --bind " + disk + " /var/lib/systemd; echo 0123456789abcdef0123456789abcdef >/etc/machine-id\n" + testenv.Commands(t, "docs/security.md", "haldir pair key"))
 	want := h.run("haldir pair key >/run/new.key; cat /run/new.key /etc/haldir/pair.key")
-	h.run("cd /run\n" + testenv.Commands(t, "docs/security.md", "systemd-creds encrypt") + testenv.Commands(t, "docs/security.md", "systemd-creds decrypt"))
+	h.run("cd /run\n" + testenv.Commands(t, "docs/reference/pair.md", "systemd-creds encrypt") + testenv.Commands(t, "docs/reference/pair.md", "systemd-creds decrypt"))
 	if got := h.run("test ! -e /etc/haldir/pair.key; systemd-creds decrypt --name=pair.key /etc/haldir/pair.key.cred 2>/dev/null"); got != want {
 		t.Errorf("the credential has\n%s\nwant\n%s", got, want)
 	}

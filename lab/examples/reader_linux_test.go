@@ -15,12 +15,13 @@ var (
 	// fileHeading matches the first line of a file, as "# /etc/haldir/haldir.toml on lvs1, lvs2 and rs1".
 	fileHeading = regexp.MustCompile(`^# (/\S+) on (.*)`)
 	// looking matches commands that change nothing. Like a reader, the test repeats them until the output is right.
-	looking = regexp.MustCompile(`^(curl|ip -brief|haldir (check|status|arp|connections|doctor|events|trace|realserver (status|verify)))\b`)
+	looking = regexp.MustCompile(`^(curl|promtool query|ip -brief|haldir (check|status|arp|connections|doctor|events|trace|realserver (status|verify)))\b`)
 	// varying matches the parts of an output that differ between runs: MAC addresses, times, ports of clients and durations.
 	varying = regexp.MustCompile(`\b(\w\w(:\w\w){5}|\d\d:\d\d:\d\d(\.\d+)?|\d{5}|(\d[\d.]* ?(µs|ms|s|m))+)\b`)
 )
 
 // follow does what a page tells its reader to do: it writes the files and runs the commands, in their order.
+// Commands without a prompt are left to other tests.
 func (s *site) follow(page string) {
 	s.Helper()
 	for _, b := range testenv.Blocks(s, page) {
@@ -30,8 +31,8 @@ func (s *site) follow(page string) {
 			}
 		} else if b.Language == "console" {
 			s.play(b.Text)
-		} else if !b.Untested() {
-			s.Fatalf("%s:%d: this block is neither a file nor commands with prompts", page, b.Line)
+		} else if !b.IsCommands() && !b.Untested() {
+			s.Fatalf("%s:%d: this block is neither a file nor commands", page, b.Line)
 		}
 	}
 }
@@ -132,6 +133,7 @@ func (s *site) server(name string) host {
 		"/etc/units/haldir-realserver.service": testenv.Page(s, "etc/systemd/haldir-realserver.service"),
 		"/etc/units/haproxy.service":           "ExecStart=haproxy -db -f /etc/haproxy/haproxy.cfg\n",
 		"/etc/units/nginx.service":             "ExecStart=nginx -g 'daemon off;'\n",
+		"/etc/units/prometheus.service":        "ExecStart=prometheus --config.file=/etc/prometheus/prometheus.yml\n",
 		"/var/lib/nginx/.keep":                 "",
 		"/var/log/nginx/error.log":             "",
 	} {

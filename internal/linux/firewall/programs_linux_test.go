@@ -2,6 +2,7 @@ package firewall
 
 import (
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -111,7 +112,8 @@ func (s site) opensAsPrinted(program, reset string) {
 	if page := s.printed("docs/vrrp.md", "--add-protocol", program); page != readme {
 		s.Errorf("docs/vrrp.md has\n%sbut the README\n%s", page, readme)
 	}
-	s.opens(s.printed("docs/metrics.md", "9512", program), metrics)
+	s.run(reset)
+	s.opens(s.printed("docs/production.md", "9512", program), slices.Concat(directors, metrics))
 }
 
 func TestCommandsOpenFirewalld(t *testing.T) {

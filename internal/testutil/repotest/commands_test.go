@@ -28,10 +28,11 @@ func TestBlocksOfCommandsAreTestedOrSaySo(t *testing.T) {
 		t.Fatalf("tests take blocks of only %d pages", len(taken))
 	}
 	for _, page := range testenv.UserPages(t) {
-		if strings.Contains(sources, `.follow("`+page+`")`) {
-			continue
-		}
+		followed := strings.Contains(sources, `.follow("`+page+`")`)
 		for _, b := range testenv.Blocks(t, page) {
+			if followed && b.Language == "console" {
+				continue
+			}
 			const runsTheTests = "make test\n"
 			if b.IsCommands() && !b.Untested() && !slices.Contains(taken[page], b.Text) && !strings.HasSuffix(b.Text, runsTheTests) {
 				t.Errorf("%s:%d: no test runs these commands: take them with testenv.Commands, or write \"not tested\" next to them. "+

@@ -1,0 +1,48 @@
+package examples
+
+import (
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// scp stands in for a copy between machines. Each machine has a folder in /mnt/hosts, with the files that others see.
+const scp = `#!/bin/bash
+for name; do
+	[[ $name == *:* ]] && name=/mnt/hosts/${name/:/}
+	names+=("$name")
+done
+exec cp "${names[@]}"
+`
+
+// TestGoingToProduction follows the page behind ufw, with HAProxy and Prometheus.
+func TestGoingToProduction(t *testing.T) {
+	t.Parallel()
+	testenv.Long(t)
+	testenv.Program(t, "haproxy", "haproxy")
+	testenv.Program(t, "firewall", "ufw")
+	testenv.Program(t, "prometheus", "prometheus")
+	s := newSite(t)
+	web1 := s.server("web1").plug("eth0", "lan", "192.0.2.2/24")
+	web2 := s.server("web2").plug("eth0", "lan", "192.0.2.3/24")
+	monitor := s.server("monitor").plug("eth0", "lan", "192.0.2.50/24")
+	monitor.run("printf '192.0.2.2 web1\\n192.0.2.3 web2\\n' >>/etc/hosts")
+
+	hosts := t.TempDir()
+	for _, h := range []host{web1, web2, monitor} {
+		h.Write(t, "/usr/local/sbin/scp", scp, 0o755)
+		h.run("mount -t tmpfs mnt /mnt; mount --mkdir --bind " + hosts + " /mnt/hosts")
+	}
+	firewall := testenv.Commands(t, "docs/production.md", "ufw allow")
+	for _, h := range []host{web1, web2} {
+		own := "/mnt/hosts/" + h.name
+		h.run("mkdir -p " + own + "/etc/haldir; mount --bind " + own + "/etc/haldir /etc/haldir")
+		h.run("install -D -t " + own + "/usr/share/haldir/monitoring " + testenv.Path(t, "etc/monitoring/alerts.yml"))
+		h.Write(t, "/etc/haproxy/haproxy.cfg", "frontend web\n mode http\n bind *:80\n http-request return status 200\n", 0o644)
+		h.run("systemctl start haproxy; ufw logging off; ufw --force enable")
+		h.run("firewall-cmd() { :; }\n" + firewall)
+	}
+	s.follow("docs/production.md")
+	monitor.await("curl -s --noproxy '*' localhost:9090/api/v1/rules | grep -o HaldirNotServed", "HaldirNotServed")
+	monitor.await("curl -s --noproxy '*' -o /dev/null -w '%{http_code}' 192.0.2.100", "200")
+}
