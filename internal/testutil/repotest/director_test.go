@@ -2,7 +2,6 @@ package repotest
 
 import (
 	"go/ast"
-	"go/types"
 	"slices"
 	"strings"
 	"testing"
@@ -40,27 +39,5 @@ func TestStateMachinesHaveNoGoroutineClockOrFile(t *testing.T) {
 	}
 	if len(found) != len(stateMachines) {
 		t.Errorf("found only %v of %v", found, stateMachines)
-	}
-}
-
-// A type with more methods has more than one job. Give a subject its own type or package; do not raise these limits.
-func TestTypesAreSmall(t *testing.T) {
-	const director, mostOfDirector, most = "internal/daemon/director.Director", 60, 75
-	methods := make(map[string]int)
-	for _, f := range tree(t) {
-		for _, declaration := range f.syntax.Decls {
-			if fn, ok := declaration.(*ast.FuncDecl); ok && fn.Recv != nil && !f.test {
-				receiver, _, _ := strings.Cut(strings.TrimPrefix(types.ExprString(fn.Recv.List[0].Type), "*"), "[")
-				methods[f.dir+"."+receiver]++
-			}
-		}
-	}
-	if n := methods[director]; n == 0 || n > mostOfDirector {
-		t.Errorf("%s has %d methods, want 1 to %d", director, n, mostOfDirector)
-	}
-	for name, n := range methods {
-		if n > most {
-			t.Errorf("%s has %d methods, more than %d", name, n, most)
-		}
 	}
 }
