@@ -12,7 +12,7 @@ import (
 var failover = Fault{
 	Name: "failover", Short: "Hand over to the other node, then take the role back",
 	What:  "This node hands over to the other node, as haldir failover does.",
-	Moves: true, MasterOnly: true,
+	Moves: true, HandsOver: true, MasterOnly: true,
 	do: func(ctx context.Context, n *Node, _ Record) error {
 		result, err := n.Client.Failover(ctx, api.FailoverRequest{})
 		if err != nil {

@@ -22,6 +22,8 @@ type Fault struct {
 	Silences bool
 	// Moves is set if a master loses its role until the fault ends.
 	Moves bool
+	// HandsOver is set if the master gives up its role in an orderly way, so that open connections can linger.
+	HandsOver bool
 	// Kills is set if no process of haldir runs on this node during the fault.
 	Kills bool
 	// Deafens is set if this node does not hear the other directors during the fault.
@@ -68,6 +70,8 @@ type Timers struct {
 	Return time.Duration
 	// Forgets is set if the other director cannot continue existing connections.
 	Forgets bool
+	// Linger is how long such connections may finish on this node after a handover. It is the minimum of the routers.
+	Linger time.Duration
 	// Preempts contains the [[vrrp]] blocks in which the preferred node always takes over.
 	Preempts map[string]bool
 	// Stays contains the [[vrrp]] blocks in which this node does not become master again.

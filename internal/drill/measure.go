@@ -115,7 +115,7 @@ const (
 // BudgetOf returns the default budget, which follows from the plan.
 func BudgetOf(p Plan, o probe.Options) report.Budget {
 	outage := p.Notice * allowance
-	if p.Breaks != "" {
+	if p.Breaks != "" || p.Lingers { // the requests of a probe on the other node cannot linger
 		outage += underWay
 	}
 	if outage == 0 {

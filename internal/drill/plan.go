@@ -27,6 +27,8 @@ type Plan struct {
 	Notice api.Milliseconds `json:"clients_notice_ms"`
 	// Breaks describes the connections that are cut, if any.
 	Breaks string `json:"connections_cut,omitempty"`
+	// Lingers is set if open connections survive because they finish on the old master.
+	Lingers bool `json:"connections_linger,omitempty"`
 	// Restores is set if the guard ends the fault. The field Lasts is how long the fault lasts until then.
 	Restores bool             `json:"restores"`
 	Lasts    api.Milliseconds `json:"lasts_ms"`
@@ -54,9 +56,7 @@ func NewPlan(f Fault, target []string, lasts time.Duration, t Timers, s api.Stat
 	if f.Silences && p.Master {
 		p.Notice = api.Of(t.Crash)
 	}
-	if p.Breaks = f.Breaks; f.Moves && p.Master && t.Forgets {
-		p.Breaks = "open connections are cut, because the other node does not know them"
-	}
+	p.foreseeConnections(f, lasts, t)
 	for _, name := range masterOf(s) {
 		if f.Moves && t.Stays[config.Block(name)] {
 			p.Stays = append(p.Stays, name)

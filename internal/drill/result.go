@@ -34,6 +34,9 @@ func (d *Drill) report(c course) report.Report {
 			r.Fault.Restored = m.At
 		}
 	}
+	if d.Plan.Lingers {
+		demandLinger(&r)
+	}
 	r.Result, r.Reason = r.Judge()
 	return r
 }

@@ -199,6 +199,7 @@ func (d *Drill) followGuard(ctx context.Context, g *supervisor.Detached, c *cour
 	ticker := time.NewTicker(look)
 	defer ticker.Stop()
 	interrupted := ctx.Done()
+	var handedOver <-chan time.Time
 	for {
 		select {
 		case m, more := <-moments:
@@ -210,9 +211,16 @@ func (d *Drill) followGuard(ctx context.Context, g *supervisor.Detached, c *cour
 				c.disturbed = "causing the fault failed: " + m.Problem
 				d.Say("Causing the fault failed: %s.", m.Problem)
 			}
+			if m.Step == Done && m.Problem == "" && d.measuresReturn() {
+				handedOver = time.After(stepDistance)
+			}
 			if m.Step == Undone {
 				d.Say("%s", report.TakenBack)
 				return
+			}
+		case <-handedOver:
+			if time.Until(c.record.Until) > stepDistance {
+				d.Probe.BeforeReturn()
 			}
 		case <-ticker.C:
 			if s, err := d.status(context.Background()); err == nil && !d.Fault.Deafens {

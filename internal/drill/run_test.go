@@ -82,7 +82,11 @@ type watcher struct {
 	from  time.Time
 	spoil func(*report.Clients)
 	gone  error // the error of a probe that does not report
+	// returns is set when the drill has asked for connections for the return.
+	returns bool
 }
+
+func (w *watcher) BeforeReturn() { w.returns = true }
 
 func (w *watcher) Start(context.Context, probe.Options) error { w.from = time.Now(); return nil }
 func (w *watcher) Progress() probe.Progress                   { return probe.Progress{Sent: 1, Answered: 1, Calm: calm} }

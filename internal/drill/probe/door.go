@@ -102,6 +102,9 @@ func (d *Door) Progress() Progress {
 	return p
 }
 
+// BeforeReturn implements Prober.
+func (d *Door) BeforeReturn() { d.change(func() { d.order.BeforeReturn = true }) }
+
 // Stop implements Prober.
 func (d *Door) Stop(ctx context.Context) (report.Clients, []report.Clock, error) {
 	d.change(func() { d.order.Stop, d.ending = true, time.Now() })

@@ -2,9 +2,11 @@ package probe
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -15,76 +17,122 @@ import (
 )
 
 const (
-	// aliveEvery is the interval of TCP keepalive packets. A connection counts as broken if, at the end, they have been
-	// unanswered for longer than the constant mute.
+	// aliveEvery is the interval of TCP keepalive packets.
 	aliveEvery = time.Second
-	mute       = 3 * time.Second
+	// aliveTimeout is how long a connection may take at the end to show that it works. After that it counts as hanging.
+	aliveTimeout = 3 * aliveEvery
 )
 
-// lasting are connections that stay open. They carry no data: the kernel's keepalive packets are enough to test the path
-// to the server and back. Each connection maps to a channel that receives the error that ended it, or nil if the server
-// closed it normally.
-type lasting map[net.Conn]chan error
+// errSilent is the state of a hanging connection.
+var errSilent = errors.New("the other end is silent")
 
-// openLasting opens the connections to a target that stay open.
-func openLasting(ctx context.Context, t Target, timeout time.Duration) (lasting, error) {
-	l := make(lasting)
+// Lasting are connections that stay open. They send no data: the kernel's keepalive packets are enough to test the path
+// to the server and back.
+type Lasting []*connection
+
+// connection is one of Lasting.
+type connection struct {
+	*net.TCPConn
+	// ended receives the error that ended the connection, or io.EOF if the server closed it normally.
+	ended chan error
+}
+
+// OpenLasting opens count connections to an address, in the network namespace of the calling thread. The timeout
+// applies to each of them.
+func OpenLasting(ctx context.Context, address netip.AddrPort, count int, timeout time.Duration) (Lasting, error) {
+	var l Lasting
 	dialer := net.Dialer{
 		Timeout:         timeout,
 		KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: aliveEvery, Interval: aliveEvery, Count: 10},
 	}
-	for range t.Lasting {
-		conn, err := dialer.DialContext(ctx, "tcp", t.Address.String())
+	for range count {
+		conn, err := dialer.DialTCP(ctx, "tcp", netip.AddrPort{}, address)
 		if err != nil {
-			l.stop()
+			l.Close()
 			return nil, fmt.Errorf("opening a connection to keep: %w", err)
 		}
-		ended := make(chan error, 1)
-		l[conn] = ended
-		go func() {
-			_, err := io.Copy(io.Discard, conn)
-			ended <- err
-			_ = conn.Close()
-		}()
+		c := &connection{TCPConn: conn, ended: make(chan error, 1)}
+		l = append(l, c)
+		go c.read()
 	}
 	return l, nil
 }
 
-// stop closes the connections and returns the result. A second call does nothing.
-func (l lasting) stop() report.Lasting {
-	result := report.Lasting{Opened: len(l)}
-	for conn, ended := range l {
-		open, silent := len(ended) == 0, silentFor(conn) > mute
-		_ = conn.Close()
-		switch err := <-ended; {
-		case open && !silent:
-			result.Kept++
-		case open:
-			result.Broken++
-			result.Errors = slicesx.Include(result.Errors, "the other end is silent")
-		case err != nil:
-			result.Broken++
-			result.Errors = slicesx.Include(result.Errors, reason(err))
-		default:
-			result.Ended++
-		}
+// read discards all data until the connection ends.
+func (c *connection) read() {
+	_, err := io.Copy(io.Discard, c.TCPConn)
+	if err == nil {
+		err = io.EOF
 	}
-	clear(l)
+	c.ended <- err
+	_ = c.Close()
+}
+
+// Close closes the connections.
+func (l Lasting) Close() {
+	for _, c := range l {
+		_ = c.Close()
+	}
+}
+
+// Count returns the states of the connections, and closes them. A connection counts as kept only if a packet of the
+// other end arrives after the time since, so Count waits for that.
+func (l Lasting) Count(since time.Time) report.Lasting {
+	defer l.Close()
+	result := report.Lasting{Opened: len(l)}
+	for _, c := range l {
+		err := c.state(since)
+		switch {
+		case err == nil:
+			result.Kept++
+			continue
+		case errors.Is(err, io.EOF):
+			result.Ended++
+			continue
+		case errors.Is(err, unix.ECONNRESET):
+			result.Reset++
+		default:
+			result.Hanging++
+		}
+		result.Broken++
+		result.Errors = slicesx.Include(result.Errors, reason(err))
+	}
 	slices.Sort(result.Errors)
 	return result
 }
 
-// silentFor returns the time since the other end last acknowledged a packet.
-func silentFor(conn net.Conn) time.Duration {
-	raw, err := conn.(*net.TCPConn).SyscallConn()
-	if err != nil {
-		return 0
-	}
-	var silent time.Duration
-	_ = raw.Control(func(fd uintptr) {
-		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
-			silent = time.Duration(info.Last_ack_recv) * time.Millisecond
+// state returns nil if the connection is open and receives a packet after the time since. Otherwise it returns the
+// error that ended the connection, or errSilent.
+func (c *connection) state(since time.Time) error {
+	for {
+		waited := time.Since(since)
+		if c.heardWithin(waited) {
+			return nil
 		}
+		select {
+		case err := <-c.ended:
+			return err
+		case <-time.After(lookEvery):
+		}
+		if waited > aliveTimeout {
+			return errSilent
+		}
+	}
+}
+
+// heardWithin reports whether the connection is established, and has received a packet in the last period d.
+func (c *connection) heardWithin(d time.Duration) (heard bool) {
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return false
+	}
+	_ = raw.Control(func(fd uintptr) { // fails if the connection has ended
+		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+		if err != nil || info.State != unix.BPF_TCP_ESTABLISHED {
+			return
+		}
+		silent := time.Duration(min(info.Last_ack_recv, info.Last_data_recv)) * time.Millisecond
+		heard = silent < d
 	})
-	return silent
+	return heard
 }

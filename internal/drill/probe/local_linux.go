@@ -32,7 +32,9 @@ type local struct {
 	begin   time.Time
 	options Options
 	streams []*stream
-	lasting []lasting
+	lasting []Lasting // for each stream
+	// returning waits until the connections for the return are open. It is nil until BeforeReturn is called.
+	returning func() (Lasting, error)
 	// untested contains a sentence for each target without a route.
 	untested []string
 
@@ -107,13 +109,49 @@ func (l *local) ready(ctx context.Context) error {
 		}
 	}
 	for _, s := range l.streams {
-		opened, err := openLasting(ctx, s.target, l.options.Timeout)
+		opened, err := OpenLasting(ctx, s.target.Address, s.target.Lasting, l.options.Timeout)
 		if err != nil {
 			return fmt.Errorf("probing %s: %w", s.target.Address, err)
 		}
 		l.lasting = append(l.lasting, opened)
 	}
 	return nil
+}
+
+// BeforeReturn implements Prober. A director opens no connections to an address that it has taken over, because they
+// would not leave its machine.
+func (l *local) BeforeReturn() {
+	if l.returning != nil {
+		return
+	}
+	l.returning = sync.OnceValues(func() (all Lasting, err error) {
+		for _, s := range l.streams {
+			if s.standby {
+				continue
+			}
+			opened, err := OpenLasting(context.Background(), s.target.Address, s.target.Lasting, l.options.Timeout)
+			if err != nil {
+				return all, fmt.Errorf("%s: %w", s.target.Address, err)
+			}
+			all = append(all, opened...)
+		}
+		return all, nil
+	})
+	go func() { _, _ = l.returning() }()
+}
+
+// countReturning adds the connections for the return to the measurements. The time end is when the probe stopped.
+func (l *local) countReturning(c *report.Clients, end time.Time) {
+	if l.returning == nil {
+		return
+	}
+	opened, err := l.returning()
+	if err != nil {
+		c.Untested = append(c.Untested, fmt.Sprintf("Some open connections at the return: %v.", err))
+	}
+	if len(opened) > 0 {
+		c.Steps = append(c.Steps, report.Step{Name: report.StepReturn, Lasting: opened.Count(end)})
+	}
 }
 
 // Progress implements Prober.
@@ -143,6 +181,9 @@ func (l *local) finish(exchanges []exchange) (report.Clients, error) {
 		return c, errors.New("the probe was not started")
 	}
 	times := l.stop()
+	end := time.Now()
+	lasting := slicesx.Map(l.lasting, func(opened Lasting) report.Lasting { return opened.Count(end) })
+	l.countReturning(&c, end)
 	if err := l.restore(); err != nil {
 		return c, fmt.Errorf("restoring the kernel parameters that the probe changed: %w", err)
 	}
@@ -156,9 +197,10 @@ func (l *local) finish(exchanges []exchange) (report.Clients, error) {
 	}
 	for i, s := range l.streams {
 		account := s.account(s.target, l.begin, times)
-		if i < len(l.lasting) && s.target.Lasting > 0 {
-			account.Lasting = new(l.lasting[i].stop())
+		if i < len(lasting) && s.target.Lasting > 0 {
+			account.Lasting = &lasting[i]
 		}
+		c.OnDirector = c.OnDirector || s.standby
 		c.Streams = append(c.Streams, account)
 	}
 	c.Blind = reported(times, l.begin)

@@ -1,7 +1,6 @@
 package probe
 
 import (
-	"context"
 	"io"
 	"net"
 	"net/http"
@@ -194,42 +193,5 @@ func TestLocalMeasuresTCP(t *testing.T) {
 	err = On(nil).Start(t.Context(), Options{Targets: []Target{{Address: address, Protocol: "tcp", Rate: 10}}})
 	if err == nil || !strings.Contains(err.Error(), "does not answer the probe: connection refused") {
 		t.Errorf("a probe of a silent service begins with %v", err)
-	}
-}
-
-func TestLastingCountsBrokenConnections(t *testing.T) {
-	listener, err := net.Listen("tcp4", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = listener.Close() }()
-	accepted := make(chan *net.TCPConn, 1000)
-	go func() {
-		for {
-			conn, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			accepted <- conn.(*net.TCPConn)
-		}
-	}()
-	opened, err := openLasting(context.Background(), Target{Address: addressOf(listener.Addr()), Lasting: 3}, testenv.Patience)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ended, broken, kept := <-accepted, <-accepted, <-accepted
-	defer func() { _ = kept.Close() }()
-	_ = ended.Close()
-	_ = broken.SetLinger(0)
-	_ = broken.Close()
-	testenv.Await(t, "two ends", func() bool {
-		ends := 0
-		for _, ended := range opened {
-			ends += len(ended)
-		}
-		return ends == 2
-	})
-	if r := opened.stop(); r.Opened != 3 || r.Kept != 1 || r.Ended != 1 || r.Broken != 1 || r.Errors[0] != "connection reset by peer" {
-		t.Errorf("lasting connections: %+v, want one kept, one ended and one broken", r)
 	}
 }

@@ -27,6 +27,8 @@ func (*local) Start(context.Context, Options) error {
 
 func (*local) Progress() Progress { return Progress{} }
 
+func (*local) BeforeReturn() {}
+
 func (*local) Stop(context.Context) (report.Clients, []report.Clock, error) {
 	return report.Clients{}, nil, errors.ErrUnsupported
 }

@@ -17,6 +17,9 @@ type Prober interface {
 	// Start starts to send requests, and returns when every target has answered.
 	Start(ctx context.Context, o Options) error
 	Progress() Progress
+	// BeforeReturn opens a second set of lasting connections in the background, for the step report.StepReturn. Further
+	// calls do nothing.
+	BeforeReturn()
 	// Stop sends no more requests, waits for the last answers and returns the measurements. Their times are based on the
 	// clock of this machine. It also returns how much the clock of the probe differed.
 	Stop(ctx context.Context) (report.Clients, []report.Clock, error)

@@ -195,6 +195,9 @@ func (p *visit) follow(ctx context.Context, prober *local, started <-chan error,
 				p.Say("The drill answers again.")
 			}
 			heard, missed = time.Now(), false
+			if o.BeforeReturn && p.said.Sending {
+				prober.BeforeReturn()
+			}
 			if o.Stop && p.said.Sending {
 				return nil
 			}

@@ -14,6 +14,10 @@ type Clients struct {
 	// Node is the name of the probe's machine.
 	Node    string   `json:"node"`
 	Streams []Stream `json:"streams"`
+	// Steps counts the connections that were opened for later steps. Each Stream has those from before the fault.
+	Steps []Step `json:"steps,omitempty"`
+	// OnDirector is set if the probe ran on a node that may take over one of the probed addresses.
+	OnDirector bool `json:"on_director,omitempty"`
 	// Blind lists the times in which the probe could not measure, because its process was delayed or its own network failed.
 	// Requests that fail in these times do not count.
 	Blind []Blind `json:"blind,omitempty"`
@@ -116,16 +120,6 @@ func (s *Stream) Add(r ledger.Report) {
 	}
 }
 
-// Lasting counts the connections that were opened before the fault and kept until the end.
-type Lasting struct {
-	Opened int `json:"opened"`
-	Kept   int `json:"kept"`
-	Broken int `json:"broken"`
-	// Ended counts connections that the server closed normally, as servers do with idle connections.
-	Ended  int      `json:"ended"`
-	Errors []string `json:"errors,omitempty"`
-}
-
 // Picture counts the requests that were sent in each time step.
 type Picture struct {
 	From time.Time        `json:"from"`
@@ -154,19 +148,6 @@ func (c Clients) Lost() uint64 { return c.sum(Stream.Failed) }
 
 // Sent returns the number of requests.
 func (c Clients) Sent() uint64 { return c.sum(func(s Stream) uint64 { return s.Sent }) }
-
-// Broken returns the number of open connections that broke.
-func (c Clients) Broken() int { return c.lasting().Broken }
-
-// lasting adds up the numbers of open connections to all services.
-func (c Clients) lasting() (sum Lasting) {
-	for _, s := range c.Streams {
-		if l := s.Lasting; l != nil {
-			sum = Lasting{Opened: sum.Opened + l.Opened, Kept: sum.Kept + l.Kept, Broken: sum.Broken + l.Broken, Ended: sum.Ended + l.Ended}
-		}
-	}
-	return sum
-}
 
 // Shift corrects all times for the difference between two clocks.
 func (c *Clients) Shift(by time.Duration) {

@@ -52,7 +52,7 @@ func (r Report) faults() []string {
 	if lost := c.Lost(); lost > r.Budget.MaxLost {
 		add("%d of %s got no good answer, but the budget is %d", lost, count(c.Sent(), "request"), r.Budget.MaxLost)
 	}
-	if broken := c.Broken(); broken > 0 && !r.Announced.Breaks {
+	if broken := r.wronglyBroken(); broken > 0 {
 		add("%s broke, but none may break", count(uint64(broken), "open connection"))
 	}
 	for _, s := range r.After {

@@ -99,6 +99,12 @@ func (p *page) summary(r Report) {
 		}
 		p.add("  "+f.Name, 16, f.Value+" "+f.Note)
 	}
+	if steps := r.Connections(); len(steps) > 1 {
+		p.heading("Open connections at each step")
+		for _, f := range steps {
+			p.add("  "+f.Name, 16, f.Value+" "+f.Note)
+		}
+	}
 	p.heading("Drill " + r.ID)
 	p.add("  Fault", 16, r.Fault.Text)
 	p.add("  Announced", 16, r.Announced.Text)
@@ -181,9 +187,8 @@ func (r Report) Headline() []Fact {
 		{Name: "Outage", Value: Duration(c.Outage()), Note: allowed, Bad: c.Outage() > r.Budget.MaxOutage},
 		{Name: "Lost", Value: fmt.Sprint(c.Lost()), Note: fmt.Sprintf("of %s, %d allowed", count(c.Sent(), "request"), r.Budget.MaxLost), Bad: c.Lost() > r.Budget.MaxLost},
 	}
-	l := c.lasting()
-	if opened := l.Opened - l.Ended; opened > 0 { // connections that the server closed normally do not count
-		facts = append(facts, Fact{Name: "Connections", Value: fmt.Sprintf("%d kept", l.Kept), Note: fmt.Sprintf("of %d opened before", opened), Bad: l.Broken > 0 && !r.Announced.Breaks})
+	if connections, ok := r.allConnections(); ok {
+		facts = append(facts, connections)
 	}
 	return facts
 }
@@ -225,14 +230,11 @@ func (s Stream) Facts(origin time.Time) []Fact {
 		})
 	}
 	if l := s.Lasting; l != nil {
-		note := fmt.Sprintf("of %d", l.Opened)
-		if l.Broken > 0 {
-			note += fmt.Sprintf(", %d broken (%s)", l.Broken, strings.Join(l.Errors, ", "))
+		connections := l.fact("connections")
+		if len(l.Errors) > 0 {
+			connections.Note += " (" + strings.Join(l.Errors, ", ") + ")"
 		}
-		if l.Ended > 0 {
-			note += fmt.Sprintf(", %d closed normally by the server", l.Ended)
-		}
-		facts = append(facts, Fact{Name: "connections", Value: fmt.Sprintf("%d kept", l.Kept), Note: note})
+		facts = append(facts, connections)
 	}
 	return append(facts, Fact{Name: "probe delay", Value: Duration(s.Late), Note: "at most, for 99% of the requests"})
 }

@@ -1,0 +1,67 @@
+package drill
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/drill/report"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+const (
+	// countingTime is how long a drill needs its open connections after the fault, until it has counted them.
+	countingTime = 5 * time.Second
+	// stepDistance is the least time between a step and the opening of the connections for the return.
+	stepDistance = 500 * time.Millisecond
+)
+
+// lingerOf returns how long all connections of the probe may finish on a master that has handed over. It is zero if
+// there are services, whose connections do not linger.
+func lingerOf(cfg *config.Config) time.Duration {
+	if len(cfg.Services) > 0 || len(cfg.VRRP) == 0 {
+		return 0
+	}
+	return slices.Min(slicesx.Map(cfg.VRRP, func(v config.VRRP) time.Duration {
+		if cfg.LingerObstacle(v) != "" {
+			return 0
+		}
+		return v.Linger
+	}))
+}
+
+// foreseeConnections records what happens to open connections during a fault of the given duration.
+func (p *Plan) foreseeConnections(f Fault, lasts time.Duration, t Timers) {
+	switch {
+	case !f.Moves || !p.Master || !t.Forgets:
+		p.Breaks = f.Breaks
+	case !f.HandsOver || t.Linger == 0:
+		p.Breaks = "open connections are cut, because the other node does not know them"
+	case t.Linger < lasts+countingTime:
+		p.Breaks = fmt.Sprintf("connections that are still open after the linger of %v are cut", t.Linger)
+	default:
+		p.Lingers = true
+	}
+}
+
+// measuresReturn reports whether the end of the fault is a second handover, with open connections of its own.
+func (d *Drill) measuresReturn() bool {
+	return d.Probe != nil && d.Fault.HandsOver && len(d.Plan.Stays) == 0
+}
+
+// demandLinger makes a report fail if a connection broke although it should have lingered.
+func demandLinger(r *report.Report) {
+	if r.Clients == nil {
+		return
+	}
+	if r.Clients.OnDirector {
+		r.Announced.Breaks = true
+		r.Untested = append(r.Untested,
+			"The linger: the connections of a probe on the other node break when that node takes over.")
+		return
+	}
+	for i := range r.Clients.Steps {
+		r.Clients.Steps[i].MustSurvive = true
+	}
+}

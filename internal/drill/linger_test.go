@@ -1,0 +1,74 @@
+package drill
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/drill/report"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+func TestPlanForeseesTheLinger(t *testing.T) {
+	for _, c := range []struct {
+		fault  Fault
+		linger time.Duration
+		want   string
+	}{
+		{failover, 0, "Open connections are cut"},
+		{failover, 8 * time.Second, "Connections that are still open after the linger of 8s are cut"},
+		{failover, 30 * time.Second, "Nothing."},
+		{silence, 30 * time.Second, "Open connections are cut"},
+	} {
+		p, err := NewPlan(c.fault, nil, 0, Timers{Forgets: true, Linger: c.linger}, well())
+		testenv.Must(t, err)
+		got := p.Announced()
+		if !strings.HasPrefix(got.Text, c.want) || got.Breaks == p.Lingers {
+			t.Errorf("%s with a linger of %v: %+v, lingers: %v; want %q", c.fault.Name, c.linger, got, p.Lingers, c.want)
+		}
+	}
+}
+
+func TestShortestLingerCounts(t *testing.T) {
+	cfg := &config.Config{VRRP: []config.VRRP{{Linger: time.Minute}, {Linger: time.Second}}}
+	if got := lingerOf(cfg); got != time.Second {
+		t.Errorf("linger = %v, want 1s", got)
+	}
+	cfg.Services = []config.Service{{}}
+	if got := lingerOf(cfg); got != 0 {
+		t.Errorf("with a service: linger = %v, want none", got)
+	}
+}
+
+func TestConnectionsMustSurviveTheReturnOnlyWithLinger(t *testing.T) {
+	for _, c := range []struct {
+		name                string
+		lingers, onDirector bool
+		want                report.Result
+	}{
+		{name: "without linger", want: report.Passed},
+		{name: "with linger", lingers: true, want: report.Failed},
+		{name: "with a probe on the other node", lingers: true, onDirector: true, want: report.Passed},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			w := &watcher{}
+			w.spoil = func(clients *report.Clients) {
+				clients.OnDirector = c.onDirector
+				if w.returns {
+					clients.Steps = []report.Step{{Lasting: report.Lasting{Opened: 1, Broken: 1, Hanging: 1}}}
+				}
+			}
+			d, _ := rehearsal(t, &rehearsed{}, w)
+			d.Plan.Lingers = c.lingers
+			d.Plan.Lasts = api.Of(time.Hour) // the drill ends it, because the watcher reports no further answers
+			got, err := d.Run(t.Context())
+			testenv.Must(t, err)
+			if got.Result != c.want || !w.returns {
+				t.Errorf("%s: %s; opened connections for the return: %v; want %s", got.Result, got.Reason, w.returns, c.want)
+			}
+		})
+	}
+}

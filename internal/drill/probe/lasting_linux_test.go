@@ -1,0 +1,78 @@
+package probe
+
+import (
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"reflect"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/drill/report"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// deafen makes a socket drop all packets, like a machine that is gone.
+func deafen(t *testing.T, conn *net.TCPConn) {
+	t.Helper()
+	testenv.Must(t, conn.SetKeepAlive(false))
+	raw, err := conn.SyscallConn()
+	testenv.Must(t, err)
+	dropAll := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}
+	testenv.Must(t, raw.Control(func(fd uintptr) {
+		err = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &dropAll)
+	}))
+	if err != nil {
+		testenv.Root(t) // newer kernels let only root filter TCP sockets
+		t.Fatal(err)
+	}
+}
+
+// The hanging connection has worked until just before the count.
+func TestLastingCountsConnectionsByTheirState(t *testing.T) {
+	listener, err := net.ListenTCP("tcp4", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	testenv.Must(t, err)
+	defer func() { _ = listener.Close() }()
+	opened, err := OpenLasting(t.Context(), addressOf(listener.Addr()), 4, testenv.Patience)
+	testenv.Must(t, err)
+	accept := func() *net.TCPConn {
+		conn, err := listener.AcceptTCP()
+		testenv.Must(t, err)
+		t.Cleanup(func() { _ = conn.Close() })
+		return conn
+	}
+	testenv.Must(t, accept().Close())
+	reset := accept()
+	testenv.Must(t, reset.SetLinger(0))
+	testenv.Must(t, reset.Close())
+	deafen(t, accept())
+	accept()
+
+	const tick = 20 * time.Millisecond // more than a tick of the kernel's clock
+	want := report.Lasting{
+		Opened: 4, Kept: 1, Ended: 1, Broken: 2, Reset: 1, Hanging: 1,
+		Errors: []string{"connection reset by peer", "the other end is silent"},
+	}
+	if got := opened.Count(time.Now().Add(tick)); !reflect.DeepEqual(got, want) {
+		t.Errorf("connections: %+v, want %+v", got, want)
+	}
+}
+
+func TestRemoteProbeOpensConnectionsForTheReturn(t *testing.T) {
+	server := httptest.NewServer(http.NotFoundHandler())
+	defer server.Close()
+	door, visit := opened(t)
+	done := run(t.Context(), visit)
+	target := Target{Address: addressOf(server.Listener.Addr()), Protocol: "http", Rate: 10, Lasting: 2}
+	testenv.Must(t, door.Start(t.Context(), Options{Targets: []Target{target}, Timeout: 10 * time.Second}))
+	door.BeforeReturn()
+	got, _, err := door.Stop(t.Context())
+	testenv.Must(t, err)
+	testenv.Must(t, (<-done).err)
+	want := []report.Step{{Name: report.StepReturn, Lasting: report.Lasting{Opened: 2, Kept: 2}}}
+	if !reflect.DeepEqual(got.Steps, want) {
+		t.Errorf("steps: %+v, want %+v", got.Steps, want)
+	}
+}
