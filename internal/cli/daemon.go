@@ -19,11 +19,32 @@ type daemonCommand struct {
 	output
 	configFlags
 	daemonFlags
-	release string // only the director reports it
+	release string     // only the director reports it
+	log     daemon.Log // set by logged
 }
 
 func (c *daemonCommand) daemon() daemon.Daemon {
-	return daemon.Daemon{Config: c.config, RunDir: c.runDir, StateDir: c.stateDir, Release: c.release, Stdout: c.stdout, Stderr: c.stderr}
+	return daemon.Daemon{
+		Config: c.config, RunDir: c.runDir, StateDir: c.stateDir, Release: c.release,
+		Stdout: c.stdout, Stderr: c.stderr, Log: c.log,
+	}
+}
+
+// logged runs the main function of a process with its log.
+func (c *daemonCommand) logged(process string, run func() error) error {
+	c.log = daemon.OpenLog(c.stderr, process)
+	return afterLog(c.log, run())
+}
+
+// afterLog waits for the last lines of a log, and returns the result of its command. If the log is blocked, only the
+// exit status remains, because printing the error would block too.
+func afterLog(log daemon.Log, err error) error {
+	blocked := log.Flush() != nil
+	status, failed := errors.AsType[*statusError](problem(err))
+	if blocked && failed {
+		return &statusError{code: status.code}
+	}
+	return err
 }
 
 func newRun(out output) *cobra.Command {
@@ -48,7 +69,7 @@ adds details such as each VRRP transition and each change of a priority.`,
 			if debug {
 				daemon.EnableDebug()
 			}
-			return c.run(cmd.Context(), uptime)
+			return c.logged("supervisor", func() error { return c.run(cmd.Context(), uptime) })
 		},
 	}
 	cmd.Flags().BoolVar(&debug, "debug", false, "add debug messages to the log")
@@ -84,7 +105,7 @@ handed over.`,
 			if err := privilege.Check(); err != nil {
 				return usage(err)
 			}
-			return c.daemon().Cleanup(cmd.Context(), c.socketPath())
+			return c.logged("cleanup", func() error { return c.daemon().Cleanup(cmd.Context(), c.socketPath()) })
 		},
 	}, c.addSocket)
 }
@@ -98,12 +119,14 @@ func (c *daemonCommand) newRole(role supervisor.Role, run func(context.Context, 
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM)
 			defer stop()
-			inherited, err := supervisor.Inherit(role, daemon.NewLogger(c.stderr, string(role)))
-			if err != nil {
-				return err
-			}
-			defer inherited.Close()
-			return run(ctx, inherited)
+			return c.logged(string(role), func() error {
+				inherited, err := supervisor.Inherit(role, c.log.Logger)
+				if err != nil {
+					return err
+				}
+				defer inherited.Close()
+				return run(ctx, inherited)
+			})
 		},
 	}
 }

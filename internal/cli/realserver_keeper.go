@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"os"
 	"os/signal"
 	"strings"
@@ -44,7 +45,8 @@ leaves the host unchanged, and the next run continues from there.`,
 			if drain < 0 {
 				return usagef("--drain %s: must not be negative", drain)
 			}
-			return c.keep(cmd.Context(), leave, drain)
+			log := daemon.OpenLog(c.stderr, "realserver")
+			return afterLog(log, c.keep(cmd.Context(), log.Logger, leave, drain))
 		},
 	}
 	cmd.Flags().BoolVar(&leave, "leave", false, "do not undo anything at the end")
@@ -52,7 +54,7 @@ leaves the host unchanged, and the next run continues from there.`,
 	return withFlags(cmd, c.addConfig, c.addRunDir)
 }
 
-func (c *realserverCommand) keep(ctx context.Context, leave bool, drain time.Duration) error {
+func (c *realserverCommand) keep(ctx context.Context, log *slog.Logger, leave bool, drain time.Duration) error {
 	options := c.config.LenientOptions()
 	if _, err := load.Files(c.config.Path, options); err != nil {
 		return usage(err)
@@ -69,6 +71,7 @@ func (c *realserverCommand) keep(ctx context.Context, leave bool, drain time.Dur
 	defer signal.Stop(reload)
 
 	runner := c.runner()
+	runner.Log = log
 	notify := func(state string) { daemon.NotifySystemd(runner.Log, state) }
 	watched, err := sd.SdWatchdogEnabled(false)
 	if err != nil {

@@ -36,7 +36,7 @@ func directorRuns(ctx context.Context, socket string) bool {
 
 // Cleanup restores the host after all processes have died. It does nothing while haldir runs, or answers at the API socket.
 func (d Daemon) Cleanup(ctx context.Context, socket string) error {
-	log := NewLogger(d.Stderr, "cleanup")
+	log := d.Log.Logger
 	// The lock is held while haldir runs, even if its director does not answer.
 	switch lock, err := supervisor.Lock(d.RunDir); {
 	case err == nil:

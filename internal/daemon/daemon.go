@@ -14,8 +14,10 @@ type Daemon struct {
 	Config           source.File
 	RunDir, StateDir string
 	// Release is the version of this program.
-	Release        string
+	Release string
+	// Stdout and Stderr are for the children. This process uses Log.
 	Stdout, Stderr io.Writer
+	Log            Log
 }
 
 // RefusedError is the reason why a process did not start. Nothing was changed.

@@ -5,9 +5,14 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"os/signal"
+	"syscall"
+	"time"
 
 	sd "github.com/coreos/go-systemd/v22/daemon"
 	"github.com/coreos/go-systemd/v22/journal"
+
+	"github.com/haldir-lb/haldir/internal/util/logqueue"
 )
 
 // debugVariable turns on debug messages.
@@ -16,10 +21,38 @@ const debugVariable = "HALDIR_DEBUG"
 // EnableDebug turns on debug messages for new loggers, in this process and in those that it starts.
 func EnableDebug() { _ = os.Setenv(debugVariable, "1") } // fails only for an invalid name
 
-// NewLogger returns a logger that writes text lines. In systemd's journal, they have a priority and no time.
+// flushTimeout is how long Log.Flush waits.
+const flushTimeout = 3 * time.Second
+
+// Log is the log of a process that must continue even if its log blocks or has no reader.
+type Log struct {
+	*slog.Logger
+	queue *logqueue.Queue
+}
+
+// OpenLog returns a log that never waits for w. Call Flush before the process ends.
+func OpenLog(w io.Writer, process string) Log {
+	// By default, a write to a standard error without a reader ends the process. Hooks would inherit signal.Ignore.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+	direct := NewLogger(w, process)
+	queue := logqueue.New(w, func(dropped int) {
+		direct.Warn("dropped lines because the log did not accept them", "lines_lost", dropped)
+	})
+	return Log{newLogger(queue, isJournal(w)).With("process", process), queue}
+}
+
+// Flush waits until all lines are written. It returns an error if the log is blocked.
+func (l Log) Flush() error { return l.queue.Flush(flushTimeout) }
+
+// NewLogger returns a logger that writes text lines, and waits for w. In systemd's journal, the lines have a priority
+// and no time.
 func NewLogger(w io.Writer, process string) *slog.Logger {
+	return newLogger(w, isJournal(w)).With("process", process)
+}
+
+func isJournal(w io.Writer) bool {
 	journaled, _ := journal.StderrIsJournalStream() // after an error, plain lines are the safe choice
-	return newLogger(w, journaled && w == os.Stderr).With("process", process)
+	return journaled && w == os.Stderr
 }
 
 func newLogger(w io.Writer, journaled bool) *slog.Logger {

@@ -48,7 +48,7 @@ func (d Daemon) RunSpeaker(ctx context.Context, in *supervisor.Inherited, booted
 			runtime.GOMAXPROCS(all)
 		}
 	}
-	return speaker.Run(ctx, in.Links[supervisor.Director], vrrpsock.Network{Deposit: in.Deposit}, booted, in.Orphaned, in.Pulse, oneProcessor, NewLogger(d.Stderr, "speaker"))
+	return speaker.Run(ctx, in.Links[supervisor.Director], vrrpsock.Network{Deposit: in.Deposit}, booted, in.Orphaned, in.Pulse, oneProcessor, d.Log.Logger)
 }
 
 // RunChecker runs the checker process.
@@ -60,13 +60,13 @@ func (d Daemon) RunChecker(ctx context.Context, in *supervisor.Inherited) error 
 		cancel()
 	}()
 	go memory.Trim(ctx, alarm.Kernel())
-	return checker.Run(ctx, in.Links[supervisor.Director], in.Pulse, NewLogger(d.Stderr, "checker"))
+	return checker.Run(ctx, in.Links[supervisor.Director], in.Pulse, d.Log.Logger)
 }
 
 // RunDirector runs the director process. The parameter next is the program to run after an upgrade. If the first director
 // of a node cannot start with the configuration, the error contains a RefusedError.
 func (d Daemon) RunDirector(ctx context.Context, in *supervisor.Inherited, next string) error {
-	log := NewLogger(d.Stderr, "director")
+	log := d.Log.Logger
 	reload := make(chan os.Signal, 1)
 	signal.Notify(reload, syscall.SIGHUP)
 	defer signal.Stop(reload)

@@ -31,7 +31,8 @@ const justBooted = time.Minute
 func (d Daemon) Supervise(ctx context.Context, uptime time.Duration) error {
 	runtime.GOMAXPROCS(1) // the supervisor computes nothing, and a second thread would wake up for each of its checks
 	booted := uptime < justBooted && !supervisor.Upgraded()
-	log, next := NewLogger(d.Stderr, "supervisor"), installed()
+	log := d.Log.Logger
+	next := installed()
 	undo, err := d.makeRunDir()
 	if err != nil {
 		return RefusedError{err}
@@ -78,7 +79,8 @@ func (d Daemon) Supervise(ctx context.Context, uptime time.Duration) error {
 			return cmd
 		},
 		Become: func(variable string) error {
-			setWatchdog(0) // the new program may be an earlier version, which sends no heartbeats to systemd
+			_ = d.Log.Flush() // a blocked log is no reason to undo the upgrade
+			setWatchdog(0)    // the new program may be an earlier version, which sends no heartbeats to systemd
 			defer setWatchdog(watchdog)
 			return signals.Exec(next, os.Args, append(os.Environ(), variable))
 		},

@@ -2,11 +2,14 @@ package journal
 
 import (
 	"cmp"
+	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
@@ -15,7 +18,9 @@ const keep = 4096
 
 // Journal is safe for concurrent use.
 type Journal struct {
-	path string // of the newest file
+	path    string                                  // of the newest file
+	store   func(path string, events []Event) error // tests replace it
+	writing syncx.Busy
 
 	mu      sync.Mutex
 	events  []Event       // guarded by mu; at most keep, by ID
@@ -25,6 +30,7 @@ type Journal struct {
 	problem string        // guarded by mu: the last write error
 	damage  string        // guarded by mu: why earlier events could not be read
 	changed chan struct{} // guarded by mu; closed and replaced with each event
+	tried   chan struct{} // guarded by mu; closed and replaced after each write
 
 	wake     chan struct{}
 	recalled chan struct{} // closed when reading the earlier events has ended
@@ -36,7 +42,7 @@ type Journal struct {
 // New returns a journal whose newest file is path. It does not access the disk before Start.
 func New(path string) *Journal {
 	return &Journal{
-		path: path, changed: make(chan struct{}), wake: make(chan struct{}, 1),
+		path: path, store: store, changed: make(chan struct{}), tried: make(chan struct{}), wake: make(chan struct{}, 1),
 		recalled: make(chan struct{}), stop: make(chan struct{}), stopped: make(chan struct{}),
 	}
 }
@@ -82,7 +88,33 @@ func (j *Journal) Recalled() <-chan struct{} { return j.recalled }
 func (j *Journal) Trouble() (string, uint64) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+	if j.writing.For() >= statefile.WriteTimeout {
+		return fmt.Sprintf("writing %s: %v", j.path, statefile.ErrStuck), j.lost
+	}
 	return cmp.Or(j.problem, j.damage), j.lost
+}
+
+// Wait waits until the events so far are on the disk, or a write has failed. It returns statefile.ErrStuck if ctx ends
+// first.
+func (j *Journal) Wait(ctx context.Context) error {
+	j.mu.Lock()
+	last := j.last
+	j.mu.Unlock()
+	for {
+		j.mu.Lock()
+		failed := j.problem != "" && j.writing.For() == 0
+		done := failed || j.written >= last
+		tried := j.tried
+		j.mu.Unlock()
+		if done {
+			return nil
+		}
+		select {
+		case <-tried:
+		case <-ctx.Done():
+			return statefile.ErrStuck
+		}
+	}
 }
 
 // Close writes the remaining events. It gives up after the bound, because a disk may be stuck.
@@ -152,9 +184,12 @@ func (j *Journal) write() bool {
 	if len(events) == 0 {
 		return true
 	}
-	err := store(j.path, events)
+	var err error
+	j.writing.Do(func() { err = j.store(j.path, events) })
 	j.mu.Lock()
 	defer j.mu.Unlock()
+	close(j.tried)
+	j.tried = make(chan struct{})
 	if err != nil {
 		j.problem = err.Error()
 		return false

@@ -1,6 +1,7 @@
 package director
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/handover"
 	"github.com/haldir-lb/haldir/internal/daemon/reload"
 	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
 
 // backend implements api.Backend. It decides which procedure a request needs, and answers the requests that only read.
@@ -80,6 +82,10 @@ func (b backend) Upgrade(ctx context.Context) (api.UpgradeResult, error) {
 	defer release()
 	d.Log.Info("upgrade", "by", by)
 	d.record(journal.Event{Kind: journal.KindOperator, Subject: "upgrade", By: by})
+	if err := b.awaitDisk(ctx); err != nil {
+		result.Refused = err.Error() + ", and a process that waits for a disk cannot be replaced"
+		return result, nil
+	}
 	if err := d.Examine(ctx); err != nil {
 		result.Refused = err.Error()
 		return result, nil
@@ -98,6 +104,16 @@ func (b backend) Upgrade(ctx context.Context) (api.UpgradeResult, error) {
 	}
 	<-ctx.Done()
 	return result, fmt.Errorf("waiting for the new program: %w", ctx.Err())
+}
+
+// awaitDisk waits until the events and the state files are written.
+func (b backend) awaitDisk(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, statefile.WriteTimeout)
+	defer cancel()
+	if err := cmp.Or(b.d.journal.Wait(ctx), b.d.files.state.Wait(ctx)); err != nil {
+		return fmt.Errorf("writing to %s: %w", b.d.StateDir, err)
+	}
+	return nil
 }
 
 // leavesSecrets reports whether the running configuration has secrets while the files on disk have none. An earlier

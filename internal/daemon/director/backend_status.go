@@ -15,7 +15,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
-	"github.com/haldir-lb/haldir/internal/drill/history"
 	"github.com/haldir-lb/haldir/internal/peer"
 )
 
@@ -33,6 +32,9 @@ func (b backend) Status(ctx context.Context) (api.Status, error) {
 	v.Partners, v.Different, v.OtherWaits = partners.Partners, partners.Different, partners.OtherWaits
 	v.KeyProblem, v.CopyKey = b.whereIsKey(cmp.Or(v.KeyProblem, partners.KeyProblem)), b.whereIsKey(v.CopyKey)
 	v.Standing = d.env.Problems.List()
+	if err := d.files.state.Stuck(); err != nil {
+		v.Standing = append(v.Standing, err.Error())
+	}
 	if v.Config.NamedByHost {
 		v.HostName, _ = load.ShortHostname() // without it, a different name is not reported
 	}
@@ -67,7 +69,7 @@ func (b backend) Status(ctx context.Context) (api.Status, error) {
 	fetching.Wait()
 	v.Now = time.Now()
 	s := v.Status()
-	addDrills(&s, d.StateDir, d.RunDir)
+	d.files.drills.addTo(ctx, &s)
 	return s, nil
 }
 
@@ -99,24 +101,4 @@ func (b backend) whereIsKey(text string) string {
 		return strings.Replace(text, "pair.key", "pair.key (here a credential, which haldir reads only at a restart)", 1)
 	}
 	return text
-}
-
-// addDrills adds the drills of this node to a status.
-func addDrills(s *api.Status, stateDir, runDir string) {
-	h, err := history.Load(stateDir)
-	if err == nil {
-		s.Drill, err = h.Status(runDir)
-	}
-	if err != nil {
-		s.Unknown = append(s.Unknown, fmt.Sprintf("drills: %v", err))
-	}
-	if s.Drill == nil {
-		return
-	}
-	if u := s.Drill.Underway; u != nil && u.Abandoned {
-		s.Problems = append(s.Problems, fmt.Sprintf("the processes of the drill %q are dead, but its fault is still in effect: haldir drill restore undoes it", u.Fault))
-	}
-	if f := s.Drill.Failed; f != nil {
-		s.Problems = append(s.Problems, fmt.Sprintf("the drill %q of %s has failed: haldir drill report shows it, haldir drill accept acknowledges it", f.Fault, f.At.Local().Format(time.DateTime)))
-	}
 }

@@ -21,6 +21,7 @@ import (
 // partner the confirmed change.
 type files struct {
 	run, state *statefile.Folder
+	drills     *drills
 
 	// The director that follows a crash reads these.
 	removed   *statefile.File[[]desired.RemovedDest]
@@ -48,7 +49,7 @@ func newFiles(runDir, stateDir string, p *problems.Set) files {
 	}
 	run, state := statefile.RunFolder(runDir, p), statefile.StateFolder(stateDir, p)
 	return files{
-		run: run, state: state,
+		run: run, state: state, drills: newDrills(stateDir, runDir),
 		removed:   statefile.NewFile[[]desired.RemovedDest](run, "leaving.json", unsaved(slog.LevelError, "which removed servers still drain")),
 		lacks:     statefile.NewFile[map[string]track.Lack](run, "lacks.json", unsaved(slog.LevelError, "why this node cannot serve")),
 		taken:     statefile.NewFile[map[string]resource.Taken](run, "taken.json", unsaved(slog.LevelError, "which addresses of a cloud are here")),

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -37,6 +38,13 @@ func reportPath(stateDir, id string) string { return filepath.Join(stateDir, "dr
 func Load(stateDir string) (History, error) {
 	var h History
 	return h, statefile.Load(indexPath(stateDir), &h)
+}
+
+// LoadWithoutTimeout is like Load, but waits for the disk as long as it takes.
+func LoadWithoutTimeout(stateDir string) (History, error) {
+	var h History
+	err := statefile.LoadWithin(math.MaxInt64, indexPath(stateDir), &h)
+	return h, err
 }
 
 // Keep saves a report. It replaces an earlier one of the same drill.

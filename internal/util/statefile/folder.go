@@ -3,6 +3,7 @@ package statefile
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"path/filepath"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/util/problems"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
 // stuckTimeout is how long a read may take once the disk has not answered.
@@ -23,6 +25,7 @@ type Folder struct {
 	path     string
 	slow     bool
 	problems *problems.Set
+	busy     syncx.Busy // with a write
 
 	mu      sync.Mutex // guards the following, and the fields of all files
 	stuck   bool       // the disk has not answered a read
@@ -97,6 +100,14 @@ func (f *Folder) SetAsideDamaged(consequence string, err error) bool {
 	return true
 }
 
+// Stuck returns an error while a write has been running for WriteTimeout or longer.
+func (f *Folder) Stuck() error {
+	if f.busy.For() < WriteTimeout {
+		return nil
+	}
+	return fmt.Errorf("writing to %s: %w", f.path, ErrStuck)
+}
+
 // Wait waits until all files are written. It returns ErrStuck if ctx ends first.
 func (f *Folder) Wait(ctx context.Context) error {
 	return f.await(ctx, func() bool { return f.writing == nil && len(f.queue) == 0 })
@@ -145,7 +156,8 @@ func (f *Folder) work() {
 		f.mu.Unlock()
 
 		began := time.Now()
-		err := f.Write(f.Path(e.name), value)
+		var err error
+		f.busy.Do(func() { err = f.Write(f.Path(e.name), value) })
 		f.problems.Set(e.unsaved, err)
 
 		f.mu.Lock()

@@ -14,6 +14,8 @@ import (
 const (
 	// ReadBound is how long a disk may take to answer.
 	ReadBound = 2 * time.Second
+	// WriteTimeout is how long a write may take before the disk counts as stuck.
+	WriteTimeout = 10 * time.Second
 	// maxSize bounds a file, in octets. The largest file holds the texts of a configuration.
 	maxSize = 64 << 20
 )

@@ -1,0 +1,64 @@
+package director
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/drill/history"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
+)
+
+// drillsTimeout is how long after the start of a reading a status still waits for it. So a disk that hangs delays only
+// the first requests.
+const drillsTimeout = 500 * time.Millisecond
+
+// drills reads the history of drills, which other processes write. It is safe for concurrent use. A disk that hangs
+// blocks one goroutine.
+type drills struct {
+	stateDir, runDir string
+	load             func(stateDir string) (history.History, error)
+	readings         syncx.Rounds[status.Result[history.History]]
+	reading          syncx.Busy
+}
+
+func newDrills(stateDir, runDir string) *drills {
+	d := &drills{stateDir: stateDir, runDir: runDir, load: history.LoadWithoutTimeout}
+	d.readings.Start = func(work func()) { go work() } // the end of the process must not wait for it
+	d.readings.Run = func() (result status.Result[history.History]) {
+		d.reading.Do(func() { result = status.ResultOf(d.load(stateDir)) })
+		return result
+	}
+	return d
+}
+
+func (d *drills) read(ctx context.Context) (history.History, error) {
+	result, err := d.readings.Wait(ctx, drillsTimeout-d.reading.For())
+	if err != nil {
+		return history.History{}, fmt.Errorf("reading %s: %w", d.stateDir, statefile.ErrStuck)
+	}
+	return result.Value, result.Err
+}
+
+// addTo adds the drills of this node to a status.
+func (d *drills) addTo(ctx context.Context, s *api.Status) {
+	h, err := d.read(ctx)
+	if err == nil {
+		s.Drill, err = h.Status(d.runDir)
+	}
+	if err != nil {
+		s.Unknown = append(s.Unknown, fmt.Sprintf("drills: %v", err))
+	}
+	if s.Drill == nil {
+		return
+	}
+	if u := s.Drill.Underway; u != nil && u.Abandoned {
+		s.Problems = append(s.Problems, fmt.Sprintf("the processes of the drill %q are dead, but its fault is still in effect: haldir drill restore undoes it", u.Fault))
+	}
+	if f := s.Drill.Failed; f != nil {
+		s.Problems = append(s.Problems, fmt.Sprintf("the drill %q of %s has failed: haldir drill report shows it, haldir drill accept acknowledges it", f.Fault, f.At.Local().Format(time.DateTime)))
+	}
+}
