@@ -35,7 +35,8 @@ type Runner struct {
 	local   map[string]bool               // types whose checks only read this host
 	connect *connector                    // owned by the loop; nil until it is needed
 	digests func(Digest)
-	flushed time.Time // when the last digest was sent; owned by the loop
+	review  func(time.Time, Target, Result) Result // nil unless Review was called
+	flushed time.Time                              // when the last digest was sent; owned by the loop
 
 	results chan report
 	queries chan func(*scheduler)
@@ -100,6 +101,10 @@ func (r *Runner) Local(types ...string) {
 // of one by one to the sink. Call it before Run. The Runner's loop calls fn, which must not block.
 func (r *Runner) Digest(fn func(Digest)) { r.digests = fn }
 
+// Review makes the Runner pass each failure to fn, and record the result of fn in its place. So the caller can make a
+// failure inconclusive if it knows of a cause on this host. Call it before Run, whose loop calls fn. It must not block.
+func (r *Runner) Review(fn func(now time.Time, t Target, failure Result) Result) { r.review = fn }
+
 // Set replaces the set of targets. It never blocks, and may be called at any time, even before Run:
 //
 //   - an equal target keeps its state and its schedule;
@@ -159,6 +164,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	scheduler := newScheduler(time.Now(), concurrency, rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())), r.prepare)
 	scheduler.isLight, scheduler.light.limit, scheduler.digests = r.isLight, connectLimit(), r.digests != nil
 	scheduler.local = r.local
+	scheduler.review = r.review
 	defer func() { r.connect.close() }()
 	stopped := make(chan struct{})
 	defer close(stopped)

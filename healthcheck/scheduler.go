@@ -28,7 +28,8 @@ type scheduler struct {
 	heavy   lane // checks with a goroutine each
 	light   lane // checks that the connector makes
 	isLight func(Target) bool
-	local   map[string]bool // types whose checks only read this host
+	local   map[string]bool                        // types whose checks only read this host
+	review  func(time.Time, Target, Result) Result // see Runner.Review; may be nil
 	// If digests is set, the scheduler collects unchanged verdicts in the list confirmed instead of returning them.
 	digests   bool
 	confirmed []*entry
@@ -253,6 +254,9 @@ func (b *scheduler) finish(now time.Time, e *entry, run uint64, r Result, took t
 
 // judge records a result, schedules the next check, and appends the verdict to out if it has to be published.
 func (b *scheduler) judge(out []Verdict, now time.Time, e *entry, r Result, took time.Duration) []Verdict {
+	if r.Outcome == Fail && b.review != nil {
+		r = b.review(now, e.target, r)
+	}
 	before, v := e.verdict, e.verdictAfter(now, e.excuse(r), took)
 	e.verdict = v
 	if r.Outcome != Pass {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/linux/conntrack"
 	"github.com/haldir-lb/haldir/internal/linux/vipprobe"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/track"
@@ -22,9 +23,10 @@ const beatEvery = 500 * time.Millisecond
 
 // Run checks the targets that the director sends, until ctx ends.
 func Run(ctx context.Context, director supervisor.Link, pulse *supervisor.Pulse, log *slog.Logger) error {
-	s := &server{director: director, log: log}
+	s := &server{director: director, log: log, overload: overload{read: conntrack.Read}}
 	s.runner = healthcheck.NewRunner(func(v healthcheck.Verdict) { s.send(KindVerdict, v.ID, v) }, log)
 	s.runner.Digest(func(d healthcheck.Digest) { s.send(KindDigest, "", d) })
+	s.runner.Review(s.overload.review)
 	types := track.Types()
 	maps.Copy(types, vipprobe.Types())
 	s.runner.Extend(types)
@@ -64,6 +66,7 @@ type server struct {
 	runner   *healthcheck.Runner
 	director supervisor.Link
 	log      *slog.Logger
+	overload overload
 }
 
 func (s *server) handle(ctx context.Context, m supervisor.Message) error {
@@ -79,7 +82,10 @@ func (s *server) handle(ctx context.Context, m supervisor.Message) error {
 		}
 		s.send(KindVerdicts, "", all)
 	case KindTargets:
-		return supervisor.Handle(m, func(t Targets) { s.runner.Set(t.Targets, t.Known) })
+		return supervisor.Handle(m, func(t Targets) {
+			s.overload.trackers.Store(&t.Trackers)
+			s.runner.Set(t.Targets, t.Known)
+		})
 	case KindHistoryRequest:
 		var request HistoryRequest
 		if err := m.Decode(&request); err != nil {

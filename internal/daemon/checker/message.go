@@ -25,6 +25,8 @@ type Targets struct {
 	Targets []healthcheck.Target `json:"targets"`
 	// Known maps target IDs to their last verdicts, for a checker that was restarted.
 	Known map[string]healthcheck.Verdict `json:"known,omitempty"`
+	// Trackers holds the IDs of the targets that are trackers, and not real servers.
+	Trackers map[string]bool `json:"trackers,omitempty"`
 }
 
 // Verdicts holds all verdicts, keyed by target ID.

@@ -114,7 +114,8 @@ type checkerLink struct {
 func (d *Director) syncChecker() {
 	if p := d.health.probes; d.checker.told != p {
 		d.checker.told = p
-		send(d.Checker, d.Log, checker.KindTargets, "", checker.Targets{Targets: slices.Concat(p.Targets, p.Questions), Known: d.health.verdicts})
+		targets := checker.Targets{Targets: slices.Concat(p.Targets, p.Questions), Known: d.health.verdicts, Trackers: p.Tracked}
+		send(d.Checker, d.Log, checker.KindTargets, "", targets)
 	}
 }
 
