@@ -67,7 +67,12 @@ func (n *Notifier) finishLate(e Event, err error) {
 
 // execute runs the program of a hook with Options.Run.
 func (n *Notifier) execute(ctx context.Context, e Event, h Hook) error {
-	got, err := n.Run(ctx, script.Command{Args: h.arguments(e), Env: append(e.environment(), proxyVariables()...), User: h.User})
+	got, err := n.Run(ctx, script.Command{
+		Args:           h.arguments(e),
+		Env:            append(e.environment(), proxyVariables()...),
+		User:           h.User,
+		KeepBackground: true,
+	})
 	output := script.FirstLine(got.Output)
 	if output != "" {
 		output = ": " + output

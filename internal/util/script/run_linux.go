@@ -7,19 +7,15 @@ import (
 	"os"
 	"os/exec"
 	"syscall"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-// outputWait is how long Run waits for a process that left the process group and keeps the output open.
-const outputWait = 100 * time.Millisecond
-
 // start starts a program with the environment and the user of c.
-func start(args []string, c Command, as account, output *head) (*exec.Cmd, error) {
+func start(args []string, c Command, as account, output *os.File) (*exec.Cmd, error) {
 	cmd := &exec.Cmd{
 		Path: args[0], Args: args, Env: append(as.env, c.Env...), Dir: "/",
-		Stdout: output, Stderr: output, WaitDelay: outputWait,
+		Stdout: output, Stderr: output,
 		SysProcAttr: &syscall.SysProcAttr{Setpgid: true},
 	}
 	if c.OnlyErrors {
@@ -54,8 +50,8 @@ func canChangeUser() bool {
 }
 
 // Run runs a program until it ends. If ctx ends first, Run kills the program and returns the error of
-// ctx. In both cases it kills the rest of the process group. A process that has started its own
-// session is not killed.
+// ctx. It also kills the rest of the process group, except as Command.KeepBackground describes. A process that has
+// started its own session is not killed.
 func Run(ctx context.Context, c Command) (Result, error) {
 	if err := ctx.Err(); err != nil {
 		return Result{}, err
@@ -67,11 +63,15 @@ func Run(ctx context.Context, c Command) (Result, error) {
 	if err != nil {
 		return Result{}, fmt.Errorf("%w: %w", ErrNotStarted, err)
 	}
-	output := &head{}
-	cmd, err := start(c.Args, c, as, output)
+	output, err := newOutput()
+	if err != nil {
+		return Result{}, fmt.Errorf("%w: %w", ErrNotStarted, err)
+	}
+	defer output.close()
+	cmd, err := start(c.Args, c, as, output.writer)
 	if errors.Is(err, unix.ENOEXEC) {
 		// The file does not begin with "#!". Shells run such a file as a script, too.
-		cmd, err = start(append([]string{plainShell}, c.Args...), c, as, output)
+		cmd, err = start(append([]string{plainShell}, c.Args...), c, as, output.writer)
 	}
 	if err != nil {
 		return Result{}, fmt.Errorf("%w: %w", ErrNotStarted, err)
@@ -92,10 +92,16 @@ func Run(ctx context.Context, c Command) (Result, error) {
 	if !stop() {
 		<-killed
 	}
-	_ = unix.Kill(-group, unix.SIGKILL)
-	// ProcessState holds the exit status. An error from Wait would only repeat it, or be about the output.
+	if !c.KeepBackground {
+		_ = unix.Kill(-group, unix.SIGKILL)
+	}
+	// ProcessState holds the exit status. An error from Wait would only repeat it.
 	_ = cmd.Wait()
-	result := Result{Exit: cmd.ProcessState.ExitCode(), Output: output.kept}
+	text, stillOpen := output.finish()
+	if stillOpen && c.KeepBackground {
+		output.discardRest()
+	}
+	result := Result{Exit: cmd.ProcessState.ExitCode(), Output: text}
 	if status, ok := cmd.ProcessState.Sys().(syscall.WaitStatus); ok && status.Signaled() {
 		result.Signal = status.Signal().String()
 	}

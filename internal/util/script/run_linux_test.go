@@ -198,6 +198,22 @@ func TestLeftoverProcessesAreKilled(t *testing.T) {
 	gone(t, child)
 }
 
+// The process writes to the output that it has inherited, after Run has returned.
+func TestKeptBackgroundProcessGoesOn(t *testing.T) {
+	testenv.Root(t)
+	folder := t.TempDir()
+	const text = `cd "$0"; (until [ -e returned ]; do sleep 0.05; done; head -c 300000 /dev/zero && touch done) & echo started`
+	got, err := Run(t.Context(), Command{Args: []string{"/bin/sh", "-c", text, folder}, User: "root", KeepBackground: true})
+	if err != nil || string(got.Output) != "started\n" {
+		t.Errorf("output %q, error %v", got.Output, err)
+	}
+	testenv.Must(t, os.WriteFile(filepath.Join(folder, "returned"), nil, 0o600))
+	testenv.Await(t, "the background process to finish its work", func() bool {
+		_, err := os.Stat(filepath.Join(folder, "done"))
+		return err == nil
+	})
+}
+
 func TestEscapedProcessDoesNotBlock(t *testing.T) {
 	got, took, err := shell(t, testenv.Patience, `/usr/bin/setsid /bin/sleep 20 & exit 5`)
 	if err != nil || got.Exit != 5 || took > 15*time.Second {

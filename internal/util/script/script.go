@@ -1,6 +1,5 @@
 // Package script runs the programs of users, such as hooks and exec checks: with limited time and
-// output, as the configured user, and without leaving processes of their group behind. It does not
-// interpret their output.
+// output, and as the configured user. It does not interpret their output.
 package script
 
 import (
@@ -27,6 +26,8 @@ type Command struct {
 	User string
 	// OnlyErrors keeps only the standard error.
 	OnlyErrors bool
+	// KeepBackground spares the processes that the program leaves in the background when it ends by itself.
+	KeepBackground bool
 }
 
 // Result is the result of a program that ran.
