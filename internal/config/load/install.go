@@ -99,7 +99,7 @@ func installText(t config.Text, made Backups) (undo func() error, err error) {
 		if err := os.MkdirAll(filepath.Dir(t.Name), 0o755); err != nil {
 			return nil, err
 		}
-		return func() error { return os.Remove(t.Name) }, statefile.Replace(t.Name, []byte(t.Text))
+		return func() error { return os.Remove(t.Name) }, statefile.Install(t.Name, []byte(t.Text))
 	}
 	if err != nil {
 		return nil, err
@@ -114,5 +114,5 @@ func installText(t config.Text, made Backups) (undo func() error, err error) {
 	if err := made.keep(at, os.Link); err != nil {
 		return nil, err
 	}
-	return func() error { return os.Rename(at+keptSuffix, at) }, statefile.Update(at, []byte(t.Text))
+	return func() error { return os.Rename(at+keptSuffix, at) }, statefile.Install(at, []byte(t.Text))
 }

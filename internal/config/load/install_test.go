@@ -13,11 +13,14 @@ import (
 )
 
 // The files of another host replace those of this one. Each replaced file is kept as
-// NAME.old.
+// NAME.old. The drafts of an operator stay.
 func TestInstalledFilesReplaceAllOthers(t *testing.T) {
 	dir := t.TempDir()
 	real := filepath.Join(dir, "managed.toml")
-	for name, text := range map[string]string{"managed.toml": "old", "conf.d/10-gone.toml": "gone", "conf.d/20-same.toml": "same\r"} {
+	for name, text := range map[string]string{
+		"managed.toml": "old", "conf.d/10-gone.toml": "gone", "conf.d/20-same.toml": "same\r",
+		"managed.toml.new": "draft", "conf.d/30-more.toml.new": "draft",
+	} {
 		path := filepath.Join(dir, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			t.Fatal(err)
@@ -55,6 +58,7 @@ func TestInstalledFilesReplaceAllOthers(t *testing.T) {
 	want := map[string]string{
 		"haldir.toml": "new", "managed.toml": "new", "managed.toml.old": "old",
 		"conf.d/10-gone.toml.old": "gone", "conf.d/20-same.toml": "same\r", "conf.d/30-more.toml": "more",
+		"managed.toml.new": "draft", "conf.d/30-more.toml.new": "draft",
 	}
 	if !maps.Equal(got, want) {
 		t.Errorf("the folder has %q, want %q", got, want)

@@ -190,7 +190,7 @@ func TestNodeThatReturnsGetsTheConfiguration(t *testing.T) {
 					t.Errorf("confirm: %+v, %v, want it to name lvs2", kept, err)
 				}
 				// The disk of the other node is full when it returns.
-				obstacle := filepath.Join(two.path+".new", "in the way")
+				obstacle := filepath.Join(two.path+".haldir-new", "in the way")
 				if err := os.MkdirAll(obstacle, 0o700); err != nil {
 					t.Fatal(err)
 				}
@@ -451,7 +451,7 @@ func TestConfirmationNamesANodeThatCannotStoreTheChange(t *testing.T) {
 			one, two := p.nodes["lvs1"], p.nodes["lvs2"]
 			one.write(fileWith(51, 7))
 			one.reconfigure(api.ReconfigureRequest{Pair: true})
-			obstacle := filepath.Join(two.path+".new", "in the way")
+			obstacle := filepath.Join(two.path+".haldir-new", "in the way")
 			if err := os.MkdirAll(obstacle, 0o700); err != nil {
 				t.Fatal(err)
 			}

@@ -40,13 +40,13 @@ type Staged struct{ path string }
 func Stage(path string, v any) (Staged, error) {
 	err := os.MkdirAll(filepath.Dir(path), 0o755)
 	if err == nil {
-		err = stage(path, func(f *os.File) error { return encode(v)(f) })
+		err = stage(unfinished(path), func(f *os.File) error { return encode(v)(f) })
 	}
 	return Staged{path}, writing(path, err)
 }
 
 // Commit replaces the file.
-func (s Staged) Commit() error { return writing(s.path, commit(s.path)) }
+func (s Staged) Commit() error { return writing(s.path, commit(unfinished(s.path), s.path)) }
 
 // Discard leaves the file as it is.
 func (s Staged) Discard() error { return os.Remove(unfinished(s.path)) }
@@ -72,30 +72,36 @@ func Replace(path string, data []byte) error {
 	return replace(path, func(f *os.File) error { _, err := f.Write(data); return err })
 }
 
-// Update replaces the content of a file, which keeps its owner, group and mode.
-func Update(path string, data []byte) error {
+// Install replaces or creates a file in a folder of the operator, where PATH.new may be a draft that has to stay. An
+// existing file keeps its owner, group and mode. A new one has the mode 0600.
+func Install(path string, data []byte) error {
 	info, err := os.Stat(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	next := path + ".haldir-new"
+	err = stage(next, func(f *os.File) error {
+		if _, err := f.Write(data); err != nil || info == nil {
+			return err
+		}
+		user, group := fileowner.Of(info)
+		return errors.Join(f.Chown(int(user), int(group)), f.Chmod(info.Mode().Perm()))
+	})
 	if err != nil {
 		return err
 	}
-	return replace(path, func(f *os.File) error {
-		_, err := f.Write(data)
-		if user, group := fileowner.Of(info); err == nil {
-			err = f.Chown(int(user), int(group))
-		}
-		return errors.Join(err, f.Chmod(info.Mode().Perm()))
-	})
+	return commit(next, path)
 }
 
 func replace(path string, fn func(*os.File) error) error {
-	if err := stage(path, fn); err != nil {
+	if err := stage(unfinished(path), fn); err != nil {
 		return err
 	}
-	return commit(path)
+	return commit(unfinished(path), path)
 }
 
-func stage(path string, fn func(*os.File) error) error {
-	next := unfinished(path)
+// stage writes the temporary file next.
+func stage(next string, fn func(*os.File) error) error {
 	// A file left by a crash may have a different mode, and opening a pipe could block.
 	if err := os.Remove(next); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -114,8 +120,8 @@ func stage(path string, fn func(*os.File) error) error {
 	return nil
 }
 
-func commit(path string) error {
-	next := unfinished(path)
+// commit moves the temporary file next into its place.
+func commit(next, path string) error {
 	err := os.Rename(next, path)
 	if errors.Is(err, syscall.EISDIR) || errors.Is(err, syscall.EEXIST) { // a folder is in its place
 		if _, err = SetAside(path); err == nil {
