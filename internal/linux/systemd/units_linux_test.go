@@ -93,11 +93,11 @@ func TestSystemd(t *testing.T) {
 			t.Errorf("problem of %s: %q, want %q", unit, got, want)
 		}
 	}
-	for _, unit := range []string{"all.target", "good.timer"} {
-		if got := s.Survivors(ctx, unit, nil); !strings.Contains(got, "does not stop good.service, which") {
+	for unit, want := range map[string]string{"all.target": "good.service, part.service", "good.timer": "good.service"} {
+		if got := s.Survivors(ctx, unit, nil); !strings.Contains(got, "the end of "+want+", which") {
 			t.Errorf("survivors of %s: %q", unit, got)
 		}
-		if got := s.Survivors(ctx, unit, []string{"good.service"}); got != "" {
+		if got := s.Survivors(ctx, unit, []string{"good.service", "part.service"}); got != "" {
 			t.Errorf("survivors of %s with its service: %q", unit, got)
 		}
 	}
