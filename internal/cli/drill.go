@@ -28,6 +28,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/drill/probe"
 	"github.com/haldir-lb/haldir/internal/drill/report"
 	"github.com/haldir-lb/haldir/internal/linux/privilege"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
@@ -76,6 +77,7 @@ func newFault(out output, release string, f drill.Fault) *cobra.Command {
 		Example: "  haldir drill " + f.Name + " --dry-run\n  haldir drill " + f.Name,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c.request.Target, c.request.By = args, operator()
+			c.request.Reason = safetext.Line(c.request.Reason, api.MaxReason)
 			if cmd.Flags().Changed("max-outage") {
 				c.request.MaxOutage = &c.maxOutage
 			}

@@ -31,7 +31,7 @@ type Check struct {
 	// while the server is down, and EverySteady applies after ten minutes without a failure. Zero means Every.
 	EveryDoubt, EveryDown, EverySteady time.Duration
 
-	Timeout time.Duration // of one check, 10ms..Every
+	Timeout time.Duration // of one check, 10ms..1h; no other check of the target starts in that time
 	Rise    int           // consecutive successes that mark the server up, 1..100
 	Fall    int           // consecutive failures that mark the server down, 1..100
 	// FlapDamping requires more successes from a server that fails repeatedly.

@@ -64,6 +64,12 @@ func TestNumber(t *testing.T) {
 	}
 }
 
+func TestNumberMayFollowAByteOrderMark(t *testing.T) {
+	if n, err := ParseNumber("\ufeff-20\r\n"); n != -20 || err != nil {
+		t.Errorf("got %d, %v, want -20", n, err)
+	}
+}
+
 func FuzzParseNumber(f *testing.F) {
 	for _, seed := range []string{"", "0", "-254", "254\n", "x", "99999999999999999999", "-", "1e3"} {
 		f.Add(seed)

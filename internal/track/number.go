@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
 // ReasonNumber is the reason of a check whose Detail is the number in the file.
@@ -46,7 +47,7 @@ func (s Number) checker() (healthcheck.Checker, error) {
 
 // ParseNumber parses the content of a file. An empty text is 0.
 func ParseNumber(text string) (int, error) {
-	text = strings.TrimSpace(text)
+	text = strings.TrimSpace(safetext.Decode(text))
 	if text == "" {
 		return 0, nil
 	}

@@ -19,7 +19,8 @@ func Reload(request api.ReconfigureRequest, result api.ReloadResult) string {
 			continue
 		}
 		if n.Later != "" {
-			fmt.Fprintf(&b, "%s will follow once the change is confirmed and it can be reached: %s\n", n.Node, n.Later)
+			fmt.Fprintf(&b, "%s will follow, if its version accepts the file, ", n.Node)
+			fmt.Fprintf(&b, "once the change is confirmed and it can be reached: %s\n", n.Later)
 			fmt.Fprintf(&b, "if %s returns before that, it may take over with its old configuration\n", n.Node)
 			continue
 		}

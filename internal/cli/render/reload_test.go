@@ -16,7 +16,7 @@ func TestReloadOfThePairIsDescribed(t *testing.T) {
 a weight
 on lvs1:
 no difference
-lvs3 will follow once the change is confirmed and it can be reached: it is silent
+lvs3 will follow, if its version accepts the file, once the change is confirmed and it can be reached: it is silent
 if lvs3 returns before that, it may take over with its old configuration
 will be undone at 03:04:05 unless you run haldir confirm
 `

@@ -115,7 +115,7 @@ func (t *table) statuses(key string) (ranges []healthcheck.StatusRange) {
 	return slices.Compact(ranges)
 }
 
-const hostNameLegal = "a host name of up to 253 letters, digits, '.', '_', '-'"
+const hostNameLegal = "a host name of up to 253 ASCII letters, digits, '.', '_', '-'"
 
 var hostNamePattern = lazyregexp.New(`^[\w.-]{1,253}$`)
 

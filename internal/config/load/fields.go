@@ -87,7 +87,7 @@ func parseName(text string) (string, problem) {
 	return "", what
 }
 
-const nameLegal = "1 to 63 letters, digits, dots, underscores and hyphens, starting with a letter or digit"
+const nameLegal = "1 to 63 ASCII letters, digits, dots, underscores and hyphens, starting with a letter or digit"
 
 func isName(s string) bool {
 	for i, c := range []byte(s) {

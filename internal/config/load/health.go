@@ -1,7 +1,6 @@
 package load
 
 import (
-	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -108,12 +107,6 @@ func readTimes(c *config.Check, t *table, defaults checkTimes) {
 	c.Timeout = timeout.or(min(defaultTimeout, c.Every))
 	c.Rise = int(t.number("rise", 1, 100).or(defaults.rise))
 	c.Fall = int(t.number("fall", 1, 100).or(defaults.fall))
-	if timeout.good && every.sound() && c.Timeout > c.Every {
-		t.found.add(timeout.place, problem{
-			message: fmt.Sprintf("longer than every = %q: checks would overlap", safetext.Duration(c.Every)),
-			legal:   fmt.Sprintf("up to %q", safetext.Duration(c.Every)),
-		})
-	}
 }
 
 // isSource reports whether a text can be the source of a check: an address or an interface.

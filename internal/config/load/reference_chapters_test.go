@@ -101,7 +101,7 @@ func trackerKeys() []key {
 		},
 		{name: "name", kind: name(), sample: `"uplink"`, with: program, help: "The name of the tracker in the status and the log. Default: what it tracks."},
 		{name: "every", kind: everySpan, sample: `"300ms"`, with: server, help: "The time between two checks. Not with `interface` and `service`. Default: \"2s\" for `check` and `script`, otherwise \"1s\"."},
-		{name: "timeout", kind: timeoutSpan, sample: `"500ms"`, with: server, help: "How long a check may take, at most `every`. Default: \"1s\", or `every` if that is shorter."},
+		{name: "timeout", kind: timeoutSpan, sample: `"500ms"`, with: server, help: "How long a check may take. The next one does not start before it has ended. Default: \"1s\", or `every` if that is shorter."},
 		{name: "fall", kind: integer{1, 100}, sample: "5", with: server, help: "How many failures in a row take the tracker down. Default: 3, but 1 for `file` and `process`."},
 		{name: "rise", kind: integer{1, 100}, sample: "5", with: server, help: "How many successes in a row bring the tracker back. Default: 2, but 1 for `file` and `process`."},
 	}
@@ -118,7 +118,7 @@ func checkChapters() []chapter {
 			},
 			key{name: "port", kind: integer{1, 65535}, sample: "8080", help: "The port that is checked. Required with the type agent. Default: the port of the real server."},
 			key{name: "every", kind: everySpan, preset: `"2s"`, sample: `"5s"`, help: "The time between two checks."},
-			key{name: "timeout", kind: timeoutSpan, sample: `"500ms"`, help: "How long a check may take, at most `every`. Default: \"1s\", or `every` if that is shorter."},
+			key{name: "timeout", kind: timeoutSpan, sample: `"500ms"`, help: "How long a check may take. The next one does not start before it has ended. Default: \"1s\", or `every` if that is shorter."},
 			key{name: "fall", kind: integer{1, 100}, preset: "3", sample: "5", help: "How many failures in a row remove a real server."},
 			key{name: "rise", kind: integer{1, 100}, preset: "2", sample: "5", help: "How many successes in a row bring a real server back. After the start, one success is enough."},
 			key{name: "every_doubt", kind: everySpan, sample: `"500ms"`, help: "The time between two checks while the latest results differ from the status of the server. Default: `timeout` or a quarter of `every`, whichever is longer."},
