@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -54,12 +55,13 @@ func trackList(kind, line string) string { return "track_" + kind + " {\n\t" + l
 
 // hostPrograms are in /etc/keepalived on each host.
 var hostPrograms = map[string]string{
-	"check.sh": "#!/bin/sh\ntest ! -e /etc/keepalived/fail\n",
-	"hook.sh":  "#!/bin/sh\necho \"$*\" >>/etc/keepalived/hooks\n",
-	"slow.sh":  "#!/bin/sh\nsleep 12\necho \"$*\" >>/etc/keepalived/hooks\n",
-	"stops.sh": "#!/bin/sh\nif ! pidof haproxy >/dev/null; then\n\tkillall keepalived\n\texit 1\nfi\n",
-	"node.sh":  "#!/bin/sh\n[ \"$1\" = \"$(hostname)\" ] && test ! -e /etc/keepalived/fail\n",
-	"number":   "0\n",
+	"check.sh":  "#!/bin/sh\ntest ! -e /etc/keepalived/fail\n",
+	"hook.sh":   "#!/bin/sh\necho \"$*\" >>/etc/keepalived/hooks\n",
+	"slow.sh":   "#!/bin/sh\nsleep 12\necho \"$*\" >>/etc/keepalived/hooks\n",
+	"behind.sh": "#!/bin/sh\n(sleep 1; echo working && echo \"$*\" >>/etc/keepalived/hooks) &\n",
+	"stops.sh":  "#!/bin/sh\nif ! pidof haproxy >/dev/null; then\n\tkillall keepalived\n\texit 1\nfi\n",
+	"node.sh":   "#!/bin/sh\n[ \"$1\" = \"$(hostname)\" ] && test ! -e /etc/keepalived/fail\n",
+	"number":    "0\n",
 }
 
 var importCases = []importCase{
@@ -109,7 +111,7 @@ var importCases = []importCase{
 	},
 	{
 		name: "timeout above the interval", definitions: checkedBy("/etc/keepalived/check.sh", "timeout 3"), inside: trackList("script", "chk"),
-		steps: "start both: lvs1\nfail lvs1: lvs2\nheal lvs1: lvs1", report: "runs only every 3s",
+		steps: "start both: lvs1\nfail lvs1: lvs2\nheal lvs1: lvs1",
 	},
 	{
 		name: "nopreempt on both nodes", definitions: checkedBy("/etc/keepalived/check.sh"), inside: "nopreempt\n" + trackList("script", "chk"),
@@ -196,6 +198,14 @@ var importCases = []importCase{
 		steps: "start both: lvs1\nstop lvs1: lvs2\nstart lvs1: lvs1",
 	},
 	{
+		name: "notification on one node", inside: "{preempt|notify_master \"/etc/keepalived/hook.sh promote\"}\n",
+		steps: "start both: lvs1\nstop lvs1: lvs2",
+	},
+	{
+		name: "notification in the background", inside: "notify_master \"/etc/keepalived/behind.sh late\"\n",
+		steps: "start lvs1: lvs1",
+	},
+	{
 		name: "slow notification", inside: "notify_master \"/etc/keepalived/slow.sh {first|second}\"\n",
 		steps: "start lvs1: lvs1\nrun lvs1: lvs1\nrun lvs1: lvs1\nrun lvs1: lvs1\nrun lvs1: lvs1",
 	},
@@ -234,6 +244,12 @@ var importCases = []importCase{
 
 var alternatives = regexp.MustCompile(`\{([^{}|\n]*)\|([^{}|\n]*)\}`)
 
+// haldirProgram returns the program that the hosts run as haldir.
+func haldirProgram() string {
+	own, _ := os.Executable()
+	return cmp.Or(os.Getenv("HALDIR_BINARY"), own)
+}
+
 // TestImportedPairs plays the same events on a pair with keepalived and on one with the imported file. The
 // addresses, routes, rules and hooks must be the same, except where the report names the difference.
 func TestImportedPairs(t *testing.T) {
@@ -242,10 +258,7 @@ func TestImportedPairs(t *testing.T) {
 	for _, program := range []string{"keepalived", "killall"} {
 		testenv.Program(t, "keepalived", program)
 	}
-	haldir := os.Getenv("HALDIR_BINARY")
-	if haldir == "" {
-		haldir, _ = os.Executable()
-	}
+	haldir := haldirProgram()
 	var all sync.WaitGroup
 	slots := make(chan struct{}, 8) // the hosts mostly wait
 	for _, c := range importCases {
@@ -258,15 +271,21 @@ func TestImportedPairs(t *testing.T) {
 	all.Wait()
 }
 
-func (c importCase) play(t *testing.T, haldir string) {
+// files returns the files of /etc/keepalived for each host.
+func (c importCase) files() nodeFiles {
 	config := beginning + c.definitions + instance + c.inside + "}\n" + c.after
-	files := map[string]map[string]string{}
+	files := nodeFiles{}
 	for node, choice := range map[string]string{"lvs1": "$1", "lvs2": "$2"} {
 		files[node] = map[string]string{"keepalived.conf": alternatives.ReplaceAllString(config, choice), "conf.d/a.conf": checkedBy("/etc/keepalived/check.sh"), "haldir/haldir.toml": ""}
 		for name, text := range hostPrograms {
 			files[node][name] = text
 		}
 	}
+	return files
+}
+
+func (c importCase) play(t *testing.T, haldir string) {
+	files := c.files()
 	k := newPair(t, "keepalived --dont-fork --log-console --log-detail --vrrp", files)
 	h := newPair(t, haldir+" run -c /etc/keepalived/haldir/haldir.toml --run-dir /run/haldir --state-dir /run/state --uptime 1h", files)
 	cmd := h.hosts[0].shell(haldir + " import keepalived lvs1=/etc/keepalived/keepalived.conf lvs2=" + h.hosts[1].dir + "/keepalived.conf")

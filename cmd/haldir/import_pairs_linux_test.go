@@ -21,6 +21,7 @@ import (
 // host is a machine in its own namespaces, where dir is mounted at /etc/keepalived.
 type host struct {
 	name, dir string
+	command   string // of the daemon
 	ns        *testenv.Netns
 	init      *exec.Cmd // process 1, which ends everything else
 	daemon    *exec.Cmd
@@ -29,9 +30,8 @@ type host struct {
 // pair is two directors, lvs1 and lvs2, with a network on eth0 and one on eth1.
 type pair struct {
 	*testing.T
-	command string // of the daemon
-	hosts   []*host
-	middle  *testenv.Netns
+	hosts  []*host
+	middle *testenv.Netns
 }
 
 // boot is the script of process 1 of a host. It copies sleep to /run/haproxy, so that an event can start
@@ -46,8 +46,8 @@ cp "$(command -v sleep)" /run/haproxy
 touch /etc/keepalived/up
 while :; do sleep 3600 & wait $!; done`
 
-func newPair(t *testing.T, command string, files map[string]map[string]string) *pair {
-	p := &pair{T: t, command: command, middle: testenv.NewNetns(t)}
+func newPair(t *testing.T, command string, files nodeFiles) *pair {
+	p := &pair{T: t, middle: testenv.NewNetns(t)}
 	for i := range 2 {
 		p.middle.Do(t, func() {
 			attrs := netlink.NewLinkAttrs()
@@ -58,7 +58,7 @@ func newPair(t *testing.T, command string, files map[string]map[string]string) *
 		})
 	}
 	for n, name := range []string{"lvs1", "lvs2"} {
-		h := &host{name: name, dir: t.TempDir(), ns: testenv.NewNetns(t)}
+		h := &host{name: name, dir: t.TempDir(), command: command, ns: testenv.NewNetns(t)}
 		testenv.Must(p.T, os.Chmod(h.dir, 0o755))
 		for file, text := range files[name] {
 			testenv.Must(p.T, os.MkdirAll(filepath.Dir(filepath.Join(h.dir, file)), 0o755))
@@ -97,7 +97,7 @@ func newPair(t *testing.T, command string, files map[string]map[string]string) *
 			}
 			if t.Failed() {
 				text, _ := os.ReadFile(filepath.Join(h.dir, "log"))
-				t.Logf("%s on %s:\n%s", strings.Fields(command)[0], name, text[max(0, len(text)-6000):])
+				t.Logf("%s on %s:\n%s", strings.Fields(h.command)[0], name, text[max(0, len(text)-6000):])
 			}
 		})
 		p.hosts = append(p.hosts, h)
@@ -142,7 +142,7 @@ func (p *pair) event(text string) {
 			if h.daemon != nil {
 				_ = h.daemon.Wait()
 			}
-			h.daemon = h.shell("echo $$ >/run/daemon.pid; exec " + p.command + " >>/etc/keepalived/log 2>&1")
+			h.daemon = h.shell("echo $$ >/run/daemon.pid; exec " + h.command + " >>/etc/keepalived/log 2>&1")
 			testenv.Must(p.T, h.daemon.Start())
 		case "down", "up":
 			p.middle.Do(p.T, func() {

@@ -68,11 +68,7 @@ func (c *importCommand) importIPVS(args []string) error {
 		defer file.Close()
 		name, from = args[0], file
 	}
-	data, err := io.ReadAll(from)
-	if err != nil {
-		return usagef("reading %s: %w", name, err)
-	}
-	return c.printImport(keepalived.ImportIPVS(name, data))
+	return c.printImport(keepalived.ImportIPVS(name, from))
 }
 
 func (c *importCommand) importKeepalived(args []string) error {

@@ -1,6 +1,7 @@
 package keepalived
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -30,6 +31,7 @@ func (t *translator) address(a *statement, r *router) []string {
 	}
 	r.addresses = append(r.addresses, p)
 	text := p.String()
+	elsewhere := false
 	for words := queue(a.args); len(words) > 0; {
 		switch word := words.next(); word {
 		case "dev":
@@ -39,6 +41,7 @@ func (t *translator) address(a *statement, r *router) []string {
 				t.notes.differs(a.Place, "dev lo", "the address is on the interface of the virtual router, because haldir puts none on lo")
 			default:
 				text += " dev " + device
+				elsewhere = true
 			}
 		case "label", "scope":
 			text += " " + word + " " + words.next()
@@ -58,7 +61,18 @@ func (t *translator) address(a *statement, r *router) []string {
 			t.notes.do(a.Place, word, "keepalived ignores this in the line of an address")
 		}
 	}
+	if elsewhere {
+		t.noTrack(a)
+	}
 	return []string{quote(text)}
+}
+
+// noTrack adds a note if an address or a route on another interface has no_track.
+func (t *translator) noTrack(s *statement) {
+	if slices.Contains(s.args, "no_track") {
+		t.notes.do(s.Place, "no_track", "haldir has no such option, so a node that loses this address or route with its "+
+			"interface hands over to one that has it: if it must not, remove the address or route from the result")
+	}
 }
 
 // routes translates the routes and rules that move with the addresses.
@@ -104,10 +118,11 @@ func (t *translator) route(s *statement, r *router) string {
 		case "dev":
 			switch device := words.next(); {
 			case hops > 1:
-			case device == r.mac:
+			case device == r.mac, device == r.ifname:
 				rest += " dev " + r.ifname
 			default:
 				rest += " dev " + device
+				t.noTrack(s)
 			}
 		case "src", "table", "metric":
 			rest += " " + word + " " + words.next()

@@ -25,6 +25,8 @@ var cases = map[string][]Source{
 	"cloud-notify":                {{Node: "lvs1"}, {Node: "lvs2", Priority: 100}},
 	"dual-stack":                  {{Node: "w1"}, {Node: "w2", Priority: 100}},
 	"one-file-conditions-include": {{}},
+	"strict-with-password":        {{Node: "lvs1"}, {Node: "lvs2", Priority: 100}},
+	"master-without-priority":     {{Node: "lvs1"}, {Node: "lvs2", Name: "keepalived.peer.conf"}},
 	"typos-that-run":              {{Node: "b"}, {Node: "a", Priority: 100}},
 }
 

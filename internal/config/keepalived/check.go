@@ -135,11 +135,6 @@ func (t *translator) check(c, rs, vs *statement, port string, v *service) []*blo
 	}
 	limit, timeout := t.positive(name, wait, c, rs, vs)
 	timeout = t.within(limit, timeout, 10*time.Millisecond, time.Hour, time.Millisecond)
-	if timeout > every {
-		at := cmp.Or(limit, delay)
-		t.notes.differs(at.Place, at.text(), "is longer than the interval, so the check runs only every %s", readable(timeout))
-		every = timeout
-	}
 	fall := 1 + t.number(cmp.Or(c.get("nb_get_retry"), lookup("retry")), 0, 0, 99, retries)
 	b.duration(c.Place, "every", every)
 	if fall > 1 {

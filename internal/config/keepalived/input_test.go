@@ -140,8 +140,9 @@ func TestPeersFromFilesOfBothNodes(t *testing.T) {
 
 // Notes with the same text are merged.
 func TestSameNotes(t *testing.T) {
-	_, report := pair(t, "global_defs {\n\tsmtp_server 192.0.2.9\n}\n"+instance, "global_defs {\n\tsmtp_server 192.0.2.9\n\tnotification_email {\n\t}\n}\n"+instance)
-	if want := "a:2: smtp_server, notification_email: haldir sends no mail: send it from a program in [vrrp.notify] (also b:2, :3)\n"; report != want {
+	_, report := pair(t, "global_defs {\n\tenable_traps\n}\n"+instance, "global_defs {\n\tenable_traps\n\tenable_dbus\n}\n"+instance)
+	const text = "haldir has no SNMP, D-Bus or dump files: use `haldir status --json`, or the metrics at [api] listen"
+	if want := "a:2: enable_traps, enable_dbus: " + text + " (also b:2, :3)\n"; report != want {
 		t.Errorf("got\n%s\nwant\n%s", report, want)
 	}
 }
@@ -229,7 +230,7 @@ func TestPairs(t *testing.T) {
 		{"nopreempt on the other node", line(instance, "\tnopreempt"), line(instance, "\tpriority 150"), "priority = { lvs1 = 100, lvs2 = 150 }\naddresses", ""},
 		{"virtual_router_id", instance, strings.Replace(instance, "51", "52", 1), "router_id = 51", "b:3: router_id = 52: is different on lvs2: 51 now applies to all nodes. In keepalived the nodes ignore each other"},
 		{"tracker on one node", process, instance, `track = [{ script = ["/bin/sh", "-c", "case $(uname -n) in lvs1|lvs1.*) exec pidof nginx \"$@\";; esac", "sh"]`, ""},
-		{"program on one node", line(instance, "\tnotify /bin/page"), instance, `any = ["/bin/page"]`, "a:2: any: lvs2 has no such program"},
+		{"program on one node", line(instance, "\tnotify /bin/page"), instance, `any = ["/bin/sh", "-c", "case $(uname -n) in lvs1|lvs1.*) exec /bin/page \"$@\";; esac", "sh"]`, ""},
 		{"database on each node", database, strings.Replace(database, "192.0.2.11", "192.0.2.12", 1), "[[service.real]]\naddress = \"local\"\n", `became "local", the node itself`},
 		{"one database", database, database, `track = [{ service = "mysql", below = "quorum" }]`, ""},
 	} {
@@ -344,7 +345,7 @@ func TestManyServers(t *testing.T) {
 	}
 }
 
-// Each keyword of keepalived changes the result or the report.
+// Each keyword of keepalived that matters changes the result or the report.
 func TestNothingIsDroppedInSilence(t *testing.T) {
 	around := map[string]string{
 		"": "KEY\n" + instance, "global_defs": "global_defs {\nKEY\n}\n" + instance,
@@ -369,13 +370,16 @@ func TestNothingIsDroppedInSilence(t *testing.T) {
 	for _, s := range []string{
 		"global_defs script_user", "vrrp_instance accept", "vrrp_instance preempt", "vrrp_instance interface", "vrrp_instance virtual_router_id",
 		"vrrp_instance v3_checksum_as_v2", "vrrp_sync_group global_tracking", "vrrp_sync_group sync_group_tracking_weight", "url regex_options",
-		"MISC_CHECK delay_before_retry", "PING_CHECK connect_port",
+		"MISC_CHECK delay_before_retry", "PING_CHECK connect_port", "vrrp_instance old_unicast_checksum",
 	} {
 		silent[s] = true
 	}
 	for block, file := range around {
 		before, known := imported(t, strings.Replace(file, "KEY", "", 1), nil)
-		for key := range keywords[block] {
+		for key, explanation := range keywords[block] {
+			if explanation == noNeed || explanation == aboutMail {
+				continue
+			}
 			text := key + " 7"
 			if (&statement{known: keywords[block]}).hasBlock(key) {
 				text += " { 192.0.2.77 }"
@@ -400,7 +404,7 @@ func FuzzImport(f *testing.F) {
 		if err != nil && !errors.Is(err, ErrNothing) && strings.Contains(err.Error(), "not legal") {
 			t.Errorf("%v\n%s", err, result.Text)
 		}
-		_, _ = ImportIPVS("a", []byte(text))
+		_, _ = ImportIPVS("a", strings.NewReader(text))
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/netip"
 	"strconv"
@@ -15,7 +16,11 @@ var errNames = errors.New("not numeric: save the table with ipvsadm-save -n")
 
 // ImportIPVS translates a table that ipvsadm-save or ipvsadm -S has written. It translates each service like a
 // virtual_server of keepalived.
-func ImportIPVS(name string, data []byte) (*Result, error) {
+func ImportIPVS(name string, table io.Reader) (*Result, error) {
+	data, err := readLimited(table)
+	if err != nil {
+		return nil, fmt.Errorf("reading %s: %w", name, err)
+	}
 	t := &translator{notes: &notes{}}
 	var services []*statement
 	known := map[string]*statement{}

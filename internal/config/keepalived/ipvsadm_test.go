@@ -1,12 +1,15 @@
 package keepalived
 
 import (
+	"errors"
+	"fmt"
 	"strings"
 	"testing"
+	"testing/fstest"
 )
 
 func TestIPVS(t *testing.T) {
-	result, err := ImportIPVS("table", []byte(`-A -t 192.0.2.100:80 -s wlc -p 300 -M 255.255.255.0
+	result, err := ImportIPVS("table", strings.NewReader(`-A -t 192.0.2.100:80 -s wlc -p 300 -M 255.255.255.0
 -a -t 192.0.2.100:80 -r 192.0.2.11:80 -g -w 1
 -a -t 192.0.2.100:80 -r 192.0.2.12:80 -g -w 2 -x 100 -y 50
 -A -u [2001:db8::1]:53 -s rr -o
@@ -41,10 +44,47 @@ bogus
 			t.Errorf("the report lacks %q:\n%s", want, report)
 		}
 	}
-	if _, err := ImportIPVS("table", []byte("server {}\n")); err == nil || !strings.Contains(err.Error(), "not a table saved by ipvsadm-save") {
+	if _, err := ImportIPVS("table", strings.NewReader("server {}\n")); err == nil || !strings.Contains(err.Error(), "not a table saved by ipvsadm-save") {
 		t.Errorf("another file: %v", err)
 	}
-	if _, err := ImportIPVS("table", []byte("-A -t lvs:http -s rr\n")); err == nil || !strings.Contains(err.Error(), "table:1: lvs:http: not numeric") {
+	if _, err := ImportIPVS("table", strings.NewReader("-A -t lvs:http -s rr\n")); err == nil || !strings.Contains(err.Error(), "table:1: lvs:http: not numeric") {
 		t.Errorf("a table with names: %v", err)
+	}
+}
+
+func TestTableWithManyAddresses(t *testing.T) {
+	const many = 300
+	var table strings.Builder
+	for i := range many {
+		for _, service := range []string{fmt.Sprintf("10.1.%d.%d:80", i/200, i%200+1), fmt.Sprintf("[2001:db8::%x]:80", i+1)} {
+			fmt.Fprintf(&table, "-A -t %s -s rr\n-a -t %[1]s -r 127.0.0.1:80 -g\n", service)
+		}
+	}
+	result, err := ImportIPVS("table", strings.NewReader(table.String()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := meaning(t, result.Text)
+	if held := len(c.VRRP[0].Addresses) + len(c.VRRP[0].Also); len(c.Services) != 2*many || held != 2*many {
+		t.Errorf("%d services at %d addresses, want %d", len(c.Services), held, 2*many)
+	}
+	if report := reported(result); !strings.Contains(report, "use [[anycast]] instead") {
+		t.Errorf("the report does not point to anycast:\n%s", report)
+	}
+}
+
+// endless is like /dev/zero.
+type endless struct{}
+
+func (endless) Read(b []byte) (int, error) { return len(b), nil }
+
+func TestLargeInputIsRefused(t *testing.T) {
+	if _, err := ImportIPVS("table", endless{}); !errors.Is(err, errTooLarge) {
+		t.Errorf("an endless table: %v", err)
+	}
+	files := fstest.MapFS{"a": {Data: []byte(instance + "include b\n")}, "b": {Data: make([]byte, maxInput+1)}}
+	_, err := Import(files, []Source{{Path: "/a", Name: "a"}})
+	if err == nil || !strings.HasPrefix(err.Error(), "reading /b: larger than 16 MiB") {
+		t.Errorf("a large included file: %v", err)
 	}
 }

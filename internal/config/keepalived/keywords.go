@@ -7,7 +7,7 @@ import (
 
 // keywords lists the keywords of each block in keepalived 2.0 to 2.4. It maps each keyword to a text that explains how
 // haldir behaves without it. The text is empty if the keyword is translated, and begins with the constant todo if the
-// user has to do something.
+// user has to do something. The report omits the texts noNeed and aboutMail.
 var keywords = map[string]map[string]string{
 	"": textByKeyword(map[string]string{
 		"": `global_defs vrrp_instance vrrp_sync_group vrrp_script vrrp_track_process track_file vrrp_track_file
@@ -23,7 +23,7 @@ var keywords = map[string]map[string]string{
 	"global_defs": textByKeyword(map[string]string{
 		"": `script_user vrrp_version vrrp_garp_master_delay vrrp_garp_master_repeat vrrp_garp_master_refresh vrrp_garp_interval
 			vrrp_min_garp vrrp_strict lvs_sync_daemon lvs_timeouts vrrp_mcast_group4 vrrp_mcast_group6`,
-		noMail: `notification_email notification_email_from smtp_server smtp_helo_name smtp_connect_timeout smtp_alert smtp_alert_vrrp
+		aboutMail: `notification_email notification_email_from smtp_server smtp_helo_name smtp_connect_timeout smtp_alert smtp_alert_vrrp
 			smtp_alert_checker no_email_faults no_checker_emails email_faults`,
 		todo + "haldir has no SNMP, D-Bus or dump files: use `haldir status --json`, or the metrics at [api] listen": `enable_snmp_vrrp enable_snmp_checker
 			enable_snmp_rfc enable_snmp_rfcv2 enable_snmp_rfcv3 enable_traps enable_snmp_keepalived snmp_socket snmp_server snmp_vs_stats_update_interval
@@ -55,12 +55,12 @@ var keywords = map[string]map[string]string{
 		"": `state interface virtual_router_id priority advert_int version authentication virtual_ipaddress virtual_ipaddress_excluded virtual_routes virtual_rules
 			track_interface track_script track_file track_process nopreempt preempt preempt_delay unicast_peer unicast_src_ip use_vmac notify notify_master notify_backup
 			notify_fault notify_stop garp_master_delay garp_master_repeat garp_master_refresh lvs_sync_daemon_interface strict_mode accept dont_track_primary
-			v3_checksum_as_v2 auth_hmac`,
+			v3_checksum_as_v2 old_unicast_checksum auth_hmac`,
 		todo + noGroup: "mcast_dst_ip",
 		todo + noBFD:   "track_bfd",
 		todo + noFIFO:  "notify_priority_changes",
 		todo + "haldir does not create VRFs: add the interface to the VRF in the network configuration of the host": "vrf",
-		noMail:      "smtp_alert",
+		aboutMail:   "smtp_alert",
 		noRepeat:    "garp_master_refresh_repeat",
 		noLowerGARP: "garp_lower_prio_delay garp_lower_prio_repeat",
 		noLowerPrio: "lower_prio_no_advert higher_prio_send_advert",
@@ -73,7 +73,7 @@ var keywords = map[string]map[string]string{
 		"haldir reports a second master by peer_lost in [vrrp.notify], and in its status": "notify_master_rx_lower_pri",
 		"the addresses use the MAC address of the interface":                              "use_ipvlan use_vmac_addr",
 		noNeed: `skip_check_adv_addr check_unicast_src unicast_fault_no_peer track_src_ip garp_extra_if vmac_garp_intvl owner_ignore_adverts timer_expired_backup
-			thread_timer_expired debug native_ipv6 linkbeat_use_polling kernel_rx_buf_size promote_secondaries old_unicast_checksum no_virtual_ipaddress`,
+			thread_timer_expired debug native_ipv6 linkbeat_use_polling kernel_rx_buf_size promote_secondaries no_virtual_ipaddress`,
 	}),
 	"authentication": textByKeyword(map[string]string{"": "auth_type auth_pass"}),
 	"auth_hmac":      textByKeyword(map[string]string{"": "key active_key mode anti_replay time_window"}),
@@ -82,12 +82,12 @@ var keywords = map[string]map[string]string{
 			global_tracking sync_group_tracking_weight`,
 		todo + noBFD:  "track_bfd",
 		todo + noFIFO: "notify_priority_changes",
-		noMail:        "smtp_alert",
+		aboutMail:     "smtp_alert",
 		noStop:        "notify_deleted",
 	}),
 	"vrrp_script": textByKeyword(map[string]string{
-		"":      "script interval timeout weight rise fall user",
-		noFirst: "init_fail",
+		"":     "script interval timeout weight rise fall user",
+		noNeed: "init_fail",
 	}),
 	"vrrp_track_process": textByKeyword(map[string]string{
 		"": "process weight quorum quorum_max delay terminate_delay fork_delay",
@@ -100,7 +100,7 @@ var keywords = map[string]map[string]string{
 	"virtual_server": textByKeyword(map[string]string{
 		"": `lvs_sched lb_algo lvs_method lb_kind protocol persistence_timeout persistence_granularity persistence_engine sh-port sh-fallback mh-port mh-fallback
 			flag-1 flag-2 ops quorum hysteresis sorry_server inhibit_on_failure real_server delay_loop connect_timeout retry delay_before_retry virtualhost weight quorum_up quorum_down`,
-		noMail:                     "smtp_alert",
+		aboutMail:                  "smtp_alert",
 		"backups always check too": "ha_suspend",
 		"forward also applies to the sorry server":                      "sorry_server_lvs_method",
 		"when haldir stops, it runs only the programs in [vrrp.notify]": "omega",
@@ -112,8 +112,8 @@ var keywords = map[string]map[string]string{
 		todo + noBFD: "BFD_CHECK",
 		todo + "use `haldir weight`, `drain` and `disable` instead of the file": "FILE_CHECK",
 		"forward is the same for all real servers of a service":                 "lvs_method lb_kind",
-		noMail: "smtp_alert",
-		noNeed: "alpha warmup snmp_name log_all_failures",
+		aboutMail: "smtp_alert",
+		noNeed:    "alpha warmup snmp_name log_all_failures",
 	}),
 	"url": textByKeyword(map[string]string{
 		"": "path status_code virtualhost regex regex_options",
@@ -127,7 +127,7 @@ const (
 	todo = "do: "
 
 	noNeed      = "haldir needs no such setting"
-	noMail      = "haldir sends no mail: send it from a program in [vrrp.notify]"
+	aboutMail   = "translator.mail reports it if keepalived sends mail"
 	noBFD       = "haldir does not support BFD: to detect a broken path, use a tracker with the key gateway"
 	noFIFO      = "haldir has no FIFO: set a program with the key any in [vrrp.notify] instead"
 	noGroup     = "haldir uses only the standard multicast group: remove this from keepalived on all nodes before you switch"
@@ -138,7 +138,6 @@ const (
 	noLowerPrio = "two masters always receive each other's adverts, and the one that remains announces the addresses"
 	noAdverts   = "a backup takes over after three missing adverts"
 	noStop      = "in this case haldir runs the stop program of [vrrp.notify]"
-	noFirst     = "haldir waits for the first result of each tracker"
 	noRegexp    = "haldir supports only a regular expression in Go syntax that must match somewhere in the page"
 )
 
@@ -191,7 +190,7 @@ func reportUntranslated(s *statement, ns *notes) {
 			if known {
 				reportUntranslated(c, ns)
 			}
-		case s.known == nil && s.name != "interface_up_down_delays", strings.HasPrefix(c.name, "smtp_alert") && !c.truth():
+		case s.known == nil && s.name != "interface_up_down_delays", text == noNeed, text == aboutMail:
 		case s.known == nil:
 			ns.differs(c.Place, c.text(), "only tracked interfaces can have a delay, not the interface of the virtual router")
 		case ok:

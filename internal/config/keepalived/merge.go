@@ -25,11 +25,16 @@ func merge(nodes []*translator, others []Source, ns *notes) []*block {
 			same.all = append(same.all, r)
 		}
 	}
+	mergePrograms(nodes, ns)
+	for _, t := range nodes[1:] {
+		first.mergeRest(t)
+	}
 	for _, r := range first.routers {
 		if r.instance == "" && first.Node == "" {
 			continue // its comment asks the user to set the priorities
 		}
-		r.track = r.mergeTrackers(ns)
+		r.track = mergeTrackers(slicesx.Map(r.all, func(r *router) []*tracker { return r.track }), r.nodes(), ns)
+		first.checkChangeover(r, others)
 		first.preemption(r)
 		r.mergeHooks(slicesx.Map(r.all, func(r *router) *block { return r.block }), r.nodes(), ns)
 		for _, other := range r.all[1:] {
@@ -39,10 +44,47 @@ func merge(nodes []*translator, others []Source, ns *notes) []*block {
 		first.checkPeers(r, len(r.all)+len(others))
 		first.priorities(r, others)
 	}
-	for _, t := range nodes[1:] {
-		first.mergeRest(t)
-	}
 	return first.blocks()
+}
+
+// mergePrograms combines the notifications and trackers of each group and service. The first node that has the group
+// or service gets the result, and the other nodes lose theirs.
+func mergePrograms(nodes []*translator, ns *notes) {
+	names := slicesx.Map(nodes, func(t *translator) string { return t.Node })
+	seen := map[string]bool{}
+	for _, t := range nodes {
+		for _, g := range t.groups {
+			if !seen[g.key()] {
+				seen[g.key()] = true
+				all := slicesx.Map(nodes, func(o *translator) *group { return cmp.Or(o.sameGroup(g), &group{block: &block{}}) })
+				g.track = mergeTrackers(slicesx.Map(all, func(o *group) []*tracker { return o.track }), names, ns)
+				g.mergeHooks(slicesx.Map(all, func(o *group) *block { return o.block }), names, ns)
+			}
+		}
+		for _, v := range t.services {
+			if len(nodes) > 1 && !seen[v.key()] {
+				seen[v.key()] = true
+				all := slicesx.Map(nodes, func(o *translator) *block { return cmp.Or(o.sameService(v), &service{block: &block{}}).block })
+				v.mergeHooks(all, names, ns)
+			}
+		}
+	}
+}
+
+// key is the same for a group on all nodes.
+func (g *group) key() string { return g.head + g.value("name") }
+
+// key is the same for a service on all nodes.
+func (v *service) key() string { return v.protocol + v.value("listen") }
+
+// sameGroup returns the node's own version of a group, or nil.
+func (t *translator) sameGroup(g *group) *group {
+	return firstOf(t.groups, func(own *group) bool { return own.key() == g.key() })
+}
+
+// sameService returns the node's own version of a service, or nil.
+func (t *translator) sameService(v *service) *service {
+	return firstOf(t.services, func(own *service) bool { return own.key() == v.key() })
 }
 
 // nodes returns the names of the nodes that have the virtual router.
@@ -139,9 +181,17 @@ func (t *translator) preemption(r *router) {
 // weighted reports whether a tracker can change the priority of a router.
 func (t *translator) weighted(r *router) bool {
 	changes := func(k *tracker) bool { return k.weight != 0 || slices.Contains(k.options, "number = true") }
-	return slices.ContainsFunc(r.track, changes) || slices.ContainsFunc(t.groups, func(g *block) bool {
-		return slices.Contains(g.list("members"), r.value("name")) && strings.Contains(g.value("track"), "weight = ")
-	})
+	return slices.ContainsFunc(t.trackersOf(r), changes)
+}
+
+// trackersOf returns the trackers of a router and of its group.
+func (t *translator) trackersOf(r *router) []*tracker {
+	for _, g := range t.groups {
+		if slices.Contains(g.list("members"), r.value("name")) {
+			return slices.Concat(r.track, g.track)
+		}
+	}
+	return r.track
 }
 
 // mergeRouter adds the settings of the same router on another node.
@@ -239,13 +289,11 @@ func (r *router) network() netip.Prefix {
 func (t *translator) mergeRest(other *translator) {
 	const only = "exists only on %s, and now applies to all nodes"
 	combine := func(own, theirs *block) {
-		own.mergeHooks([]*block{own, theirs}, []string{t.Node, other.Node}, t.notes)
 		theirs.remove("name")
 		own.adopt(theirs, other.Node, t.notes, "name")
 	}
 	for _, v := range other.services {
-		same := func(own *service) bool { return own.value("listen") == v.value("listen") && own.protocol == v.protocol }
-		if own := firstOf(t.services, same); own != nil {
+		if own := t.sameService(v); own != nil {
 			combine(own.block, v.block)
 		} else {
 			t.notes.differs(v.Place, "virtual_server", only, other.Node)
@@ -253,8 +301,8 @@ func (t *translator) mergeRest(other *translator) {
 		}
 	}
 	for _, g := range other.groups {
-		if own := firstOf(t.groups, func(own *block) bool { return own.value("name") == g.value("name") }); own != nil {
-			combine(own, g)
+		if own := t.sameGroup(g); own != nil {
+			combine(own.block, g.block)
 		} else {
 			t.notes.differs(g.Place, "vrrp_sync_group", only, other.Node)
 			t.groups = append(t.groups, g)
@@ -311,7 +359,11 @@ func (t *translator) blocks() (all []*block) {
 		r.addTrack(r.track)
 		all = append(all, r.block)
 	}
-	all = slices.Concat(all, t.groups, slicesx.Map(t.services, func(v *service) *block { return v.block }), []*block{t.sync, t.timeouts})
+	for _, g := range t.groups {
+		g.addTrack(g.track)
+		all = append(all, g.block)
+	}
+	all = slices.Concat(all, slicesx.Map(t.services, func(v *service) *block { return v.block }), []*block{t.sync, t.timeouts})
 	all = slices.DeleteFunc(all, func(b *block) bool { return b == nil })
 	for _, b := range all {
 		b.sort(keyOrder[b.head])

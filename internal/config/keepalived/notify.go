@@ -56,8 +56,8 @@ func (t *translator) hooks(at Place, b *block, head string, all ...hook) {
 	b.tables = append(b.tables, n)
 }
 
-// mergeHooks combines the notifications of the same router or group on all nodes. A program that only some
-// nodes have runs on all.
+// mergeHooks combines the notifications that the same router, group or service has on each of the nodes. Each node
+// keeps its own programs.
 func (b *block) mergeHooks(own []*block, on []string, ns *notes) {
 	tables := slicesx.Map(own, func(o *block) *block { return firstOf(o.tables, (*block).notifies) })
 	some := cmp.Or(tables...)
@@ -70,7 +70,10 @@ func (b *block) mergeHooks(own []*block, on []string, ns *notes) {
 	}
 	merged := b.table(some.Place, some.head)
 	for _, it := range slices.Concat(slicesx.Map(tables, func(t *block) []*item { return t.items })...) {
-		if merged.item(it.key) != nil {
+		if first := merged.item(it.key); first != nil {
+			if it.key == "user" && it.value() != first.value() {
+				ns.differs(it.Place, "user = "+it.value(), "the programs now run as %s on all nodes", first.value())
+			}
 			continue
 		}
 		merged.items = append(merged.items, it)
@@ -79,10 +82,9 @@ func (b *block) mergeHooks(own []*block, on []string, ns *notes) {
 		}
 		commands, differ := make([][]string, len(own)), false
 		for i, table := range tables {
-			if table.item(it.key) == nil {
-				ns.differs(it.Place, it.key, "%s has no such program, and now runs that of the other nodes", on[i])
+			if theirs := table.item(it.key); theirs != nil {
+				commands[i] = theirs.command
 			}
-			commands[i] = cmp.Or(table.item(it.key), it).command
 			differ = differ || !slices.Equal(commands[i], it.command)
 		}
 		if differ {

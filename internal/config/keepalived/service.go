@@ -380,7 +380,7 @@ func (t *translator) holdAll() {
 		}
 		t.routers = []*router{holder(t.services[0].Place)}
 		t.notes.do(t.services[0].Place, "addresses", "belong to no vrrp_instance, so they are in a new [[vrrp]] table, and only one node at a time has them: see its comment. "+
-			"If routes (OSPF, BGP) lead clients to several nodes today, haldir is no replacement")
+			"If routes (OSPF, BGP) lead clients to several nodes today, use [[anycast]] instead (docs/anycast.md)")
 		for _, v := range t.services {
 			if t.root != nil {
 				v.text(v.Place, "load", "always").comment = loaded
@@ -402,13 +402,26 @@ func (t *translator) holdAll() {
 			r := t.routerWith(func(p netip.Prefix) bool { return p.Contains(a) })
 			text := quote(netip.PrefixFrom(a, a.BitLen()).String())
 			if r.instance == "" {
-				r.add(v.Place, "addresses", text)
+				r.add(v.Place, r.keyForNext(a), text)
 				continue
 			}
 			r.add(v.Place, "also", text)
 			t.notes.do(v.Place, a.String(), "belongs to no vrrp_instance, and now moves with the others: remove it from the network configuration of the hosts")
 		}
 	}
+}
+
+// maxAdvertised is how many addresses of one family a new virtual router advertises. So many IPv6 addresses still
+// fit into one frame.
+const maxAdvertised = 64
+
+// keyForNext returns the key that takes a further address of a new virtual router.
+func (r *router) keyForNext(a netip.Addr) string {
+	family := slicesx.Filter(r.list("addresses"), func(text string) bool { return strings.Contains(text, ":") == a.Is6() })
+	if len(family) < maxAdvertised {
+		return "addresses"
+	}
+	return "also"
 }
 
 // holder returns a new virtual router for addresses that belong to no instance.

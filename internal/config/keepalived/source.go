@@ -3,6 +3,7 @@ package keepalived
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"path"
 	"slices"
@@ -65,7 +66,7 @@ func locate(conf, name string) string {
 
 // read reads the file whose path is name. The parameter shown is the file name to use in messages.
 func (r *reader) read(name, shown string) error {
-	data, err := fs.ReadFile(r.files, inside(name))
+	data, err := readFile(r.files, inside(name))
 	if p, ok := errors.AsType[*fs.PathError](err); ok {
 		err = p.Err // the message already contains the path
 	}
@@ -90,6 +91,31 @@ func (r *reader) read(name, shown string) error {
 		}
 	}
 	return nil
+}
+
+// maxInput is the size of the largest file that can be imported.
+const maxInput = 16 << 20
+
+// errTooLarge means that the input is not read, because it has more than maxInput bytes.
+var errTooLarge = fmt.Errorf("larger than %d MiB, which is the limit of the import", maxInput>>20)
+
+// readLimited reads everything, unless that is more than maxInput.
+func readLimited(from io.Reader) ([]byte, error) {
+	data, err := io.ReadAll(io.LimitReader(from, maxInput+1))
+	if len(data) > maxInput {
+		return nil, errTooLarge
+	}
+	return data, err
+}
+
+// readFile is readLimited for a file.
+func readFile(files fs.FS, name string) ([]byte, error) {
+	file, err := files.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	return readLimited(file)
 }
 
 // isInvisible reports whether a character looks like a space or like nothing, although it separates no words.

@@ -102,11 +102,7 @@ func (t *translator) tracker(s *statement, kind string, use *statement, own stri
 	}
 	k := &tracker{Place: use.Place, id: kind + " " + use.name}
 	if kind == "interface" {
-		if use.name == own {
-			return nil
-		}
-		if t.inGroup(s, use.name) {
-			t.notes.differs(use.Place, use.name, "is not in track, because haldir always tracks the interfaces of all members of a sync group")
+		if use.name == own || t.inGroup(s, use.name) {
 			return nil
 		}
 		k.subject = "interface = " + quote(use.name)
@@ -208,11 +204,8 @@ func (t *translator) script(d *statement, k *tracker) bool {
 	if words = t.runnable(line, words, user); words == nil {
 		return false
 	}
-	given, timeout := t.positive("timeout", k.every, d)
-	if timeout > k.every {
-		t.notes.differs(given.Place, given.text(), "is longer than the interval, so the script runs only every %s", readable(timeout))
-		k.every = timeout
-	}
+	limit, timeout := t.positive("timeout", k.every, d)
+	timeout = t.within(limit, timeout, 10*time.Millisecond, time.Hour, time.Millisecond)
 	k.user, k.timeout = user, timeout
 	k.run(words...)
 	return true
@@ -263,30 +256,30 @@ func (t *translator) file(s, d, use *statement, k *tracker) *tracker {
 	return k
 }
 
-// mergeTrackers combines the trackers of the same router on all nodes. haldir uses the same file on all nodes, so a
-// command that differs between nodes becomes a script that selects the command by host name.
-func (r *router) mergeTrackers(ns *notes) (all []*tracker) {
-	for _, node := range r.all {
-		for _, k := range node.track {
+// mergeTrackers combines the trackers that the same router or group has on each of the nodes. haldir uses the same file
+// on all nodes, so a command that differs between nodes becomes a script that selects the command by host name.
+func mergeTrackers(tracks [][]*tracker, nodes []string, ns *notes) (all []*tracker) {
+	for _, track := range tracks {
+		for _, k := range track {
 			if find(all, k.id) != nil {
 				continue
 			}
-			commands, differ := make([][]string, len(r.all)), false
-			for i, other := range r.all {
-				o := find(other.track, k.id)
+			commands, differ := make([][]string, len(nodes)), false
+			for i, other := range tracks {
+				o := find(other, k.id)
 				differ = differ || o == nil || o.subject != k.subject
 				if o == nil {
 					continue
 				}
 				commands[i] = o.command
 				if o.weight != k.weight || o.every != k.every || o.fall != k.fall {
-					ns.differs(o.Place, o.String(), "is different on %s: %s now applies to all nodes", other.node, k)
+					ns.differs(o.Place, o.String(), "is different on %s: %s now applies to all nodes", nodes[i], k)
 				}
 			}
 			merged := *k
 			switch {
-			case differ && k.command != nil && len(k.options) == 0 && r.node != "":
-				merged.run(byNode(r.nodes(), commands)...)
+			case differ && k.command != nil && len(k.options) == 0:
+				merged.run(byNode(nodes, commands)...)
 			case differ:
 				ns.differs(k.Place, k.String(), "is not the same on all nodes, and now applies to all")
 			}

@@ -19,7 +19,7 @@ type translator struct {
 	global   *statement // all global_defs as one block
 	delays   *statement // all interface_up_down_delays as one block
 	routers  []*router
-	groups   []*block
+	groups   []*group
 	services []*service
 	sync     *block
 	timeouts *block
@@ -74,7 +74,7 @@ func (t *translator) globals(instances []*statement) {
 		}
 	}
 	t.connectionSync(instances)
-	t.strict(t.global.get("vrrp_strict"))
+	t.mail()
 }
 
 // connectionSync translates the daemon that synchronises connections with the other node.

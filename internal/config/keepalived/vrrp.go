@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 )
 
 // router is a vrrp_instance as a [[vrrp]] table.
@@ -22,6 +23,10 @@ type router struct {
 	six       bool // the addresses are IPv6 addresses
 	addresses []netip.Prefix
 	track     []*tracker
+
+	advertises     bool // its adverts list addresses
+	strict         bool // keepalived is in strict mode
+	startsAsMaster bool // it has state MASTER, and keepalived obeys that
 
 	// These are set by merge.
 	node string    // the name of its node
@@ -47,7 +52,7 @@ func (t *translator) instance(s *statement) {
 func (t *translator) router(s, i *statement, id int) *router {
 	name := cmp.Or(nameOf(s.arg(0)), "router")
 	if name != s.arg(0) {
-		t.notes.differs(s.Place, s.arg(0), "became %s, because a name can contain only letters, digits, '.', '_' and '-'", name)
+		t.notes.differs(s.Place, s.arg(0), "became %s, because a name can contain only ASCII letters, digits, '.', '_' and '-'", name)
 	}
 	r := &router{block: newBlock(s.Place, "[[vrrp]]"), instance: s.arg(0), ifname: i.arg(0), id: id}
 	r.text(s.Place, "name", name)
@@ -58,13 +63,18 @@ func (t *translator) router(s, i *statement, id int) *router {
 		r.mac = name
 	}
 	addresses, excluded := t.addresses(s, r)
-	r.six = len(r.addresses) > 0 && r.addresses[0].Addr().Is6() || len(r.addresses) == 0 && strings.Contains(s.get("unicast_src_ip").arg(0), ":")
+	r.advertises = len(addresses) > 0
+	r.six = strings.Contains(s.get("unicast_src_ip").arg(0), ":")
+	if r.advertises {
+		r.six = r.addresses[0].Addr().Is6()
+	}
+	r.strict = t.strict(s)
 	if n := r.network(); i == nil && n.IsValid() {
 		r.set(s.Place, "interface", inNetwork(n))
 	}
 	t.version(s, r)
 	if signed := s.get("auth_hmac"); signed != nil { // keepalived then ignores the password
-		t.hmac(signed, r, s.get("strict_mode").truth() || t.global.get("vrrp_strict").truth())
+		t.hmac(signed, r)
 	} else {
 		t.authentication(s, r)
 	}
@@ -84,14 +94,22 @@ func (t *translator) router(s, i *statement, id int) *router {
 	t.garp(s, r)
 	t.notify(s, r.block, "[vrrp.notify]")
 	s.all("accept", "preempt")
-	t.strict(s.get("strict_mode"))
 	return r
 }
 
-func (t *translator) strict(s *statement) {
-	if s.truth() {
-		t.notes.differs(s.Place, s.name, "haldir has no strict mode, which forbids passwords and unicast, and blocks all packets to the addresses except adverts")
+// strict reports whether an instance is in strict mode, and adds a note if it is.
+func (t *translator) strict(instance *statement) bool {
+	global, own := t.global.get("vrrp_strict"), instance.get("strict_mode")
+	on := global != nil // keepalived ignores its arguments, such as "off"
+	if own != nil {
+		on = own.truth()
 	}
+	if on {
+		s := cmp.Or(own, global)
+		t.notes.differs(s.Place, s.name, "haldir has no strict mode, and does not block packets to the addresses. "+
+			"A password and preempt_delay are left out, because keepalived ignores them in this mode")
+	}
+	return on
 }
 
 func (t *translator) version(s *statement, r *router) {
@@ -111,6 +129,10 @@ func (t *translator) version(s *statement, r *router) {
 	if c := s.get("v3_checksum_as_v2"); c.truth() && r.version == 3 && !r.six {
 		r.text(c.Place, "checksum", "rfc9568")
 	}
+	if old := s.get("old_unicast_checksum"); old != nil && old.arg(0) != "never" && r.version == 3 && !r.six {
+		t.notes.do(old.Place, old.name, "with it, keepalived drops the adverts of haldir: "+
+			"remove it from keepalived on all nodes before you switch")
+	}
 }
 
 func (t *translator) authentication(s *statement, r *router) {
@@ -120,23 +142,27 @@ func (t *translator) authentication(s *statement, r *router) {
 	}
 	kind, pass := a.get("auth_type"), a.get("auth_pass").arg(0)
 	switch {
-	case r.version == 3:
+	case r.version == 3 || r.strict:
 		return // keepalived sends no password either
 	case kind.arg(0) == "AH":
 		t.notes.do(kind.Place, "AH", "haldir does not understand it, and drops such adverts: remove it from keepalived on all nodes before you switch")
 	case kind.arg(0) != "PASS" || pass == "":
 		t.notes.do(a.Place, a.name, "keepalived sends no password, because this needs auth_type PASS and auth_pass, each on its own line")
 	default:
-		comment := ""
-		if len(pass) > 8 {
-			pass, comment = strings.ToValidUTF8(pass[:8], ""), "keepalived sends the first 8 characters"
+		sent := pass[:min(len(pass), 8)]
+		if !utf8.ValidString(sent) {
+			t.notes.do(a.Place, "auth_pass", "its first 8 bytes are not UTF-8, so haldir cannot send the same: "+
+				"change it in keepalived on all nodes before you switch, and import again")
 		}
-		r.text(a.Place, "authentication", pass).comment = comment
+		it := r.text(a.Place, "authentication", strings.ToValidUTF8(sent, ""))
+		if sent != pass {
+			it.comment = "keepalived sends the first 8 characters"
+		}
 	}
 }
 
 // hmac translates the signatures of adverts. Strict mode enforces them.
-func (t *translator) hmac(s *statement, r *router, strict bool) {
+func (t *translator) hmac(s *statement, r *router) {
 	active := s.get("active_key").arg(0)
 	key := firstOf(s.all("key"), func(key *statement) bool { return active != "" && key.arg(0) == active })
 	if key == nil {
@@ -144,7 +170,7 @@ func (t *translator) hmac(s *statement, r *router, strict bool) {
 		return
 	}
 	mode, m := "enforce", s.get("mode")
-	if lenient := m.arg(0); !strict && (lenient == "permissive" || lenient == "receive-only") {
+	if lenient := m.arg(0); !r.strict && (lenient == "permissive" || lenient == "receive-only") {
 		mode = strings.TrimSuffix(lenient, "-only")
 		t.notes.differs(m.Place, m.text(), `haldir drops adverts with a wrong signature only with hmac = "enforce"`)
 	}
@@ -177,6 +203,10 @@ func (t *translator) election(s *statement, r *router) {
 		t.notes.do(s.Place, s.text(), "has state MASTER and no priority, so its priority is 255")
 	}
 	r.number(cmp.Or(p, s).Place, "priority", r.priority)
+	if r.strict { // only the owner of the addresses starts as master
+		master = r.priority == 255
+	}
+	r.startsAsMaster = master
 
 	a, d := t.positive("advert_int", second, s)
 	if r.version == 2 {
@@ -198,7 +228,7 @@ func (t *translator) election(s *statement, r *router) {
 	case master:
 	case no != nil:
 		r.set(no.Place, "preempt", "false")
-	case delay != nil:
+	case delay != nil && !r.strict:
 		if d := t.within(delay, t.seconds(delay, 0, 0), 0, time.Hour, time.Millisecond); d > 0 {
 			r.duration(delay.Place, "preempt_delay", d)
 		}
@@ -301,6 +331,12 @@ func (t *translator) garp(s *statement, r *router) {
 	}
 }
 
+// group is a vrrp_sync_group as a [[sync_group]] table.
+type group struct {
+	*block
+	track []*tracker
+}
+
 // group translates a vrrp_sync_group.
 func (t *translator) group(s *statement) {
 	g := newBlock(s.Place, "[[sync_group]]")
@@ -317,9 +353,8 @@ func (t *translator) group(s *statement) {
 		return
 	}
 	if len(members.values) > 1 {
-		g.addTrack(trackers)
 		t.notify(s, g, "[sync_group.notify]")
-		t.groups = append(t.groups, g)
+		t.groups = append(t.groups, &group{g, trackers})
 		return
 	}
 	// haldir has no groups with one member.

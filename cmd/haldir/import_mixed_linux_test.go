@@ -1,0 +1,159 @@
+package main
+
+import (
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// nodeFiles has the files of /etc/keepalived for each host.
+type nodeFiles = map[string]map[string]string
+
+// unfitCases are kinds of configuration with which haldir and keepalived drop each other's adverts.
+var unfitCases = []importCase{
+	{name: "AH", inside: "version 2\nadvert_int 1\nauthentication {\nauth_type AH\nauth_pass secret\n}\n"},
+	{name: "password that is cut in a letter", inside: "version 2\nadvert_int 1\nauthentication {\nauth_type PASS\nauth_pass 1234567ä\n}\n"},
+	{name: "old checksums", inside: "old_unicast_checksum\nunicast_src_ip {192.0.2.11|192.0.2.12}\nunicast_peer {\n{192.0.2.12|192.0.2.11}\n}\n"},
+}
+
+// warning matches the notes which say that a pair has two masters if it switches as it is.
+var warning = regexp.MustCompile(`cannot switch node by node|on all nodes before you switch`)
+
+// TestMixedPairs runs each configuration of the tests with keepalived on one node, and its import on the other. They
+// must elect one master, unless the report warns. A warning must be true too.
+func TestMixedPairs(t *testing.T) {
+	testenv.Root(t)
+	testenv.Long(t)
+	for _, program := range []string{"keepalived", "killall"} {
+		testenv.Program(t, "keepalived", program)
+	}
+	configurations := filesOfTestData(t)
+	for _, c := range slices.Concat(importCases, unfitCases) {
+		if c.name != "pidof" { // keepalived never leaves its fault state
+			configurations[c.name] = c.files()
+		}
+	}
+	var all sync.WaitGroup
+	slots := make(chan struct{}, 20) // the hosts mostly wait
+	for name, files := range configurations {
+		for ours := range 2 {
+			all.Go(func() {
+				slots <- struct{}{}
+				defer func() { <-slots }()
+				t.Run(fmt.Sprintf("%s, haldir on lvs%d", name, ours+1), func(t *testing.T) { electTogether(t, files, ours) })
+			})
+		}
+	}
+	all.Wait()
+}
+
+// toTestNetwork adapts the names and addresses of nodes in the test data to the hosts of a pair.
+var toTestNetwork = strings.NewReplacer(
+	"bond0.1001", "eth0", "alpha", "lvs1", "beta", "lvs2",
+	"192.0.2.31", "192.0.2.11", "192.0.2.32", "192.0.2.12",
+	"192.0.2.1\n", "{192.0.2.11|192.0.2.12}\n", "192.0.2.2\n", "{192.0.2.12|192.0.2.11}\n",
+	"198.51.100.21", "{198.51.100.11|198.51.100.12}", "198.51.100.22", "{198.51.100.12|198.51.100.11}",
+)
+
+var priorityLine = regexp.MustCompile(`(?m)^ +priority \d+`)
+
+// filesOfTestData returns the cases of package keepalived. If a case has no file for the second node, that node gets
+// the file of the first, with a higher priority.
+func filesOfTestData(t *testing.T) map[string]nodeFiles {
+	raise := func(line string) string {
+		priority, _ := strconv.Atoi(strings.Fields(line)[1])
+		return fmt.Sprint("priority ", priority+10)
+	}
+	all := map[string]nodeFiles{}
+	cases := os.DirFS("../../internal/config/keepalived/testdata/cases")
+	testenv.Must(t, fs.WalkDir(cases, ".", func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		name, file, _ := strings.Cut(path, "/")
+		if all[name] == nil {
+			all[name] = nodeFiles{"lvs1": {}, "lvs2": {}}
+		}
+		data, err := fs.ReadFile(cases, path)
+		text := toTestNetwork.Replace(string(data))
+		all[name]["lvs1"][file] = alternatives.ReplaceAllString(text, "$1")
+		all[name]["lvs2"][file] = priorityLine.ReplaceAllStringFunc(alternatives.ReplaceAllString(text, "$2"), raise)
+		return err
+	}))
+	for _, files := range all {
+		if peer, exists := files["lvs1"]["keepalived.peer.conf"]; exists {
+			files["lvs2"]["keepalived.conf"] = peer
+		}
+	}
+	return all
+}
+
+// electTogether runs haldir on the host with the index ours, and keepalived on the other.
+func electTogether(t *testing.T, files nodeFiles, ours int) {
+	p := newPair(t, "keepalived --dont-fork --log-console --no-syslog --vrrp", files)
+	h, k := p.hosts[ours], p.hosts[1-ours]
+	haldir := haldirProgram()
+	h.command = haldir + " run -c /etc/keepalived/imported.toml --run-dir /run/haldir --state-dir /run/state --uptime 1h"
+
+	// In /etc/keepalived, the import knows which scripts are missing.
+	for node, own := range files {
+		testenv.Must(t, os.WriteFile(filepath.Join(h.dir, node), []byte(own["keepalived.conf"]), 0o600))
+	}
+	var result, report strings.Builder
+	cmd := h.shell(haldir + " import keepalived lvs1=/etc/keepalived/lvs1 lvs2=/etc/keepalived/lvs2")
+	cmd.Stdout, cmd.Stderr = &result, &report
+	if err := cmd.Run(); err != nil {
+		t.Fatalf("haldir import: %v\n%s", err, &report)
+	}
+	routers, _, _ := strings.Cut(result.String(), "\n[[service]]") // this kernel may lack IPVS
+	testenv.Must(t, os.WriteFile(filepath.Join(h.dir, "imported.toml"), []byte(routers), 0o600))
+	p.event("run both")
+	p.event("start both")
+
+	want, long := []string{"backup+master"}, 5*time.Second // longer than a backup waits
+	actions, _, _ := strings.Cut(report.String(), "Different from keepalived:")
+	if warning.MatchString(actions) {
+		want, long = []string{"master+master"}, 0
+	}
+	client := api.NewClient(fmt.Sprintf("/proc/%d/root/run/haldir/%s", h.init.Process.Pid, api.SocketName))
+	var status api.Status
+	var got []string
+	if !lasts(long, func() bool {
+		status, _ = client.Status(t.Context())
+		got = statesOfPair(status, k)
+		return slices.Equal(got, want)
+	}) {
+		t.Fatalf("the states are %q, want %q\n%s\n%s\n%s", got, want, status.Pair.Text, routers, &report)
+	}
+}
+
+// entering matches a change of state in the log of keepalived.
+var entering = regexp.MustCompile(`\((\S+)\) Entering (\w+) STATE`)
+
+// statesOfPair returns the combinations of states that the virtual routers have on the two nodes, such as
+// "backup+master".
+func statesOfPair(status api.Status, keepalived *host) []string {
+	theirs := map[string]string{}
+	log, _ := os.ReadFile(filepath.Join(keepalived.dir, "log"))
+	for _, change := range entering.FindAllStringSubmatch(string(log), -1) {
+		theirs[change[1]] = strings.ToLower(change[2])
+	}
+	combinations := map[string]bool{}
+	for _, r := range status.Routers {
+		ours, other := string(r.State), theirs[strings.TrimSuffix(r.Name, "/ipv6")]
+		combinations[min(ours, other)+"+"+max(ours, other)] = true
+	}
+	return slices.Sorted(maps.Keys(combinations))
+}
