@@ -1,6 +1,7 @@
 package healthcheck
 
 import (
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
@@ -72,6 +73,29 @@ func TestLeaderIsAskedAtAnyAddressOfThisHost(t *testing.T) {
 		testenv.Must(t, Once(t.Context(), []Target{asked}, slog.New(slog.DiscardHandler), func(_ Target, r Result, _ time.Duration) {
 			if r.Reason != test.want || r.Decided != (test.want == ReasonNotLeader) {
 				t.Errorf("%+v: %+v", test, r)
+			}
+		}))
+	}
+}
+
+// A replica of Redis answers ROLE with "slave", and keeps the connection open.
+func TestDifferentReplyOfAReplicaIsNoTimeout(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	testenv.Must(t, err)
+	server := &http.Server{Handler: http.NotFoundHandler()}
+	go func() { _ = server.Serve(listener) }()
+	defer server.Close()
+	for request, want := range map[string]Reason{"GET / HTTP/1.1\r\nHost: a\r\n\r\n": ReasonNotLeader, "GET": ReasonTimeout} {
+		asked := target("a", func(t *Target) {
+			t.Type = "tcp"
+			t.Options = Options(fmt.Sprintf(`{"send_hex":"%x","expect_hex":"%x"}`, request, "master"))
+			t.Address = listener.Addr().(*net.TCPAddr).AddrPort()
+			t.Leader = true
+			t.Timeout = time.Second
+		})
+		testenv.Must(t, Once(t.Context(), []Target{asked}, slog.New(slog.DiscardHandler), func(_ Target, r Result, _ time.Duration) {
+			if r.Reason != want {
+				t.Errorf("%q: %+v, want %s", request, r, want)
 			}
 		}))
 	}

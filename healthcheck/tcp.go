@@ -37,7 +37,7 @@ func checkHandshake(ctx context.Context, _ time.Time, t Target) Result {
 	return Result{Outcome: Pass, Reason: ReasonConnected}
 }
 
-func (s TCP) check(_ context.Context, _ time.Time, _ Target, conn *session) Result {
+func (s TCP) check(_ context.Context, _ time.Time, t Target, conn *session) Result {
 	const awaited = "the expected reply"
 	if _, err := conn.Write(s.Send); err != nil {
 		return talkResult(err, awaited)
@@ -48,7 +48,8 @@ func (s TCP) check(_ context.Context, _ time.Time, _ Target, conn *session) Resu
 	}
 	r := talkResult(err, awaited)
 	if len(got) > 0 {
-		if r.Reason == ReasonClosed {
+		// A replica, such as that of Redis, sends a different reply and keeps the connection open.
+		if r.Reason == ReasonClosed || (t.Leader && r.Reason == ReasonTimeout) {
 			r.Reason = ReasonUnexpected
 		}
 		r.Detail += ", got " + quoted(got)

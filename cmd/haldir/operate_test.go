@@ -35,7 +35,7 @@ func (o operated) Maintenance(_ context.Context, r api.MaintenanceRequest) (api.
 }
 
 func TestOperatorCommands(t *testing.T) {
-	handover := api.Handover{Router: "edge", To: "192.0.2.2", Priority: 100, Age: api.Of(42 * time.Millisecond), Took: api.Of(710 * time.Millisecond)}
+	handover := api.Handover{Router: "edge", Node: "lvs2", AwaitsFailback: true, To: "192.0.2.2", Priority: 100, Age: api.Of(42 * time.Millisecond), Took: api.Of(710 * time.Millisecond)}
 	stays := api.Handover{Router: "edge", Problem: "no other node took over within 4s: this node stays master"}
 	for _, test := range []struct {
 		name           string
@@ -46,14 +46,16 @@ func TestOperatorCommands(t *testing.T) {
 		asked          string
 	}{
 		{"handed over", "failover", operated{failover: api.FailoverResult{Done: true, Handovers: []api.Handover{handover}}}, exitDone,
-			"edge: handed over to 192.0.2.2 (priority 100) in 710ms; its last advert is 42ms old, and this node has removed the addresses\n", "", "{Routers:[]}"},
+			"edge: handed over to lvs2 in 710ms; it stays there until haldir failback\n", "", "{Routers:[] Shutdown:false}"},
+		{"shutdown", "failover --shutdown", operated{failover: api.FailoverResult{Done: true, Handovers: []api.Handover{{Router: "edge", To: "192.0.2.2"}}}}, exitDone,
+			"edge: handed over to 192.0.2.2 in 0s\n", "", "{Routers:[] Shutdown:true}"},
 		{"not handed over", "failover edge", operated{failover: api.FailoverResult{Handovers: []api.Handover{stays}}}, exitProblem,
-			"edge: no other node took over within 4s: this node stays master\n", "haldir: some virtual routers were not handed over\n", "{Routers:[edge]}"},
-		{"refused", "failover", operated{failover: api.FailoverResult{Refused: "nothing to hand over"}}, exitProblem, "", "haldir: nothing to hand over\n", "{Routers:[]}"},
+			"edge: no other node took over within 4s: this node stays master\n", "haldir: the handover failed\n", "{Routers:[edge] Shutdown:false}"},
+		{"refused", "failover", operated{failover: api.FailoverResult{Refused: "nothing to hand over"}}, exitProblem, "", "haldir: nothing to hand over\n", "{Routers:[] Shutdown:false}"},
 		{"brought back", "failback", operated{failover: api.FailoverResult{Done: true, Handovers: []api.Handover{{Router: "edge", Taken: true, Took: api.Of(400 * time.Millisecond)}}}}, exitDone, "edge: taken back in 400ms\n", "", "failback"},
-		{"no such router", "failover inner", operated{err: fmt.Errorf("%w: no inner", api.ErrInvalid)}, exitUsage, "", "haldir: invalid request: no inner\n", "{Routers:[inner]}"},
+		{"no such router", "failover inner", operated{err: fmt.Errorf("%w: no inner", api.ErrInvalid)}, exitUsage, "", "haldir: invalid request: no inner\n", "{Routers:[inner] Shutdown:false}"},
 		{"on", "maintenance on --reason disk", operated{maintenance: api.MaintenanceResult{Done: true, Handovers: []api.Handover{handover}}}, exitDone,
-			"and this node has removed the addresses\nin maintenance: this node will not become master until haldir maintenance off\n", "", "{On:true Reason:disk Force:false For:0 Node:}"},
+			"haldir failback\nin maintenance: this node will not become master until haldir maintenance off\n", "", "{On:true Reason:disk Force:false For:0 Node:}"},
 		{"on for a time", "maintenance on --for 2h", operated{maintenance: api.MaintenanceResult{Done: true}}, exitDone, "in maintenance", "", "{On:true Reason: Force:false For:7.2e+06 Node:}"},
 		{"another node", "maintenance on lvs2", operated{maintenance: api.MaintenanceResult{Done: true}}, exitDone, "in maintenance: lvs2 will not", "", "{On:true Reason: Force:false For:0 Node:lvs2}"},
 		{"another node for a time", "maintenance on lvs2 --for 2h", operated{maintenance: api.MaintenanceResult{Done: true, Maintenance: &api.Maintenance{Until: time.Date(2026, 1, 2, 3, 4, 5, 0, time.Local)}}}, exitDone,

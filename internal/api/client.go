@@ -116,7 +116,11 @@ func (c *Client) Failback(ctx context.Context) (FailoverResult, error) {
 
 // Failover hands virtual routers over to other nodes. It can take up to HandoverBound.
 func (c *Client) Failover(ctx context.Context, request FailoverRequest) (FailoverResult, error) {
-	return call[FailoverResult](ctx, c, HandoverBound, http.MethodPost, "failover", request)
+	result, err := call[FailoverResult](ctx, c, HandoverBound, http.MethodPost, "failover", request)
+	if request.Shutdown && errors.Is(err, errTooOld) { // a shutdown cannot wait for an upgrade
+		return c.Failover(ctx, FailoverRequest{Routers: request.Routers})
+	}
+	return result, err
 }
 
 // Maintenance switches maintenance on or off. It can take up to HandoverBound.
@@ -244,6 +248,9 @@ func orAsMember(socket string) string {
 	return "; to let others read the status, set group in [api]"
 }
 
+// errTooOld is the error of a request that the daemon does not know.
+var errTooOld = errors.New("the running daemon is too old for this command")
+
 // unknownField is the start of the encoding/json error for a field that the daemon does not know.
 const unknownField = "json: unknown field"
 
@@ -254,7 +261,7 @@ func refusal(what string, response *http.Response, body []byte) error {
 	case json.Unmarshal(body, &f) != nil || f.Error == "":
 		return fmt.Errorf("requesting %s: %s: %s", what, response.Status, excerpt(body))
 	case response.StatusCode == http.StatusNotFound || strings.Contains(f.Error, unknownField):
-		return fmt.Errorf("the running daemon is too old for this command (%s); nothing was changed (remedy: haldir upgrade)", what)
+		return fmt.Errorf("%w (%s); nothing was changed (remedy: haldir upgrade)", errTooOld, what)
 	case response.StatusCode == http.StatusForbidden:
 		return fmt.Errorf("%w: %s", fs.ErrPermission, f.Error)
 	case response.StatusCode == http.StatusBadRequest:

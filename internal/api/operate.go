@@ -18,6 +18,8 @@ type FailoverRequest struct {
 	// Routers are the names of the virtual routers. If the list is empty, this node hands over every virtual router for
 	// which it is master.
 	Routers []string `json:"routers,omitempty"`
+	// Shutdown is set if the host is shutting down or rebooting. The journal records that instead of the caller.
+	Shutdown bool `json:"shutdown,omitempty"`
 }
 
 // FailoverResult is the result of a handover.
@@ -34,13 +36,17 @@ type FailoverResult struct {
 // Handover is the result for one virtual router.
 type Handover struct {
 	Router string `json:"router"` // the name of the virtual router
+	// Node is the name of the successor. It is empty if unknown.
+	Node string `json:"node,omitempty"`
+	// AwaitsFailback is set if this is the preferred node, and the addresses stay on the successor until a failback.
+	AwaitsFailback bool `json:"awaits_failback,omitempty"`
 	// To is the source address of the successor's adverts, and Priority is the successor's priority.
 	To       string `json:"to,omitempty"`
 	Priority uint8  `json:"priority,omitempty"`
 	// Age is how old the successor's last advert was when the handover ended.
 	Age  Milliseconds `json:"advert_age_ms,omitempty"`
 	Took Milliseconds `json:"took_ms"` // how long it took
-	// Taken is set if this node became master again by a failback.
+	// Taken is set if this node became master again: by a failback, or because the successor did not answer.
 	Taken bool `json:"taken,omitempty"`
 	// Problem is the reason if the virtual router was not handed over or taken back.
 	Problem string `json:"problem,omitempty"`

@@ -17,12 +17,14 @@ type failoverCommand struct {
 
 func newFailover(out output) *cobra.Command {
 	c := &failoverCommand{output: out}
-	return withFlags(&cobra.Command{
+	var request api.FailoverRequest
+	cmd := withFlags(&cobra.Command{
 		Use:   "failover [ROUTER...]",
 		Short: "Hand over to the other node without losing a packet",
 		Long: `Hand over all virtual routers of which this node is master, or only the named
 ones. This node resigns, but continues to serve until its successor has announced
-the addresses. If no node takes over, it stays master and nothing is lost.
+the addresses. If no node takes over, it stays master and nothing is lost. If the
+successor does not answer for an address, this node takes it back where it can.
 
 Afterwards this node is a backup that does not preempt, even with the higher
 priority. It becomes master again only if the other node fails or hands back. After
@@ -33,9 +35,12 @@ Exit status 0: the successor is master and this node has removed the addresses.
 1: not handed over; the message has the reason. 2: no such virtual router.`,
 		Example: "  haldir failover\n  haldir failover edge --json",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return c.printFailover(c.client().Failover(cmd.Context(), api.FailoverRequest{Routers: args}))
+			request.Routers = args
+			return c.printFailover(c.client().Failover(cmd.Context(), request))
 		},
 	}, c.addSocket, c.addJSON)
+	cmd.Flags().BoolVar(&request.Shutdown, "shutdown", false, "the host is shutting down (for haldir-handover.service)")
+	return cmd
 }
 
 func newFailback(out output) *cobra.Command {
@@ -61,5 +66,5 @@ func (c *failoverCommand) printFailover(result api.FailoverResult, err error) er
 	if err != nil {
 		return requestError(err)
 	}
-	return c.printResult(result, render.Handovers(result.Handovers), result.Done, cmp.Or(result.Refused, "some virtual routers were not handed over"))
+	return c.printResult(result, render.Handovers(result.Handovers), result.Done, cmp.Or(result.Refused, "the handover failed"))
 }

@@ -112,8 +112,10 @@ type VRRP struct {
 	// 5.2.7); in version 2 1s..255s, a multiple of 1s (RFC 3768, section 5.3.7).
 	Interval     time.Duration
 	Preempt      bool
-	PreemptDelay time.Duration  // 0..1h
-	Addresses    []netip.Prefix // of both families, with host bits; may be empty
+	PreemptDelay time.Duration // 0..1h
+	// LeaderStays is true if Preempt is false only because of a leader tracker: the file does not set the key.
+	LeaderStays bool
+	Addresses   []netip.Prefix // of both families, with host bits; may be empty
 	// Attributes lists the entries of Addresses that have options besides the prefix, such as a label.
 	Attributes []ExtraAddress
 	// Also lists further addresses that move with the virtual router but are not in its adverts. Routes and

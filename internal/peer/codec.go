@@ -140,6 +140,7 @@ func decode(data []byte) (page, error) {
 	case p.Node == "" || p.Run == "":
 		return page{}, errors.New("reading a peer's message: the sender is missing")
 	}
+	p.limitDurations()
 	texts := slices.Concat([]string{p.Node, p.Run, p.Release, p.Config, p.Reason, p.Signs}, p.Unserved, p.Keys)
 	for _, r := range p.Routers {
 		texts = append(texts, r.Name, r.State, r.Why, r.Lacks, r.Outage, r.Units, r.Move.State, r.Move.Asks, r.Move.Problem, r.Without.Zone())

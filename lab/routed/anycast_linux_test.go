@@ -245,10 +245,10 @@ func TestPairWithoutSharedNetwork(t *testing.T) {
 	}
 	lvs1.awaitVerdict("OK: lvs1 serves, lvs2 can take over")
 	serves(lvs1, "192.0.2.2")
-	lvs1.command("failover", 0, "handed over to 10.0.2.2")
+	lvs1.command("failover", 0, "handed over to lvs2")
 	serves(lvs2, "10.0.2.2")
 	lvs2.awaitWell("OK: lvs2 serves, lvs1 can take over")
 	lvs2.command("status --check", 0)
-	lvs2.command("maintenance on", 0, "handed over to 192.0.2.2")
+	lvs2.command("maintenance on", 0, "handed over to lvs1")
 	serves(lvs1, "192.0.2.2")
 }

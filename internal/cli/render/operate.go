@@ -1,6 +1,7 @@
 package render
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -12,14 +13,17 @@ import (
 func Handovers(all []api.Handover) string {
 	var b strings.Builder
 	for _, h := range all {
-		switch took := h.Took.Duration().Round(time.Millisecond); {
+		took := h.Took.Duration().Round(time.Millisecond)
+		successor := cmp.Or(h.Node, h.To)
+		switch {
 		case h.Problem != "":
 			fmt.Fprintf(&b, "%s: %s\n", h.Router, h.Problem)
 		case h.Taken:
 			fmt.Fprintf(&b, "%s: taken back in %s\n", h.Router, took)
+		case h.AwaitsFailback:
+			fmt.Fprintf(&b, "%s: handed over to %s in %s; it stays there until haldir failback\n", h.Router, successor, took)
 		default:
-			fmt.Fprintf(&b, "%s: handed over to %s (priority %d) in %s; its last advert is %s old, and this node has removed the addresses\n",
-				h.Router, h.To, h.Priority, took, Short(h.Age.Duration()))
+			fmt.Fprintf(&b, "%s: handed over to %s in %s\n", h.Router, successor, took)
 		}
 	}
 	return b.String()

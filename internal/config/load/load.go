@@ -190,6 +190,7 @@ func (l *loader) complete(sources []*source) {
 		c.Heads = append(c.Heads, finding{place: b.place}.diagnostic())
 	}
 	c.SyncGroups = slicesx.Map(l.groups, func(g *groupBlock) config.SyncGroup { return g.SyncGroup })
+	l.keepLeaders()
 	c.Services = make([]config.Service, len(l.services))
 	for i, b := range l.services {
 		l.finishService(b)

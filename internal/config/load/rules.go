@@ -37,7 +37,7 @@ func rules() []rule {
 		routers((*document).checkDevices), routers((*document).checkTrackedAddress), routers((*document).warnEqual),
 		routers((*document).warnSeparateInterface), routers((*document).warnAddresses), routers((*document).warnLabels),
 		routers((*document).warnNetworks), routers((*document).warnIneffective), routers((*document).warnTrackedUnits),
-		routers((*document).warnLowPriorities), routers((*document).checkLinger),
+		routers((*document).warnLowPriorities), routers((*document).warnPreemptedLeader), routers((*document).checkLinger),
 		services((*document).checkHeld), services((*document).warnReals), services((*document).checkMark),
 		services((*document).checkPool), services((*document).checkContinuity), services((*document).checkStateless),
 		services((*document).checkFamilies), services((*document).warnPersistence), services((*document).warnUnreachableReals),

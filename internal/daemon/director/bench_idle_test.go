@@ -55,7 +55,7 @@ func BenchmarkIdleSecond(b *testing.B) {
 		for _, page := range other.Peers.(*memoryLink).sent {
 			d.handleDatagram(peer.Datagram{From: netip.MustParseAddr("192.0.2.2"), Interface: "eth0", Payload: page}, now)
 		}
-		d.tick(now)
+		d.tick = now
 		d.reconcile(now)
 	}
 	for range 10 {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
@@ -13,13 +14,14 @@ import (
 // batchLimit is how many waiting values handleBatch handles at most, so that a flood does not block the loop.
 const batchLimit = 1024
 
-// eventLoop is how other goroutines reach the director's state. Only changed belongs to the loop; the rest is safe for concurrent use.
+// eventLoop is how other goroutines reach the director's state. Only changed and tick belong to the loop; the rest is safe for concurrent use.
 type eventLoop struct {
 	env      node.Env
 	end      context.CancelFunc // ends env.Background
 	parts    sync.WaitGroup     // the goroutines of env.Go
 	commands chan command
 	changed  chan struct{} // see node.View
+	tick     time.Time     // when the periodic steps of reconcile are due; zero until the loop runs
 }
 
 // command is a function to run on the loop.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
-	"github.com/haldir-lb/haldir/internal/daemon/verdict"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 )
@@ -19,14 +18,15 @@ import (
 func (d *Director) loop(ended <-chan error) error {
 	defer func() { d.Pulse.Beat(supervisor.Director, endTimeout) }()
 	now := time.Now()
-	tick, heartbeat := now.Add(peer.Every), time.Time{}
+	d.tick = now.Add(peer.Every)
+	var heartbeat time.Time
 	if d.Pulse != nil {
 		heartbeat = now
 	}
 	timer := d.Pulse.Timer()
 	defer timer.Stop()
 	for {
-		timer.Set(desired.Earlier(desired.Earlier(tick, heartbeat), d.next(now)))
+		timer.Set(desired.Earlier(desired.Earlier(d.tick, heartbeat), d.next(now)))
 		var c command
 		select {
 		case <-timer.C():
@@ -39,10 +39,6 @@ func (d *Director) loop(ended <-chan error) error {
 		now = time.Now()
 		if d.Pulse != nil { // in each turn, so that the next one seldom needs a wake-up of its own
 			heartbeat = now.Add(d.heartbeat(now))
-		}
-		if node.Reached(tick, now) {
-			tick = now.Add(peer.Every)
-			d.tick(now)
 		}
 		d.reconcile(now)
 		if c.done != nil {
@@ -67,44 +63,6 @@ func (d *Director) next(now time.Time) (next time.Time) {
 		next = desired.Earlier(next, at)
 	}
 	return next
-}
-
-// tick runs once a second.
-func (d *Director) tick(now time.Time) {
-	v := d.view(now)
-	if d.roles.lackMaster() {
-		d.speaker.requestState(d.Speaker, d.Log)
-	}
-	d.clients.derive(v, &d.health)
-	d.resources.Hear(v)
-	d.cluster.Tick(now)
-	d.splitBrain.Tick(v)
-	d.handover.EndOverdue(d.maintenance, now)
-	// The missing configuration shows that the plan is lost too, but only until the reloader saves it again.
-	if !v.Stopping && (d.reloader.Forgotten() || d.env.Problems.Err(planUnsaved) != nil) {
-		d.files.planStale = true
-	}
-	d.reloader.Tick(now)
-	if v.Stopping {
-		return
-	}
-	if d.Peers != nil && len(v.Config.VRRP) > 0 && d.cluster.verdict.Due(v, d.host.generation) {
-		pair := d.pairOf(v)
-		facts := pair.Facts()
-		present := verdict.Judge(facts)
-		e, changed := d.cluster.verdict.Record(v, present)
-		d.logbook.Verdict(v, facts, present, changed)
-		if changed {
-			d.record(e)
-			d.hooks.Redundancy(present)
-		}
-	}
-	if !d.handover.Busy() {
-		if offered := d.resources.Offer(v); len(offered) > 0 {
-			d.handover.Offer(offered)
-		}
-	}
-	d.listeners.socket.restore() // another program may have emptied the run directory
 }
 
 // receive starts to pass signals, messages and events to the loop, and the goroutines that read the kernel for it.

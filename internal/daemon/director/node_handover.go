@@ -42,6 +42,16 @@ func (n handoverNode) Reclaim(ctx context.Context, routers []string) error {
 	return n.request(ctx, speaker.KindReclaim, routers, func() { n.d.roles.reclaim(routers) })
 }
 
+func (n handoverNode) Insist(ctx context.Context, routers []string) (relent func(), err error) {
+	d := n.d
+	set := func(routers []string) {
+		d.speaker.insisting = routers
+		d.touch()
+	}
+	relent = func() { _ = d.do(d.env.Background, func() { set(nil) }) }
+	return relent, d.do(ctx, func() { set(routers) })
+}
+
 // request records a request with the function record, and passes it on to the speaker.
 func (n handoverNode) request(ctx context.Context, kind string, routers []string, record func()) error {
 	err := n.d.doUnlessStopping(ctx, func() error {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/splitbrain"
 	"github.com/haldir-lb/haldir/internal/supervisor"
@@ -74,18 +75,37 @@ func TestNothingIsAnnouncedBeforeTheRoleIsKnown(t *testing.T) {
 	})
 }
 
-// A handover fails if the successor does not add the address.
-func TestFailoverToAHalfDeadNodeIsNoSuccess(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		master, backup := masterAndBackup(t)
-		defer master.end()
-		defer backup.end()
-		backup.killDirector()
-		result, err := master.director.backend.Failover(t.Context(), api.FailoverRequest{})
-		if err != nil || result.Done || !strings.Contains(result.Handovers[0].Problem, "no host answers for 192.0.2.100") {
-			t.Errorf("result %+v, %v, want the problem that no node has the address", result, err)
-		}
-	})
+// A handover fails if the successor does not add the address. The master then takes it back, whatever preempt says.
+func TestFailoverToAHalfDeadNodeIsUndone(t *testing.T) {
+	for name, change := range map[string]func(*config.VRRP){
+		"default":       func(*config.VRRP) {},
+		"preempt":       func(v *config.VRRP) { v.Preempt = false },
+		"preempt_delay": func(v *config.VRRP) { v.PreemptDelay = time.Hour },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				_, master, backup := twins(t)
+				for _, n := range []*testNode{master, backup} {
+					change(&n.config.VRRP[0])
+					n.start()
+					defer n.end()
+				}
+				settle(2 * election)
+				backup.killDirector()
+				result, err := master.director.backend.Failover(t.Context(), api.FailoverRequest{})
+				const want = "lvs2 became master, but no host answers for 192.0.2.100; this node has taken it back"
+				if err != nil || result.Done || !strings.Contains(result.Handovers[0].Problem, want) {
+					t.Errorf("result %+v, %v, want the problem %q", result, err, want)
+				}
+				for range 20 {
+					if state, _ := master.role(); state != vrrp.Master || !master.holds() {
+						t.Fatalf("lvs1 is %v, and has the address: %v", state, master.holds())
+					}
+					settle(time.Second)
+				}
+			})
+		})
+	}
 }
 
 // A second master has diverted clients. When it disappears, the remaining master must announce the addresses at once.

@@ -5,12 +5,19 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/peer"
 )
 
 // reconcile ends each turn of the loop. It derives what follows from the recorded facts, and then makes each output follow. No step
 // calls another, and each passes on only what differs. A step that changes an input makes the loop turn again.
 func (d *Director) reconcile(now time.Time) {
 	// Time and evidence become facts.
+	periodic := node.Reached(d.tick, now)
+	if periodic {
+		d.tick = now.Add(peer.Every)
+		d.passTime(now)
+	}
 	d.watchSplitBrain(now)
 	due := node.Reached(d.resources.Next(), now)
 	if due || node.Reached(d.roles.due, now) {
@@ -22,7 +29,7 @@ func (d *Director) reconcile(now time.Time) {
 		d.pair.Wake()
 	}
 	derived := d.stale(now)
-	if !derived && !due {
+	if !derived && !due && !periodic {
 		return
 	}
 
@@ -44,9 +51,50 @@ func (d *Director) reconcile(now time.Time) {
 	d.syncListeners()
 	d.syncChecker()
 	d.syncPeers(v)
+	if periodic && !v.Stopping {
+		d.judgePair(v)
+		if !d.handover.Busy() {
+			d.handover.Offer(d.resources.Offer(v))
+		}
+		d.listeners.socket.restore() // another program may have emptied the run directory
+	}
 	d.syncHooks(v, derived)
 	d.logbook.Advance(v) // after the outputs, because the log may be slow
 	d.wakeWaiters()
+}
+
+// passTime is the first step of reconcile, once a second. It advances the parts that have no deadline of their own.
+func (d *Director) passTime(now time.Time) {
+	v := d.view(now)
+	if d.roles.lackMaster() {
+		d.speaker.requestState(d.Speaker, d.Log)
+	}
+	d.clients.derive(v, &d.health)
+	d.resources.Hear(v)
+	d.cluster.Tick(now)
+	d.splitBrain.Tick(v)
+	d.handover.EndOverdue(d.maintenance, now)
+	// The missing configuration shows that the plan is lost too, but only until the reloader saves it again.
+	if !v.Stopping && (d.reloader.Forgotten() || d.env.Problems.Err(planUnsaved) != nil) {
+		d.files.planStale = true
+	}
+	d.reloader.Tick(now)
+}
+
+// judgePair passes the verdict on the pair to the log, and a lasting change also to the journal and the hooks.
+func (d *Director) judgePair(v node.View) {
+	if d.Peers == nil || len(v.Config.VRRP) == 0 || !d.cluster.verdict.Due(v, d.host.generation) {
+		return
+	}
+	pair := d.pairOf(v)
+	facts := pair.Facts()
+	present := verdict.Judge(facts)
+	e, changed := d.cluster.verdict.Record(v, present)
+	d.logbook.Verdict(v, facts, present, changed)
+	if changed {
+		d.record(e)
+		d.hooks.Redundancy(present)
+	}
 }
 
 // touch records that an input of the desired state has changed.

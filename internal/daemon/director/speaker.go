@@ -32,6 +32,8 @@ type speakerLink struct {
 	resume    map[string]vrrp.Resume      // the roles that a new speaker has to continue
 	proof     uint64                      // the number of the request that followed the last configuration
 
+	insisting []string // the routers that preempt at once; see handover.Node.Insist
+
 	stopped bool  // it has handed over and stopped
 	lost    error // set once the link is closed
 }
@@ -42,11 +44,12 @@ type speakerSettings struct {
 	keys        []vrrp.HMACKey
 	maintenance bool     // all routers leave the election at once
 	patient     []string // the routers that wait for a handover instead of preempting; see resource.Others.Awaited
+	insisting   []string
 }
 
 // speakerSettings returns the present settings, and whether the speaker needs them.
 func (d *Director) speakerSettings(v node.View) (next speakerSettings, needed bool) {
-	next = speakerSettings{config: v.Config, keys: d.cluster.Keys(), maintenance: v.Maintenance != nil}
+	next = speakerSettings{config: v.Config, keys: d.cluster.Keys(), maintenance: v.Maintenance != nil, insisting: d.speaker.insisting}
 	for i := 0; i < len(v.Own) && !d.resources.Empty(); i++ {
 		if name := v.Own[i].Name; d.resources.Report(config.Block(name)).Others.Awaited {
 			next.patient = append(next.patient, name)
@@ -57,7 +60,8 @@ func (d *Director) speakerSettings(v node.View) (next speakerSettings, needed bo
 		return next, told == nil
 	}
 	reloaded := told.config != next.config && (!desired.SameRouters(told.config, next.config) || len(v.Removed) > 0)
-	return next, reloaded || told.maintenance != next.maintenance || !slices.Equal(told.patient, next.patient) || !reflect.DeepEqual(told.keys, next.keys)
+	preemptsAlike := slices.Equal(told.patient, next.patient) && slices.Equal(told.insisting, next.insisting)
+	return next, reloaded || told.maintenance != next.maintenance || !preemptsAlike || !reflect.DeepEqual(told.keys, next.keys)
 }
 
 // standingOf returns the effective priority and the eligibility of a router. A master stays eligible while its resources stop,
@@ -99,6 +103,10 @@ func (d *Director) syncSpeaker(v node.View) {
 		routers := routersFor(v, d.resources.Set)
 		s.standings = make(map[string]speaker.Standing, len(routers))
 		for i, r := range routers {
+			if slices.Contains(settings.insisting, r.Name) && !slices.Contains(settings.patient, r.Name) {
+				routers[i].Preempt = true
+				routers[i].PreemptDelay = 0
+			}
 			if r.HMAC != nil {
 				routers[i].HMAC = &vrrp.HMAC{Mode: r.HMAC.Mode, Keys: settings.keys}
 			}

@@ -68,7 +68,9 @@ func (d *Director) adopt(s speaker.State) {
 	d.cluster.HearAdverts(s.Routers, s.At)
 	priorities := make(map[string]track.EffectivePriority)
 	for _, r := range s.Routers {
-		d.roles.adopt(r, time.Now())
+		now := time.Now()
+		r.Since = monotonic(r.Since, now)
+		d.roles.adopt(r, now)
 		d.splitBrain.Adopt(r.Name, d.roles.of[r.Name], d.roles.router(r.Name).Interval)
 		d.speaker.blocked[r.Name] = r.Blocked
 		if r.Ineligible == vrrp.ReasonMaintenance {
@@ -85,6 +87,7 @@ func (d *Director) adopt(s speaker.State) {
 // recordTransition changes the role of a router as the speaker reports.
 func (d *Director) recordTransition(t vrrp.Transition) {
 	now, before := time.Now(), d.roles.of[t.Router]
+	t.At = monotonic(t.At, now)
 	d.touch()
 	if t.Reason != vrrp.ReasonRival {
 		d.hooks.Transition(t)
@@ -114,6 +117,15 @@ func (d *Director) recordTransition(t vrrp.Transition) {
 		}
 	}
 	d.splitBrain.Transition(t, d.roles.of[t.Router], d.roles.router(t.Router).Interval, now)
+}
+
+// monotonic returns a past time of another process with a reading of this process's monotonic clock. Its age then stays
+// true if the wall clock is set.
+func monotonic(past, now time.Time) time.Time {
+	if past.IsZero() {
+		return past
+	}
+	return now.Add(min(past.Sub(now), 0))
 }
 
 // transitionEvent returns the event of a transition. If trackers have made this node give way, it names them.

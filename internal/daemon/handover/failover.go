@@ -1,6 +1,7 @@
 package handover
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -20,18 +21,25 @@ import (
 // attempt if all other nodes report that they cannot take over.
 func (p *Procedures) Failover(ctx context.Context, request api.FailoverRequest) (api.FailoverResult, error) {
 	success := journal.Event{Subject: "failover", To: "handed over", Detail: strings.Join(request.Routers, ", ")}
+	if request.Shutdown {
+		success.By = byShutdown
+	}
 	return p.carryOut(ctx, success, func(s *Snapshot) (plan, error) {
 		masters, refused, err := s.mastersToHandOver(request.Routers)
 		ready, problems := s.withSuccessor(masters)
-		return plan{give: ready, problems: problems, refused: refused}, err
+		return plan{give: ready, problems: problems, refused: refused, shutdown: request.Shutdown}, err
 	})
 }
+
+// byShutdown replaces the caller in the journal if the host shuts down.
+const byShutdown = "a reboot or shutdown of the host"
 
 // plan is what a request of an operator moves.
 type plan struct {
 	give, take []config.VRRP  // the routers that this node hands over, and that it takes back
 	problems   []api.Handover // of the routers that cannot move now
 	refused    string         // why nothing is tried
+	shutdown   bool           // the host shuts down, so this node takes nothing back
 }
 
 // carryOut handles a request of an operator, and reports its result. The argument e is the event to record if all routers have moved.
@@ -52,7 +60,7 @@ func (p *Procedures) carryOut(ctx context.Context, e journal.Event, choose func(
 	}
 	var given, taken []api.Handover
 	if len(plan.give) > 0 {
-		given, err = p.handOver(ctx, plan.give)
+		given, err = p.give(ctx, plan)
 	}
 	if len(plan.take) > 0 && err == nil {
 		taken, err = p.reclaim(ctx, plan.take, s.Resources)
@@ -65,10 +73,32 @@ func (p *Procedures) carryOut(ctx context.Context, e journal.Event, choose func(
 	case !result.Done:
 		e.To = "not " + e.To
 	}
-	e.Kind, e.By = journal.KindOperator, result.By.String()
+	e.Kind = journal.KindOperator
+	e.By = cmp.Or(e.By, result.By.String())
 	p.env.Record(e)
 	p.env.Log.Info(e.Subject, "by", e.By, "done", result.Done)
 	return result, err
+}
+
+// give hands over the routers of a plan.
+func (p *Procedures) give(ctx context.Context, plan plan) ([]api.Handover, error) {
+	if plan.shutdown {
+		results, _, err := p.resign(ctx, plan.give)
+		return results, err
+	}
+	results, err := p.handOver(ctx, plan.give)
+	if err != nil {
+		return nil, err
+	}
+	s, err := p.node.Snapshot(ctx)
+	if err != nil {
+		return results, err
+	}
+	for i, h := range results {
+		v := s.Router(h.Router)
+		results[i].AwaitsFailback = h.Problem == "" && v != nil && s.preferredNode(*v) == s.Config.Node
+	}
+	return results, nil
 }
 
 // onlyAnycast is the reason to refuse a failover or a failback on a node without virtual routers.
@@ -84,15 +114,16 @@ func (s *Snapshot) mastersToHandOver(names []string) (masters []config.VRRP, ref
 		}
 		wanted[config.Block(name)] = true // the two families of a dual-stack router move together
 	}
-	masters = slicesx.Filter(s.Routers, func(v config.VRRP) bool { return s.IsMaster(v) && (len(names) == 0 || wanted[config.Block(v.Name)]) })
+	named := func(v config.VRRP) bool { return len(names) == 0 || wanted[config.Block(v.Name)] }
+	masters = slicesx.Filter(s.Routers, func(v config.VRRP) bool { return s.IsMaster(v) && named(v) })
 	single := namesOf(slicesx.Filter(masters, func(v config.VRRP) bool { return v.Priorities.All == 0 && len(v.Priorities.ByNode) < 2 }))
 	switch {
 	case len(masters) == 0 && len(names) > 0:
-		return nil, fmt.Sprintf("this node is not master of %s: there is nothing to hand over", strings.Join(names, ", ")), nil
+		return nil, "this node is not master of " + strings.Join(names, ", ") + s.whereToHandOver(slicesx.Filter(s.Routers, named)), nil
 	case len(s.Routers) == 0:
 		return nil, onlyAnycast, nil
 	case len(masters) == 0:
-		return nil, "this node is master of no virtual router: there is nothing to hand over", nil
+		return nil, "this node is master of no virtual router" + s.whereToHandOver(s.Routers), nil
 	case len(single) > 0:
 		return nil, fmt.Sprintf("no other node can take over: the priority of %s lists only this node", strings.Join(single, ", ")), nil
 	}

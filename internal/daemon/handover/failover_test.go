@@ -12,6 +12,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
@@ -34,7 +35,7 @@ type fakeMaster struct {
 	links    []netif.Link
 	claimant string
 
-	resigned, leaving bool
+	resigned, leaving, insisting bool
 }
 
 func newFakeMaster() *fakeMaster {
@@ -59,6 +60,18 @@ func (f *fakeMaster) Leave(context.Context, []string, resource.Leave) (func(), e
 func (f *fakeMaster) Resign(context.Context, []string) error {
 	f.resigned, f.next.Since = true, time.Now()
 	f.state.Roles["edge"] = f.next
+	return nil
+}
+
+func (f *fakeMaster) Insist(context.Context, []string) (func(), error) {
+	f.insisting = true
+	return func() { f.insisting = false }, nil
+}
+
+func (f *fakeMaster) Reclaim(context.Context, []string) error {
+	if f.insisting {
+		f.state.Roles["edge"] = desired.Role{State: vrrp.Master}
+	}
 	return nil
 }
 
@@ -92,7 +105,7 @@ func TestDecisionsOfAFailover(t *testing.T) {
 		{name: "success", resigns: true},
 		{name: "unknown router", routers: []string{"egde"}, err: api.ErrInvalid},
 		{name: "stopping", prepare: func(f *fakeMaster) { f.state.Stopping = true }, err: node.ErrStopping},
-		{name: "backup", prepare: func(f *fakeMaster) { f.state.Roles["edge"] = f.next }, why: "master of no virtual router"},
+		{name: "backup", prepare: func(f *fakeMaster) { f.state.Roles["edge"] = f.next }, why: "run haldir failover on the master, lvs2"},
 		{name: "single node", prepare: func(f *fakeMaster) { delete(f.state.Routers[0].Priorities.ByNode, "lvs2") }, why: "lists only this node"},
 		{name: "a resource does not stop", why: "db still runs: this node stays master", prepare: func(f *fakeMaster) {
 			f.state.Resources = map[string]resource.Report{"edge": {Unstopped: "db still runs"}}
@@ -103,7 +116,15 @@ func TestDecisionsOfAFailover(t *testing.T) {
 		{name: "the address stays", resigns: true, why: "192.0.2.100/24 is still on eth0", prepare: func(f *fakeMaster) {
 			f.present = []netif.PresentAddress{{Address: configtest.VIP, Ours: true}}
 		}},
-		{name: "no host answers", resigns: true, prepare: func(f *fakeMaster) { f.claimant = "" }, why: "no host answers for 192.0.2.100"},
+		{name: "no host answers", resigns: true, prepare: func(f *fakeMaster) { f.claimant = "" }, why: "no host answers for 192.0.2.100; this node has taken it back"},
+		{name: "no host answers in a cloud", resigns: true, why: "it stays on lvs2 (remedy: if clients get no answer, run haldir failback there)", prepare: func(f *fakeMaster) {
+			f.claimant = ""
+			f.state.Routers[0].Move = &config.Move{}
+		}},
+		{name: "no host answers for a better node", resigns: true, why: "it stays on lvs2", prepare: func(f *fakeMaster) {
+			f.claimant = ""
+			f.heard.Priority = 200
+		}},
 		{name: "the address is routed", resigns: true, prepare: func(f *fakeMaster) {
 			f.claimant, f.links = "", []netif.Link{{Name: "eth0", NoARP: true}}
 		}},
@@ -125,10 +146,28 @@ func TestDecisionsOfAFailover(t *testing.T) {
 				if !errors.Is(err, c.err) || !strings.Contains(why, c.why) || result.Done != (c.why == "" && c.err == nil) {
 					t.Errorf("result %+v, error %v; want the reason %q, error %v", result, err, c.why, c.err)
 				}
-				if f.resigned != c.resigns || f.leaving || p.Busy() {
+				if f.resigned != c.resigns || f.leaving || f.insisting || p.Busy() {
 					t.Errorf("resigned: %v (want %v), still leaving: %v, still busy: %v", f.resigned, c.resigns, f.leaving, p.Busy())
 				}
 			})
 		})
+	}
+}
+
+func TestFailoverNamesItsSuccessorAndItsCause(t *testing.T) {
+	for shutdown, by := range map[bool]string{false: "alice", true: byShutdown} {
+		f := newFakeMaster()
+		var recorded journal.Event
+		env := node.Env{Background: t.Context(), Record: func(e journal.Event) { recorded = e }, Log: slog.New(slog.DiscardHandler)}
+		result, err := New(f, f, nil, env).Failover(env.As("alice"), api.FailoverRequest{Shutdown: shutdown})
+		if err != nil || !result.Done {
+			t.Fatalf("result %+v, %v", result, err)
+		}
+		if h := result.Handovers[0]; h.Node != "lvs2" || h.AwaitsFailback == shutdown {
+			t.Errorf("by %s: %+v", by, h)
+		}
+		if recorded.By != by {
+			t.Errorf("recorded by %q, want %q", recorded.By, by)
+		}
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
 	"slices"
 	"time"
 
@@ -13,15 +12,16 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
-	"github.com/haldir-lb/haldir/internal/daemon/splitbrain"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
-	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // Offer hands routers over in the background, without a request of an operator.
 func (p *Procedures) Offer(routers []config.VRRP) {
+	if len(routers) == 0 {
+		return
+	}
 	p.env.Go(func() {
 		release, err := p.TakeTurn(p.env.Background)
 		if err != nil {
@@ -38,35 +38,45 @@ func (p *Procedures) PrepareStop(ctx context.Context, routers []config.VRRP) {
 	_, _, _, _ = p.leave(ctx, routers, resource.Shutdown) // the node stops anyway
 }
 
-// handOver hands routers over, and reads the result back.
+// handOver hands routers over, and reads the result back. It takes back the addresses for which the successor does not
+// answer.
 func (p *Procedures) handOver(ctx context.Context, routers []config.VRRP) ([]api.Handover, error) {
+	results, lost, err := p.resign(ctx, routers)
+	if err != nil || len(lost) == 0 {
+		return results, err
+	}
+	return results, p.takeBack(ctx, lost, results)
+}
+
+// resign hands routers over, and reads the result back. The result lost lists the routers that this node should take back.
+func (p *Procedures) resign(ctx context.Context, routers []config.VRRP) (results []api.Handover, lost []config.VRRP, err error) {
 	if err := p.awaitSettled(ctx, routers); err != nil {
-		return nil, fmt.Errorf("waiting for a successor: %w", err)
+		return nil, nil, fmt.Errorf("waiting for a successor: %w", err)
 	}
 	routers, problems, stay, err := p.leave(ctx, routers, resource.Planned)
 	defer stay()
 	if err != nil {
-		return nil, fmt.Errorf("preparing the handover: %w", err)
+		return nil, nil, fmt.Errorf("preparing the handover: %w", err)
 	}
 	if len(routers) == 0 {
-		return problems, nil
+		return problems, nil, nil
 	}
 	began := time.Now()
 	if err := p.node.Resign(ctx, namesOf(routers)); err != nil {
-		return nil, fmt.Errorf("handing over: %w", err)
+		return nil, nil, fmt.Errorf("handing over: %w", err)
 	}
 	ended, last, err := p.awaitMoves(ctx, routers, Timeout(routers)+desired.ReleaseBound+slack, func(r desired.Role) bool { return hasEnded(r, began) })
 	if err != nil {
-		return nil, fmt.Errorf("handing over: %w", err)
+		return nil, nil, fmt.Errorf("handing over: %w", err)
 	}
-	results, err := p.readBack(ctx, routers, last.Roles, began)
+	results, lost, err = p.readBack(ctx, routers, last.Roles, began)
 	if err != nil {
-		return nil, fmt.Errorf("reading back the handover: %w", err)
+		return nil, nil, fmt.Errorf("reading back the handover: %w", err)
 	}
 	for i := range results {
 		results[i].Took = api.Of(ended[results[i].Router].Sub(began))
 	}
-	return append(problems, results...), nil
+	return append(problems, results...), lost, nil
 }
 
 // leave waits until the resources of the routers have moved, or until the deadline of the leave. It returns the routers that can be
@@ -122,29 +132,43 @@ func hasEnded(r desired.Role, began time.Time) bool {
 	return !r.Since.Before(began) && r.State != vrrp.Leaving && !releasing
 }
 
-// readBack reads the result of a handover from the speaker, the host and the network.
-func (p *Procedures) readBack(ctx context.Context, routers []config.VRRP, roles map[string]desired.Role, began time.Time) ([]api.Handover, error) {
+// readBack reads the result of a handover from the speaker, the host and the network. The result lost is that of resign.
+func (p *Procedures) readBack(
+	ctx context.Context, routers []config.VRRP, roles map[string]desired.Role, began time.Time,
+) (results []api.Handover, lost []config.VRRP, err error) {
 	state, stateErr := p.node.SpeakerState(ctx)
 	addresses, addressErr := p.host.Addresses(ctx)
 	s, err := p.node.Snapshot(ctx)
 	if err := errors.Join(stateErr, addressErr, err); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return slicesx.Map(routers, func(v config.VRRP) api.Handover {
-		h := api.Handover{Router: v.Name, Problem: whyNotHandedOver(v, roles[v.Name], addresses)}
-		if h.Problem == "" && s.Announced[v.Name].Before(began) {
-			h.Problem = p.whyUnanswered(ctx, v)
-		}
+	for _, v := range routers {
+		role := roles[v.Name]
+		h := api.Handover{Router: v.Name, Problem: whyNotHandedOver(v, role, addresses)}
 		for _, r := range state.Routers {
-			if r.Name == v.Name && r.Heard != nil && r.Heard.From == roles[v.Name].Master {
-				h.To, h.Priority, h.Age = status.AddressText(r.Heard.From), r.Heard.Priority, api.Of(r.Heard.Age)
+			if r.Name == v.Name && r.Heard != nil && r.Heard.From == role.Master {
+				h.Node = s.nodeAt(v, role.Master)
+				h.To = status.AddressText(role.Master)
+				h.Priority = r.Heard.Priority
+				h.Age = api.Of(r.Heard.Age)
 			}
 		}
 		if h.Problem == "" && h.To == "" {
 			h.Problem = "no advert of a successor was heard"
 		}
-		return h
-	}), nil
+		if h.Problem == "" && s.Announced[v.Name].Before(began) {
+			if address, found := p.unanswered(ctx, v); found {
+				h.Problem = fmt.Sprintf("%s became master, but no host answers for %s", successorOf(h), address.Addr())
+				if silenceIsOutage(v, address, role.Master) && s.canTakeBack(v, h.Priority) {
+					lost = append(lost, v)
+				} else {
+					h.Problem += s.howToReturn(v, h)
+				}
+			}
+		}
+		results = append(results, h)
+	}
+	return results, lost, nil
 }
 
 // whyNotHandedOver returns the problem with a handover; empty if the router is a backup without addresses.
@@ -158,23 +182,6 @@ func whyNotHandedOver(v config.VRRP, r desired.Role, present []netif.PresentAddr
 	for _, p := range present {
 		if p.Ours && slices.Contains(v.Addresses, p.Prefix) {
 			return fmt.Sprintf("%s is still on %s", p.Prefix, p.Interface)
-		}
-	}
-	return ""
-}
-
-// whyUnanswered returns a problem if no other host answers for the addresses of a router. It does not ask on an interface without ARP,
-// such as a dummy, because clients reach those addresses by routes.
-func (p *Procedures) whyUnanswered(ctx context.Context, v config.VRRP) string {
-	links, _ := p.host.Links(ctx) // without them, it asks on all interfaces
-	for _, prefix := range v.Addresses {
-		ifname := v.InterfaceOf(prefix.Addr())
-		if slices.ContainsFunc(links, func(l netif.Link) bool { return l.Name == ifname && l.NoARP }) {
-			continue
-		}
-		who, err := p.host.Claimants(ctx, ifname, []netip.Addr{prefix.Addr()}, splitbrain.MaxQueryTimeout)
-		if err == nil && who[prefix.Addr()] == "" {
-			return fmt.Sprintf("the other node is master, but no host answers for %s", prefix.Addr())
 		}
 	}
 	return ""

@@ -38,6 +38,8 @@ type Node interface {
 	Resign(ctx context.Context, routers []string) error
 	// Reclaim makes the speaker preempt the master of routers that it has handed over.
 	Reclaim(ctx context.Context, routers []string) error
+	// Insist makes routers preempt without delay, whatever their configuration is, until the function relent is called.
+	Insist(ctx context.Context, routers []string) (relent func(), err error)
 	// Exclude keeps this node out of all elections. A nil argument ends that.
 	Exclude(ctx context.Context, m *api.Maintenance) error
 	// AwaitHost waits until the host has followed the present roles.

@@ -27,7 +27,7 @@ func (p *Procedures) awaitSettled(ctx context.Context, routers []config.VRRP) er
 		if err != nil || left == 0 || s.Now.After(until) {
 			return err
 		}
-		if err := syncx.Sleep(ctx, left); err != nil {
+		if err := syncx.Sleep(ctx, min(left, settledAfter)); err != nil {
 			return err
 		}
 	}

@@ -1,0 +1,40 @@
+package load
+
+import (
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/track"
+)
+
+// followsLeader reports whether a tracker of a block, or of its group, has leader = true.
+func (doc *document) followsLeader(b *vrrpBlock) bool {
+	return slices.ContainsFunc(doc.config.Trackers(b.VRRP), func(t config.Tracker) bool { return t.Leader })
+}
+
+// keepLeaders switches preemption off for the blocks that follow a leader, unless the file sets the key. A former
+// leader that restarts may claim to lead for some seconds, and writes to it would be lost.
+func (l *loader) keepLeaders() {
+	for i, b := range l.vrrp {
+		if !b.has("preempt") && l.followsLeader(b) {
+			b.Preempt = false
+			b.LeaderStays = true
+			l.config.VRRP[i] = b.VRRP
+		}
+	}
+}
+
+// warnPreemptedLeader warns if a node that only claims to lead can take the addresses from the real leader.
+func (doc *document) warnPreemptedLeader(b *vrrpBlock) {
+	const harm = "a former leader that restarts can take the addresses from the real one, and writes get lost"
+	owner := func(node string) bool { return b.Priorities.For(node) == track.Owner }
+	switch {
+	case !doc.followsLeader(b):
+	case b.Preempt:
+		doc.report.warn(b.at("preempt"), problem{message: harm, legal: "no preempt with a tracker that has leader = true"})
+	case slices.ContainsFunc(b.Priorities.Nodes(), owner):
+		doc.report.warn(b.at("priority"), problem{message: "255 always preempts, so " + harm, legal: "at most 254"})
+	case b.LeaderStays && b.PreemptDelay > 0:
+		doc.report.warn(b.at("preempt_delay"), problem{message: "no effect: with leader = true, a node does not preempt"})
+	}
+}

@@ -1,0 +1,46 @@
+package handover
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// nodeAt returns the name of the other node that advertises a router from an address. It is empty if that is unknown.
+func (s *Snapshot) nodeAt(v config.VRRP, source netip.Addr) string {
+	alive := s.Alive()
+	if p, found := slicesx.Find(alive, func(p peer.Peer) bool { return p.From.WithZone("") == source.WithZone("") }); found {
+		return p.Node
+	}
+	// The adverts of IPv6 have a different source than the messages.
+	others := slicesx.Filter(v.Priorities.Nodes(), func(name string) bool { return name != s.Config.Node })
+	if len(others) == 1 {
+		return others[0]
+	}
+	isMaster := func(r peer.Router) bool { return r.Name == v.Name && r.State == vrrp.Master.String() }
+	p, _ := slicesx.Find(alive, func(p peer.Peer) bool { return slices.ContainsFunc(p.Routers, isMaster) })
+	return p.Node
+}
+
+// whereToHandOver returns the end of a refusal on a backup. It names the masters of the routers, if they are known.
+func (s *Snapshot) whereToHandOver(routers []config.VRRP) string {
+	var masters []string
+	for _, v := range routers {
+		role := s.Roles[v.Name]
+		if role.State == vrrp.Backup && role.Master.IsValid() {
+			masters = slicesx.Include(masters, cmp.Or(s.nodeAt(v, role.Master), status.AddressText(role.Master)))
+		}
+	}
+	if len(masters) == 0 {
+		return ": there is nothing to hand over"
+	}
+	return fmt.Sprintf(": run haldir failover on the master, %s", strings.Join(masters, " or "))
+}

@@ -1,0 +1,28 @@
+package peer
+
+import (
+	"math"
+	"testing"
+	"time"
+)
+
+func TestDurationsFromAWrongClockAreLimited(t *testing.T) {
+	for sent, want := range map[int64]int64{-3_600_000: 0, 5: 5, math.MaxInt64: maxDuration.Milliseconds()} {
+		router := Router{Name: "edge", For: sent, Led: 7, Move: Move{State: Away, Again: sent}}
+		datagrams, err := Encode(Message{Node: "lvs2", Run: "a", Routers: []Router{router}, Heard: []Heard{{Ago: sent}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		p, err := decode(datagrams[0])
+		if err != nil {
+			t.Fatalf("%d ms hide the sender: %v", sent, err)
+		}
+		got := p.Routers[0]
+		if got.For != want || got.Move.Again != want || p.Heard[0].Ago != want {
+			t.Errorf("%d ms became %+v and %+v, want %v", sent, got, p.Heard[0], time.Duration(want)*time.Millisecond)
+		}
+		if known := sent >= 0; (got.Led != 0) != known {
+			t.Errorf("after %d ms in its state, the sender has led for %d ms", sent, got.Led)
+		}
+	}
+}
