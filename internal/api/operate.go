@@ -29,6 +29,8 @@ type FailoverResult struct {
 	Done      bool       `json:"done"`
 	By        Caller     `json:"by"`        // who requested it
 	Handovers []Handover `json:"handovers"` // one for each virtual router
+	// Lingers lists the blocks whose open connections finish on this node.
+	Lingers []LingerStatus `json:"lingers,omitempty"`
 	// Refused is the reason if nothing was attempted.
 	Refused string `json:"refused,omitempty"`
 }

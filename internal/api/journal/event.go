@@ -21,6 +21,7 @@ const (
 	KindStop       Kind = "stop"        // the node was stopped
 	KindTransition Kind = "transition"  // a virtual router changed its state
 	KindAnycast    Kind = "anycast"     // this node offered or withdrew the addresses of an [[anycast]] block
+	KindLinger     Kind = "linger"      // connections began or ceased to finish on the old master, or were reset
 	KindHealth     Kind = "health"      // a real server changed its health
 	KindReload     Kind = "reload"      // a configuration was applied, refused or confirmed
 	KindProcess    Kind = "process"     // a process died and was restarted
@@ -38,7 +39,7 @@ const (
 )
 
 // Kinds lists all kinds.
-var Kinds = []Kind{KindStart, KindStop, KindTransition, KindAnycast, KindHealth, KindReload, KindProcess, KindSplitBrain, KindAddress, KindRouting, KindDrift, KindIPVS, KindPool, KindOperator, KindPair, KindFirewall, KindNotify, KindDrill}
+var Kinds = []Kind{KindStart, KindStop, KindTransition, KindAnycast, KindLinger, KindHealth, KindReload, KindProcess, KindSplitBrain, KindAddress, KindRouting, KindDrift, KindIPVS, KindPool, KindOperator, KindPair, KindFirewall, KindNotify, KindDrill}
 
 // Event is one thing that happened.
 type Event struct {

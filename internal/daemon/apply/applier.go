@@ -68,6 +68,7 @@ type Applier struct {
 	announcements announcements
 	conflicts     conflicts[netif.Address]
 	table         tableState
+	linger        lingerState
 	// routeConflicts identifies routes and rules by their text in netif.RoutingResult.
 	routeConflicts conflicts[string]
 	schedulers     map[string]bool // the schedulers that the kernel supports, as far as is known
@@ -239,7 +240,8 @@ func (a *Applier) sweepEvery() time.Duration { return max(SweepEvery, costShare*
 
 // apply makes the changes in the order that a takeover needs. It stops announcing lost addresses and removes them, sets
 // the IPVS table and nftables, adds new addresses and routes, brings links up, and announces the addresses. Links with
-// a virtual MAC address that are no longer desired go down first.
+// a virtual MAC address that are no longer desired go down first. The rules of a linger are added before all this, and
+// removed after it.
 //
 // An address without its IPVS service would make the kernel reset the connections of clients. The kernel would reject
 // the clients' packets, and would forward the replies of NAT real servers untranslated.
@@ -250,6 +252,8 @@ func (a *Applier) apply(ctx context.Context, w Work, sweep bool) Outcome {
 	out := Outcome{Generation: w.Generation}
 	a.announcements.silence(w.State)
 	a.setLinks(ctx, w, &out)
+	a.beginLinger(ctx, w, &out)
+	w.State.Routing = a.linger.withLocalRoutes(w.State.Routing, w.Lingering.Hidden)
 	change := a.removeAddresses(ctx, w, &out)
 	out.Table, out.TableErr = a.setTable(ctx, w, sweep)
 	a.setRules(ctx, w.State, sweep, &out)
@@ -258,6 +262,7 @@ func (a *Applier) apply(ctx context.Context, w Work, sweep bool) Outcome {
 	a.noteConflicts(w, &out)
 	a.raiseLinks(ctx, w, &out)
 	a.announcements.set(w.State, &out)
+	a.endLinger(ctx, w, &out)
 	out.Sync, out.SyncErr = a.setSync(ctx, w.Sync)
 	out.SysctlErr = a.keepSysctls(w, sweep)
 	out.TimeoutErr = a.keepTimeouts(ctx, w, sweep)

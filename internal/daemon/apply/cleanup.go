@@ -89,8 +89,8 @@ func RemoveLeftovers(ctx context.Context, runDir string, host Host, stop func(co
 	return removeLeftovers(ctx, host, log)
 }
 
-// removeLeftovers removes our links, addresses and routes after a crash. It starts with the links,
-// because removing a link also removes its addresses.
+// removeLeftovers removes our links, addresses, routes and the rules of a linger after a crash. It starts with the
+// links, because removing a link also removes its addresses.
 func removeLeftovers(ctx context.Context, host Host, log *slog.Logger) error {
 	failed := func(what string, errs ...error) error {
 		if err := errors.Join(errs...); err != nil {
@@ -114,7 +114,11 @@ func removeLeftovers(ctx context.Context, host Host, log *slog.Logger) error {
 		log.Warn("removed leftovers of a crashed node", "address", a.String())
 	}
 	routing, routingErr := host.SetRouting(ctx, netif.Routing{})
-	return errors.Join(failed("virtual interfaces", linkErr, links.Err()), failed("addresses", addressErr, addresses.Err()), failed("routes", routingErr, routing.Err()))
+	_, relayErr := host.SetRelays(nil)
+	_, hiddenErr := host.SetHidden(nil) // after the local routes, for which the host would answer ARP requests
+	return errors.Join(
+		failed("virtual interfaces", linkErr, links.Err()), failed("addresses", addressErr, addresses.Err()),
+		failed("routes", routingErr, routing.Err()), failed("rules of a linger", relayErr, hiddenErr))
 }
 
 // restoreHost restores the original kernel settings. It also deletes the CleanupPlan, which has been

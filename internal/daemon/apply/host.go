@@ -15,6 +15,7 @@ import (
 // Host is the machine that a director runs on. Methods that only read are safe for concurrent
 // use; the others must be called by one goroutine at a time.
 type Host interface {
+	LingerHost
 	// PrepareLinks creates and removes links with virtual MAC addresses, but does not bring
 	// them up. RaiseLinks does that.
 	PrepareLinks(ctx context.Context, desired []netif.VirtualLink) (netif.VirtualLinkResult, error)

@@ -91,7 +91,8 @@ func setKind[R any](ctx context.Context, log *slog.Logger, kind string, set func
 // watch starts to watch the settings whose repair cannot wait for a sweep, as soon as we depend on them. Other programs
 // flush all of nftables when they load their own rules. Source NAT and the reuse of ports depend on netif.IPVSConntrack.
 func (a *Applier) watch(ctx context.Context) {
-	if (a.mayExist.marks || a.mayExist.snat) && !a.watches.rules {
+	lingers := len(a.linger.relays)+len(a.linger.hidden) > 0
+	if (a.mayExist.marks || a.mayExist.snat || lingers) && !a.watches.rules {
 		a.watches.rules = true
 		go retry.Forever(ctx, a.log, "watching nftables", func(ctx context.Context) error {
 			return a.host.WatchRules(ctx, func() { syncx.Wake(a.rulesChanged) })
@@ -114,9 +115,10 @@ func (a *Applier) repairRules(ctx context.Context) error {
 	bounded, cancel := context.WithTimeout(ctx, Bound)
 	defer cancel()
 	out := a.applied
-	failed := out.MarkErr != nil || out.SNATErr != nil
+	failed := out.MarkErr != nil || out.SNATErr != nil || out.LingerErr != nil
 	a.setRules(bounded, a.last.State, true, &out)
-	err := errors.Join(out.MarkErr, out.SNATErr)
+	out.LingerErr = a.setLingerRules(a.last)
+	err := errors.Join(out.MarkErr, out.SNATErr, out.LingerErr)
 	if ctx.Err() == nil && (err != nil || failed) {
 		out.At = time.Now()
 		a.publish(out)

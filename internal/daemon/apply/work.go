@@ -14,6 +14,7 @@ import (
 // Work is what the Applier applies to the host.
 type Work struct {
 	State      desired.State
+	Lingering  desired.Lingering
 	Configured map[ipvsctl.ServiceKey]bool // the services in the configuration
 	Sync       []ipvsctl.SyncDaemon
 	Sysctls    []netif.Sysctl
@@ -43,6 +44,8 @@ type Outcome struct {
 	// These errors report that a kind of object could not be read or changed at all. The
 	// results above list single objects that failed.
 	LinkErr, AddressErr, RoutingErr, TableErr, MarkErr, SNATErr, SyncErr, SysctlErr, TimeoutErr error
+	// LingerErr reports that the rules of a linger could not be set or removed.
+	LingerErr error
 }
 
 // lacks reports whether setting up an address, or its link, has failed.
@@ -67,5 +70,5 @@ func (o *Outcome) unsupported() bool {
 // Err joins all failures. It returns nil if the host is in its desired state.
 func (o *Outcome) Err() error {
 	return errors.Join(o.LinkErr, o.AddressErr, o.RoutingErr, o.TableErr, o.MarkErr, o.SNATErr, o.SyncErr, o.SysctlErr, o.TimeoutErr,
-		o.Links.Err(), o.Addresses.Err(), o.Routing.Err(), o.Table.Err(), errors.Join(o.Sync.Failed...))
+		o.LingerErr, o.Links.Err(), o.Addresses.Err(), o.Routing.Err(), o.Table.Err(), errors.Join(o.Sync.Failed...))
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/linger"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/peer"
 )
@@ -24,7 +25,12 @@ func (b backend) Status(ctx context.Context) (api.Status, error) {
 	d := b.d
 	v := status.View{Path: d.Path, Release: d.Release}
 	var paths []peer.Path
-	if err := d.do(ctx, func() { paths = b.viewLoop(&v) }); err != nil {
+	var lingering linger.Addresses
+	err := d.do(ctx, func() {
+		paths = b.viewLoop(&v)
+		lingering = d.lingers.Addresses
+	})
+	if err != nil {
 		return api.Status{}, fmt.Errorf("asking the director process: %w", err)
 	}
 	history, partners := d.reloader.State(), d.pair.Report()
@@ -69,6 +75,7 @@ func (b backend) Status(ctx context.Context) (api.Status, error) {
 	fetching.Wait()
 	v.Now = time.Now()
 	s := v.Status()
+	_ = lingering
 	d.files.drills.addTo(ctx, &s)
 	return s, nil
 }

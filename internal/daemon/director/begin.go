@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/checker"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/linger"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/linux/systemd"
 	"github.com/haldir-lb/haldir/internal/supervisor"
@@ -51,6 +52,7 @@ func (d *Director) begin(ctx context.Context) error {
 	} else {
 		d.offers.Offers = d.files.offers.Load("anycast addresses are removed until this node has examined the host again")
 		d.roles.follow(anycast.Offers{}, d.offers.Offers, false)
+		d.lingers.State = linger.Resume(d.files.lingers.Load("connections that linger are reset"), time.Now())
 	}
 	if len(c.Services) > 0 {
 		live, err := d.Host.IPVS().Read(ctx)

@@ -128,6 +128,7 @@ type Director struct {
 	orders     *override.Book
 	hooks      hooks
 	offers     offers
+	lingers    lingers
 
 	// The procedures, and the requests that start them.
 	handover *handover.Procedures
@@ -150,6 +151,7 @@ func New(o Options) *Director {
 	d.files = newFiles(o.RunDir, o.StateDir, d.env.Problems)
 	d.resources.init(o, d.env)
 	d.speaker.blocked = make(map[string]vrrp.Blocked)
+	d.lingers.count = make(chan struct{}, 1)
 	d.roles = newRoles(d.resources.Set)
 	d.handover = handover.New(handoverNode{d}, o.Host, d.files.state, d.env)
 	d.reloader = reload.New(reloadNode{d}, reload.Options{

@@ -42,7 +42,8 @@ type stop struct {
 
 // resignTimeout returns how long the speaker and the host may take to hand over and to withdraw at a stop.
 func resignTimeout(c *config.Config) time.Duration {
-	return max(handover.Timeout(c.VRRP)+desired.ReleaseBound, longestLinger(c)) + stopSlack
+	routers := handover.Timeout(c.VRRP) + desired.ReleaseBound + longestRouterLinger(c)
+	return max(routers, longestLinger(c)) + stopSlack
 }
 
 // beginStop begins a planned end of the node: the resources move, the speaker hands over, and the loop ends after that.
@@ -79,6 +80,7 @@ func (d *Director) beginStop(reason string) {
 // finish removes our addresses and services after the handover, and then stops the sync daemons.
 func (d *Director) finish() error {
 	d.offers.ending = true
+	d.lingers.State = d.lingers.Ended()
 	d.roles.stop(time.Now())
 	d.cluster.Tick(time.Now()) // otherwise the peers might notice the stop only from the silence
 	apply := func() (apply.Outcome, error) {

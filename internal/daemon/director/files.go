@@ -8,6 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/cluster"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/linger"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/resource/units"
@@ -28,6 +29,7 @@ type files struct {
 	lacks     *statefile.File[map[string]track.Lack]
 	taken     *statefile.File[map[string]resource.Taken]
 	offers    *statefile.File[anycast.Offers]
+	lingers   *statefile.File[linger.Addresses]
 	planStale bool // the cleanup plan has to be saved even if the speaker keeps its configuration
 
 	// These outlive a reboot.
@@ -54,6 +56,7 @@ func newFiles(runDir, stateDir string, p *problems.Set) files {
 		lacks:     statefile.NewFile[map[string]track.Lack](run, "lacks.json", unsaved(slog.LevelError, "why this node cannot serve")),
 		taken:     statefile.NewFile[map[string]resource.Taken](run, "taken.json", unsaved(slog.LevelError, "which addresses of a cloud are here")),
 		offers:    statefile.NewFile[anycast.Offers](run, "anycast.json", unsaved(slog.LevelError, "which anycast addresses are offered")),
+		lingers:   statefile.NewFile[linger.Addresses](run, "linger.json", unsaved(slog.LevelError, "which connections linger")),
 		records:   statefile.NewFile[desired.Overrides](state, "orders.json", unsaved(slog.LevelError, "the overrides for other nodes")),
 		overrides: statefile.NewFile[desired.Overrides](state, "overrides.json", unsaved(slog.LevelError, "the overrides")),
 		directors: statefile.NewFile[map[string]splitbrain.Location](state, "directors.json", unsaved(slog.LevelWarn, "the addresses of the other nodes")),

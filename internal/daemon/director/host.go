@@ -57,7 +57,8 @@ func (d *Director) deriveState(now time.Time) {
 		d.touch() // the checks of removed servers have to follow
 	}
 	h.work = &apply.Work{
-		State: state, Configured: ownServices(c, d.health.probes, d.drains.removed), Generation: h.generation,
+		Lingering: d.lingers.Host,
+		State:     state, Configured: ownServices(c, d.health.probes, d.drains.removed), Generation: h.generation,
 		Sysctls: desired.WithLinger(d.index.Sysctls, d.offers.Addresses), Timeouts: desired.Timeouts(d.index.Config), Schedulers: d.index.Schedulers,
 	}
 	maps.Copy(h.work.Configured, state.Untouched) // with the services of removed anycast addresses

@@ -16,15 +16,19 @@ import (
 
 // links holds the state of the interfaces of this host.
 type links struct {
-	up     map[string]bool  // an interface has no entry while its state is unknown
-	exist  map[string]bool  // every interface that the watcher has reported
-	synced bool             // the watcher has reported all interfaces
-	events chan netif.Event // the events that the loop has not handled yet
-	news   map[string]bool  // the interfaces whose state the speaker has to hear
+	up     map[string]bool   // an interface has no entry while its state is unknown
+	exist  map[string]bool   // every interface that the watcher has reported
+	macs   map[string]string // the hardware address of each interface that has one
+	synced bool              // the watcher has reported all interfaces
+	events chan netif.Event  // the events that the loop has not handled yet
+	news   map[string]bool   // the interfaces whose state the speaker has to hear
 }
 
 func newLinks() links {
-	return links{up: make(map[string]bool), exist: make(map[string]bool), events: make(chan netif.Event, batchLimit), news: make(map[string]bool)}
+	return links{
+		up: make(map[string]bool), exist: make(map[string]bool), macs: make(map[string]string),
+		events: make(chan netif.Event, batchLimit), news: make(map[string]bool),
+	}
 }
 
 // changedLink is the change of an interface.
@@ -63,6 +67,11 @@ func (d *Director) handleLinkEvents(first netif.Event) {
 		if e.Kind == netif.Synced {
 			synced = true
 			return
+		}
+		if e.Kind == netif.LinkGone {
+			delete(d.links.macs, e.Link.Name)
+		} else if len(e.Link.MAC) > 0 {
+			d.links.macs[e.Link.Name] = e.Link.MAC.String()
 		}
 		link := latest[e.Link.Name]
 		if e.Kind == netif.LinkUp || e.Kind == netif.LinkDown || e.Kind == netif.LinkGone {

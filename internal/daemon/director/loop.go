@@ -45,7 +45,7 @@ func (d *Director) loop(ended <-chan error) error {
 			close(c.done)
 		}
 		switch {
-		case d.speaker.lost != nil, d.speaker.stopped && !d.roles.releasing() && len(d.offers.Addresses) == 0:
+		case d.speaker.lost != nil, d.speaker.stopped && !d.roles.releasing() && !d.lingers.waits() && len(d.offers.Addresses) == 0:
 			return errors.Join(d.speaker.lost, d.finish())
 		case node.Reached(d.stop.giveUp, now):
 			d.Log.Error("the speaker did not hand over in time")
@@ -59,7 +59,7 @@ func (d *Director) next(now time.Time) (next time.Time) {
 	if d.stale(now) {
 		return now
 	}
-	for _, at := range []time.Time{d.host.due, d.tracking.due, d.roles.due, d.offers.due, d.stop.giveUp, d.resources.Next(), d.cluster.Next(), d.splitBrain.Next(), d.logbook.Next()} {
+	for _, at := range []time.Time{d.host.due, d.tracking.due, d.roles.due, d.offers.due, d.lingers.Next, d.stop.giveUp, d.resources.Next(), d.cluster.Next(), d.splitBrain.Next(), d.logbook.Next()} {
 		next = desired.Earlier(next, at)
 	}
 	return next
@@ -84,6 +84,7 @@ func (d *Director) receive(ctx context.Context, orphaned <-chan struct{}, reload
 	forward(l, d.cluster.received, func(datagram peer.Datagram) { d.handleDatagram(datagram, time.Now()) }, nil)
 
 	d.parts.Go(func() { d.countDraining(d.env.Background) })
+	d.parts.Go(func() { d.countLingering(d.env.Background) })
 	d.parts.Go(func() { d.countConnections(d.env.Background) })
 	d.parts.Go(func() { watchClients(d.env.Background, d) })
 	if d.Streams != nil {

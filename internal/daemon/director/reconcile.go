@@ -24,6 +24,7 @@ func (d *Director) reconcile(now time.Time) {
 		d.roles.advance(now) // a role may have waited for its resources
 	}
 	due = due || node.Reached(d.cluster.Next(), now) || len(d.links.news) > 0 || d.tracking.stale || node.Reached(desired.Earlier(d.offers.due, d.logbook.Next()), now)
+	due = due || node.Reached(d.lingers.Next, now)
 	if d.cluster.Advance(now) {
 		d.touch()
 		d.pair.Wake()
@@ -33,6 +34,9 @@ func (d *Director) reconcile(now time.Time) {
 		return
 	}
 
+	if d.deriveLingers(now) {
+		derived = true
+	}
 	if derived {
 		d.deriveState(now)
 	}
@@ -48,6 +52,7 @@ func (d *Director) reconcile(now time.Time) {
 	d.syncFiles(v) // first, so that the director that follows a crash knows what this one has begun
 	d.syncSpeaker(v)
 	d.syncHost()
+	d.files.lingers.Set(d.lingers.Addresses) // after the host, because a takeover must not wait for it
 	d.syncListeners()
 	d.syncChecker()
 	d.syncPeers(v)

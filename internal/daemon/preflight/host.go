@@ -15,6 +15,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/linux/relay"
 	"github.com/haldir-lb/haldir/internal/linux/systemd"
 	"github.com/haldir-lb/haldir/internal/util/script"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -34,10 +35,14 @@ func Director(ctx context.Context, cfg *config.Config) (wrong, warnings config.D
 	if len(wrong) > 0 {
 		return wrong, nil
 	}
+	wrong, unsure := LacksLinger(cfg, relay.Try)
+	if len(wrong) > 0 {
+		return wrong, nil
+	}
 	unitProblem := func(unit string, listed []string) string {
 		return cmp.Or(manager.Problem(ctx, unit), manager.Survivors(ctx, unit, listed))
 	}
-	return nil, slices.Concat(doubts, more, warnSegment(ctx, cfg), unfitUnits(cfg, unitProblem))
+	return nil, slices.Concat(doubts, more, unsure, warnSegment(ctx, cfg), unfitUnits(cfg, unitProblem))
 }
 
 // lacksIPVS returns an error for each feature that the configured services need and this kernel lacks: IPVS itself, the

@@ -33,7 +33,8 @@ type Host struct {
 
 	ConnTable []ipvsctl.Connection
 
-	Mu           sync.Mutex
+	Mu sync.Mutex
+	Lingering
 	calls        []string // the changes, in order; see Did
 	Present      []netif.PresentAddress
 	VirtualLinks []netif.VirtualLink

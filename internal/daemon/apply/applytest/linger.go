@@ -1,0 +1,74 @@
+package applytest
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/linux/relay"
+	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// Lingering is the part of a Host that concerns TCP connections. Host.Mu guards it.
+type Lingering struct {
+	Relays   []relay.Relay
+	Hidden   []relay.Hidden
+	Sockets  []tcpconn.Socket
+	NoLinger error // the error of TryLinger, and of SetRelays and SetHidden if they are given any rules
+}
+
+func (h *Host) SetRelays(relays []relay.Relay) (bool, error) {
+	return setList(h, &h.Relays, relays, "relays")
+}
+
+func (h *Host) SetHidden(hidden []relay.Hidden) (bool, error) {
+	return setList(h, &h.Hidden, hidden, "hidden addresses")
+}
+
+func setList[T any](h *Host, list *[]T, want []T, what string) (changed bool, err error) {
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	if len(want) > 0 && h.NoLinger != nil {
+		return false, h.NoLinger
+	}
+	changed = len(*list) != len(want)
+	if changed {
+		h.recordLocked("%d %s", len(want), what)
+	}
+	*list = want
+	return changed, nil
+}
+
+func (h *Host) TryLinger() error {
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	return h.NoLinger
+}
+
+func (h *Host) OpenConnections(at []netip.Addr) ([]tcpconn.Connection, error) {
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	open := slicesx.Filter(h.Sockets, func(s tcpconn.Socket) bool { return slices.Contains(at, s.Local.Addr()) })
+	return slicesx.Map(open, func(s tcpconn.Socket) tcpconn.Connection { return s.Connection }), nil
+}
+
+func (h *Host) StrandedSockets(at []netip.Addr) ([]tcpconn.Socket, error) {
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	return slicesx.Filter(h.Sockets, func(s tcpconn.Socket) bool {
+		address := s.Local.Addr()
+		has := slices.ContainsFunc(h.Present, func(p netif.PresentAddress) bool { return p.Prefix.Addr() == address })
+		return slices.Contains(at, address) && !has
+	}), nil
+}
+
+func (h *Host) ResetSockets(sockets []tcpconn.Socket) error {
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	h.recordLocked("reset %d sockets", len(sockets))
+	h.Sockets = slicesx.Filter(h.Sockets, func(s tcpconn.Socket) bool {
+		return !slices.ContainsFunc(sockets, func(reset tcpconn.Socket) bool { return reset.Connection == s.Connection })
+	})
+	return nil
+}

@@ -1,0 +1,40 @@
+package apply
+
+import (
+	"net/netip"
+
+	"github.com/haldir-lb/haldir/internal/linux/relay"
+	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
+)
+
+// LingerHost is the part of a Host that lets TCP connections finish on the old master, or ends them.
+type LingerHost interface {
+	// SetRelays replaces our relays, and reports whether that changed anything.
+	SetRelays([]relay.Relay) (changed bool, err error)
+	// SetHidden replaces our hidden addresses, and reports whether that changed anything.
+	SetHidden([]relay.Hidden) (changed bool, err error)
+	// TryLinger returns an error if the kernel lacks something that a linger needs. It changes nothing.
+	TryLinger() error
+	// OpenConnections reads the TCP connections at some addresses.
+	OpenConnections([]netip.Addr) ([]tcpconn.Connection, error)
+	// StrandedSockets reads the TCP sockets at those of the addresses that the host does not have.
+	StrandedSockets([]netip.Addr) ([]tcpconn.Socket, error)
+	// ResetSockets closes sockets, and sends their peers a reset.
+	ResetSockets([]tcpconn.Socket) error
+}
+
+func (*Kernel) SetRelays(relays []relay.Relay) (bool, error) { return relay.Set(relays) }
+
+func (*Kernel) SetHidden(hidden []relay.Hidden) (bool, error) { return relay.Hide(hidden) }
+
+func (*Kernel) TryLinger() error { return relay.Try() }
+
+func (*Kernel) OpenConnections(at []netip.Addr) ([]tcpconn.Connection, error) {
+	return tcpconn.List(at)
+}
+
+func (*Kernel) StrandedSockets(at []netip.Addr) ([]tcpconn.Socket, error) {
+	return tcpconn.Stranded(at)
+}
+
+func (*Kernel) ResetSockets(sockets []tcpconn.Socket) error { return tcpconn.Reset(sockets) }

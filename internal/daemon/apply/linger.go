@@ -1,0 +1,177 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/linux/relay"
+	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// resetBatch is how many sockets are closed before the Applier looks for newer work, such as a takeover.
+const resetBatch = 500
+
+// lingerState is what the Applier has done for desired.Lingering.
+type lingerState struct {
+	relays []relay.Relay  // in the kernel
+	hidden []relay.Hidden // in the kernel
+	// clean is true if the kernel is known to have none of these rules. A previous process may have left some.
+	clean bool
+	// cleared has the addresses of desired.Lingering.Gone at which no socket is left.
+	cleared map[netip.Addr]bool
+}
+
+// beginLinger sets the rules and routes that have to exist before an address comes or goes. It removes nothing, so that
+// a takeover after a failure does not wait for it.
+func (a *Applier) beginLinger(ctx context.Context, w Work, out *Outcome) {
+	isNew := func(r relay.Relay) bool {
+		return !slices.ContainsFunc(a.linger.relays, func(old relay.Relay) bool { return old.Address == r.Address })
+	}
+	if slices.ContainsFunc(w.Lingering.Relays, isNew) {
+		out.LingerErr = a.setRelays(w.Lingering.Relays)
+	}
+	if slices.ContainsFunc(w.Lingering.Hidden, func(h relay.Hidden) bool { return !a.linger.hides(h) }) {
+		out.LingerErr = errors.Join(out.LingerErr, a.accept(ctx, w.State.Routing, w.Lingering.Hidden))
+	}
+}
+
+// endLinger resets the connections that cannot continue, and removes the rules that are no longer desired.
+func (a *Applier) endLinger(ctx context.Context, w Work, out *Outcome) {
+	a.resetStranded(ctx, w)
+	err := a.setLingerRules(w)
+	if out.LingerErr == nil {
+		out.LingerErr = err
+	}
+}
+
+// setLingerRules makes the rules exactly the desired ones.
+func (a *Applier) setLingerRules(w Work) error {
+	none := len(w.Lingering.Relays)+len(w.Lingering.Hidden) == 0
+	if none && a.linger.clean {
+		return nil
+	}
+	err := errors.Join(a.setRelays(w.Lingering.Relays), a.setHidden(w.Lingering.Hidden))
+	a.linger.clean = none && err == nil
+	return err
+}
+
+func (a *Applier) setRelays(relays []relay.Relay) error {
+	a.linger.clean = false
+	changed, err := a.host.SetRelays(relays)
+	if err != nil {
+		return err
+	}
+	if changed {
+		a.log.Info("relaying to the old master", "addresses", len(relays))
+	}
+	a.linger.relays = relays
+	return nil
+}
+
+func (a *Applier) setHidden(hidden []relay.Hidden) error {
+	a.linger.clean = false
+	if _, err := a.host.SetHidden(hidden); err != nil {
+		return err
+	}
+	a.linger.hidden = hidden
+	return nil
+}
+
+func (l *lingerState) hides(h relay.Hidden) bool {
+	return slices.ContainsFunc(l.hidden, func(other relay.Hidden) bool { return other.Address == h.Address })
+}
+
+// withLocalRoutes extends routing by a local route for each of the addresses that is hidden. Without its rules, the
+// route would make this host answer ARP requests.
+func (l *lingerState) withLocalRoutes(routing netif.Routing, addresses []relay.Hidden) netif.Routing {
+	routing.Routes = slices.Clip(routing.Routes)
+	for _, h := range slicesx.Filter(addresses, l.hides) {
+		routing.Routes = append(routing.Routes, netif.LocalRoute(h.Address))
+	}
+	return routing
+}
+
+// accept hides further addresses, and then lets the host use them although no interface has them.
+func (a *Applier) accept(ctx context.Context, routing netif.Routing, addresses []relay.Hidden) error {
+	further := slicesx.Filter(addresses, func(h relay.Hidden) bool { return !a.linger.hides(h) })
+	if err := a.setHidden(slices.Concat(a.linger.hidden, further)); err != nil {
+		return err
+	}
+	a.mayExist.routes = true
+	_, err := a.host.SetRouting(ctx, a.linger.withLocalRoutes(routing, a.linger.hidden)) // setRouting reports single routes
+	return err
+}
+
+// resetStranded resets the connections at addresses that another node has taken. It tries each address once.
+func (a *Applier) resetStranded(ctx context.Context, w Work) {
+	cleared := make(map[netip.Addr]bool, len(w.Lingering.Gone))
+	var taken []netip.Addr
+	for _, address := range w.Lingering.Gone {
+		cleared[address] = true
+		if !a.linger.cleared[address] {
+			taken = append(taken, address)
+		}
+	}
+	a.linger.cleared = cleared
+	if len(taken) == 0 {
+		return
+	}
+	sockets, err := a.host.StrandedSockets(taken)
+	if len(sockets) > 0 {
+		err = a.reset(ctx, w, sockets)
+	}
+	if err != nil {
+		a.log.Warn("cannot reset connections to addresses that another node has; they stay until they time out", "error", err)
+	}
+}
+
+// reset closes sockets. For that moment the host uses their addresses again, so that the clients get a reset. If newer
+// work arrives, the next application closes the rest.
+func (a *Applier) reset(ctx context.Context, w Work, sockets []tcpconn.Socket) error {
+	var addresses []netip.Addr
+	for _, s := range sockets {
+		addresses = slicesx.Include(addresses, s.Local.Addr())
+	}
+	hidden := slicesx.Map(addresses, func(address netip.Addr) relay.Hidden { return relay.Hidden{Address: address} })
+	if err := a.accept(ctx, w.State.Routing, hidden); err != nil {
+		a.log.Warn("clients learn of closed connections only when they send next", "error", err)
+	}
+	defer a.setRouting(ctx, w, new(Outcome)) // if that fails, the next application tries again
+	closed := 0
+	for batch := range slices.Chunk(sockets, resetBatch) {
+		if closed > 0 && a.superseded(w) {
+			for _, address := range addresses {
+				delete(a.linger.cleared, address)
+			}
+			break
+		}
+		if err := a.host.ResetSockets(batch); err != nil {
+			return err
+		}
+		closed += len(batch)
+	}
+	a.log.Info("reset connections to addresses that another node has", "connections", closed, "addresses", addresses)
+	a.record(journal.Event{
+		Kind: journal.KindLinger, Subject: joinAddresses(addresses), To: phrase.Count(closed, "connection") + " reset",
+		Reason: "another node has the address",
+	})
+	return nil
+}
+
+func joinAddresses(addresses []netip.Addr) string {
+	return safetext.List(slicesx.Map(addresses, netip.Addr.String))
+}
+
+// superseded reports whether newer work waits.
+func (a *Applier) superseded(w Work) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.work.Generation != w.Generation
+}

@@ -1,0 +1,51 @@
+package desired
+
+import (
+	"net/netip"
+	"reflect"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/linux/relay"
+)
+
+// Lingering is what a host does for the TCP connections of virtual addresses that have changed their master.
+type Lingering struct {
+	// Relays lists the addresses of this node whose previous master still has connections.
+	Relays []relay.Relay
+	// Hidden lists the addresses that this node has handed over, and at which its connections may finish.
+	Hidden []relay.Hidden
+	// Gone lists the addresses that another node has, and at which no connection of this node can continue.
+	Gone []netip.Addr
+}
+
+// Equal reports whether two states are equal.
+func (l Lingering) Equal(other Lingering) bool {
+	return slices.Equal(l.Gone, other.Gone) && reflect.DeepEqual(l.Relays, other.Relays) &&
+		reflect.DeepEqual(l.Hidden, other.Hidden)
+}
+
+// ServicePorts returns the ports at which IPVS serves an address.
+func ServicePorts(c *config.Config, address netip.Addr) (ports relay.Ports) {
+	for i := range c.Services {
+		s := &c.Services[i]
+		add := func(from, to uint16) {
+			ports = append(ports, relay.PortRange{Protocol: uint8(protocolOf(*s)), From: from, To: to})
+		}
+		for _, r := range s.Marked {
+			if !address.Less(r.From) && !r.To.Less(address) {
+				add(r.FromPort, r.ToPort)
+			}
+		}
+		for _, listen := range s.Listen {
+			switch {
+			case s.FWMark != 0 || listen.Addr() != address:
+			case listen.Port() == 0:
+				add(1, 65535)
+			default:
+				add(listen.Port(), listen.Port())
+			}
+		}
+	}
+	return ports
+}

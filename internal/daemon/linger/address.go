@@ -1,0 +1,171 @@
+package linger
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// Addresses is the state of the virtual addresses that have a linger.
+type Addresses map[netip.Addr]Address
+
+// Address is the state of one virtual address.
+type Address struct {
+	Block  string `json:"block"`
+	Held   bool   `json:"held,omitempty"`
+	Linger Linger `json:"linger,omitzero"` // zero unless this node is the old master
+	Relay  Relay  `json:"relay,omitzero"`  // zero unless this node is the new master
+}
+
+// Linger is the part of the old master.
+type Linger struct {
+	Since time.Time `json:"since"`
+	Until time.Time `json:"until"`
+	// Expires is when the linger ends unless the new master confirms that it relays.
+	Expires     time.Time `json:"-"`
+	Counted     bool      `json:"counted,omitempty"`
+	Connections int       `json:"connections,omitempty"`
+	Reported    bool      `json:"reported,omitempty"` // an event has reported its connections
+}
+
+// Relay is the part of the new master.
+type Relay struct {
+	Node string  `json:"node"` // the old master
+	MAC  [6]byte `json:"mac"`
+	// Expires is when the relay ends unless the old master confirms that it lingers.
+	Expires time.Time `json:"-"`
+}
+
+func (a Address) lingers() bool { return !a.Linger.Until.IsZero() }
+
+func (a Address) relays() bool { return a.Relay.Node != "" }
+
+// active reports whether any address needs rules.
+func (all Addresses) active() bool {
+	for _, a := range all {
+		if a.lingers() || a.relays() {
+			return true
+		}
+	}
+	return false
+}
+
+// ending is the reason why a linger has ended.
+type ending string
+
+const (
+	finished  ending = "no connection is left"
+	overdue   ending = "its time is over"
+	regained  ending = "this node is master again"
+	unrelayed ending = "no master relays the connections"
+	withdrawn ending = "it is switched off"
+)
+
+// situation is what the state of one address depends on.
+type situation struct {
+	*node.View
+	router *config.VRRP
+	role   desired.Role
+	others []report
+}
+
+// advance returns the next state of an address. If a linger ends, it also returns the reason.
+func (a Address) advance(s situation) (Address, ending) {
+	next := Address{Block: config.Block(s.router.Name), Held: s.role.Holds()}
+	if next.Held {
+		next.Relay = a.nextRelay(s)
+	}
+	switch {
+	case a.lingers():
+		linger, ended := a.Linger.advance(s)
+		next.Linger = linger
+		return next, ended
+	case a.Held && !next.Held && s.handedOver():
+		next.Linger = Linger{Since: s.Now, Until: s.Now.Add(s.router.Linger), Expires: s.Now.Add(confirmTimeout)}
+	}
+	return next, ""
+}
+
+// handedOver reports whether the address has gone to a node that can relay. The announcement of the new master shows
+// that both nodes are on one segment.
+func (s situation) handedOver() bool {
+	return !s.role.Release.Announced.IsZero() && len(s.others) > 0
+}
+
+// advance returns the linger if it continues, and otherwise the reason why it ends.
+func (l Linger) advance(s situation) (Linger, ending) {
+	for _, r := range s.others {
+		if r.RelaysTo == s.Config.Node {
+			l.Expires = desired.Later(l.Expires, r.expires)
+		}
+	}
+	l.Reported = l.Reported || l.Connections > 0
+	switch {
+	case s.role.Holds():
+		return Linger{}, regained
+	case l.Counted && l.Connections == 0:
+		return Linger{}, finished
+	case node.Reached(l.Until, s.Now):
+		return Linger{}, overdue
+	case node.Reached(l.Expires, s.Now):
+		return Linger{}, unrelayed
+	}
+	return l, ""
+}
+
+// nextRelay returns the relay of an address that this node holds.
+func (a Address) nextRelay(s situation) Relay {
+	if relay, continues := a.Relay.advance(s); continues {
+		return relay
+	}
+	if s.role.State != vrrp.Master {
+		return Relay{}
+	}
+	if a.Held {
+		return s.relayTo(peer.LingerLingers)
+	}
+	if s.followsSilence() {
+		return Relay{}
+	}
+	// The rules must exist before the announcement, so the old master may not have reported its handover yet.
+	return s.relayTo(peer.LingerHolds, peer.LingerLingers)
+}
+
+// advance returns the relay, and whether it continues. After a failback it continues until this node has removed the
+// address, because segments arrive here until the clients have followed.
+func (r Relay) advance(s situation) (next Relay, continues bool) {
+	old, heard := slicesx.Find(s.others, func(other report) bool { return other.node == r.Node })
+	switch {
+	case heard && old.State == peer.LingerReady:
+		return Relay{}, false
+	case heard && old.State == peer.LingerLingers:
+		r.Expires = desired.Later(r.Expires, old.expires)
+	}
+	return r, s.Now.Before(r.Expires)
+}
+
+// relayTo returns a new relay to a node in one of the states, of which the first is preferred. It returns zero if there
+// is no such node.
+func (s situation) relayTo(states ...peer.LingerState) Relay {
+	for _, state := range states {
+		for _, r := range s.others {
+			if mac, known := parseMAC(r.MAC); known && r.State == state {
+				return Relay{Node: r.node, MAC: mac, Expires: s.Now.Add(confirmTimeout)}
+			}
+		}
+	}
+	return Relay{}
+}
+
+// followsSilence reports whether this node took over because the master of the router, or of its group, fell silent.
+func (s situation) followsSilence() bool {
+	silent := func(router string) bool { return s.Roles[router].Reason == vrrp.ReasonMasterDown }
+	return silent(s.router.Name) || slices.ContainsFunc(s.ByGroup[s.router.Group], silent)
+}

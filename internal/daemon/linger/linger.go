@@ -1,0 +1,162 @@
+// Package linger decides what becomes of open TCP connections when a virtual address changes its master. After a
+// handover they finish on the old master, to which the new master relays their segments. Connections that cannot
+// continue are reset.
+//
+// Each node acts only while the messages of the other one confirm its part. So both return to their usual state if the
+// other node dies, fails to set its rules, or runs a program without this feature. No election waits for a message.
+package linger
+
+import (
+	"net/netip"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/linux/relay"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+const (
+	// confirmTimeout is how long the other node may take to confirm its part. It allows for one lost message.
+	confirmTimeout = peer.Every * 3 / 2
+	// failurePause is how long a node takes no part after its kernel has refused the rules.
+	failurePause = 10 * time.Second
+)
+
+// State is the state of all virtual addresses. It is immutable: its methods return a new one.
+type State struct {
+	// Addresses has the addresses of the blocks with a linger. The director that follows a crash resumes them.
+	Addresses Addresses
+
+	gone   map[string]bool // the routers that another node has taken since this node last held them
+	paused time.Time       // this node takes no part until then
+}
+
+// Inputs are the facts that the view lacks.
+type Inputs struct {
+	MACs map[string]string // of the interfaces of this host
+	// Announced returns the time since which another station has announced all addresses of a router, or zero.
+	Announced func(*config.VRRP) time.Time
+	// Failed is the error with which the kernel has refused the rules, if it has.
+	Failed error
+}
+
+// Step is the result of Advance.
+type Step struct {
+	State
+	Host   desired.Lingering
+	Report []peer.Linger // for the other nodes
+	Events []journal.Event
+	Next   time.Time // when Advance is due even without news; zero if it is not
+}
+
+// Advance returns the state that follows from the roles, the messages of the other nodes and the time.
+func (s State) Advance(v node.View, in Inputs) Step {
+	step := Step{State: State{Addresses: Addresses{}, gone: make(map[string]bool), paused: s.paused}}
+	if in.Failed != nil && s.Addresses.active() {
+		step.paused = v.Now.Add(failurePause)
+		step.Events = append(step.Events, failureEvent(v, in.Failed))
+	}
+	others := readReports(v)
+	endings := make(map[string]ending) // by block
+	for i := range v.Routers {
+		router := &v.Routers[i]
+		if router.Priority == 0 {
+			continue
+		}
+		role := v.Roles[router.Name]
+		if !role.Holds() && (s.gone[router.Name] || isElsewhere(router, role, in)) {
+			step.gone[router.Name] = true
+		}
+		for _, ip := range router.VIPs() {
+			if ip.Is6() && ip.IsLinkLocalUnicast() {
+				continue // a local route cannot stand in for it
+			}
+			var now Address
+			if router.Linger > 0 && !v.Now.Before(step.paused) {
+				var ended ending
+				now, ended = s.Addresses[ip].advance(situation{View: &v, router: router, role: role, others: others[ip]})
+				if ended != "" {
+					endings[now.Block] = ended
+				}
+				step.add(v, router, ip, now, in.MACs[router.InterfaceOf(ip)])
+			}
+			if step.gone[router.Name] && !now.lingers() {
+				step.Host.Gone = append(step.Host.Gone, ip)
+			}
+		}
+	}
+	step.Events = append(step.Events, events(s.Addresses, step.Addresses, endings, v.Now)...)
+	return step
+}
+
+// isElsewhere reports whether another node has the addresses of a router that this node does not hold.
+func isElsewhere(router *config.VRRP, role desired.Role, in Inputs) bool {
+	follows := role.State == vrrp.Backup && role.Master.IsValid()
+	return follows || role.Reason == vrrp.ReasonSuccessor || in.Announced(router).After(role.Since)
+}
+
+// add adds the state of one address, and all that follows from it.
+func (step *Step) add(v node.View, router *config.VRRP, ip netip.Addr, a Address, mac string) {
+	step.Addresses[ip] = a
+	report := peer.Linger{Address: ip, State: peer.LingerReady, MAC: mac, RelaysTo: a.Relay.Node}
+	switch {
+	case a.Held && v.IsMaster(*router):
+		report.State = peer.LingerHolds
+	case a.Held || a.lingers():
+		report.State = peer.LingerLingers
+	}
+	step.Report = append(step.Report, report)
+	if a.lingers() {
+		step.Host.Hidden = append(step.Host.Hidden, relay.Hidden{
+			Address: ip, Interface: desired.InterfaceOf(*router, ip), Services: desired.ServicePorts(v.Config, ip),
+		})
+		step.Next = desired.Earlier(step.Next, desired.Earlier(a.Linger.Until, a.Linger.Expires))
+	}
+	if a.relays() {
+		step.Host.Relays = append(step.Host.Relays, relay.Relay{
+			Address: ip, In: desired.InterfaceOf(*router, ip), Out: router.InterfaceOf(ip), To: a.Relay.MAC,
+			Services: desired.ServicePorts(v.Config, ip),
+		})
+		step.Next = desired.Earlier(step.Next, a.Relay.Expires)
+	}
+}
+
+// Resume returns the state of a director that replaces another. The other nodes get time to be heard again.
+func Resume(saved Addresses, now time.Time) State {
+	s := State{Addresses: Addresses{}}
+	for ip, a := range saved {
+		if a.lingers() {
+			a.Linger.Expires = now.Add(peer.Silence)
+		}
+		if a.relays() {
+			a.Relay.Expires = now.Add(peer.Silence)
+		}
+		s.Addresses[ip] = a
+	}
+	return s
+}
+
+// Ended returns the state of a node that cannot wait any longer for its connections.
+func (s State) Ended() State {
+	s.Addresses = nil
+	return s
+}
+
+// Counted returns the state after a count of the open connections at some addresses, which began at the given time.
+func (s State) Counted(counts map[netip.Addr]int, began time.Time) State {
+	counted := make(Addresses, len(s.Addresses))
+	for ip, a := range s.Addresses {
+		n, known := counts[ip]
+		if known && a.lingers() && !began.Before(a.Linger.Since) {
+			a.Linger.Counted = true
+			a.Linger.Connections = n
+		}
+		counted[ip] = a
+	}
+	s.Addresses = counted
+	return s
+}

@@ -1,0 +1,46 @@
+package linger
+
+import (
+	"encoding/hex"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/peer"
+)
+
+// report is what another node reports about one address.
+type report struct {
+	peer.Linger
+	node    string
+	expires time.Time // when the node counts as silent
+}
+
+// readReports returns the reports of the living nodes, by address. After a restart of a node's director process, only
+// the new process counts.
+func readReports(v node.View) map[netip.Addr][]report {
+	reports := make(map[netip.Addr][]report)
+	for _, p := range v.Peers {
+		expires := p.Last.Add(peer.Silence)
+		replaced := slices.ContainsFunc(v.Peers, func(q peer.Peer) bool { return q.Node == p.Node && q.Last.After(p.Last) })
+		if replaced || node.Reached(expires, v.Now) || p.Node == v.Config.Node {
+			continue
+		}
+		for _, l := range []peer.Linger(nil) {
+			reports[l.Address] = append(reports[l.Address], report{Linger: l, node: p.Node, expires: expires})
+		}
+	}
+	return reports
+}
+
+// parseMAC reads the MAC address of one station.
+func parseMAC(text string) (mac [6]byte, ok bool) {
+	const multicast = 1
+	octets, err := hex.DecodeString(strings.ReplaceAll(text, ":", ""))
+	if err != nil || len(octets) != len(mac) || octets[0]&multicast != 0 {
+		return mac, false
+	}
+	return [6]byte(octets), true
+}

@@ -1,0 +1,90 @@
+package linger
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// blocks returns the lingers, summed up for each block.
+func (all Addresses) blocks() map[string]Linger {
+	sums := make(map[string]Linger)
+	for _, a := range all {
+		if a.lingers() {
+			sum := sums[a.Block]
+			sum.Until = desired.Later(sum.Until, a.Linger.Until)
+			sum.Connections += a.Linger.Connections
+			sum.Reported = sum.Reported || a.Linger.Reported
+			sums[a.Block] = sum
+		}
+	}
+	return sums
+}
+
+// Uncounted reports whether a linger has begun whose connections have not been counted yet.
+func (all Addresses) Uncounted() bool {
+	for _, a := range all {
+		if a.lingers() && !a.Linger.Counted {
+			return true
+		}
+	}
+	return false
+}
+
+// Lingers returns the blocks whose connections finish on this node.
+func (all Addresses) Lingers(now time.Time) (list []api.LingerStatus) {
+	blocks := all.blocks()
+	for _, name := range slices.Sorted(maps.Keys(blocks)) {
+		left := max(0, blocks[name].Until.Sub(now))
+		list = append(list, api.LingerStatus{Router: name, Connections: blocks[name].Connections, Left: api.Of(left)})
+	}
+	return list
+}
+
+// Relays returns the blocks whose connections finish on another node.
+func (all Addresses) Relays() (list []api.RelayStatus) {
+	for _, a := range all {
+		if a.relays() {
+			list = slicesx.Include(list, api.RelayStatus{Router: a.Block, To: a.Relay.Node})
+		}
+	}
+	slices.SortFunc(list, func(a, b api.RelayStatus) int {
+		return cmp.Or(cmp.Compare(a.Router, b.Router), cmp.Compare(a.To, b.To))
+	})
+	return list
+}
+
+// events reports the blocks whose connections have begun or ceased to linger. A linger without connections is no event.
+func events(before, after Addresses, endings map[string]ending, now time.Time) (list []journal.Event) {
+	was, is := before.blocks(), after.blocks()
+	for _, name := range slices.Sorted(maps.Keys(is)) {
+		if l := is[name]; l.Reported && !was[name].Reported {
+			left := l.Until.Sub(now).Round(time.Second)
+			detail := fmt.Sprintf("%s may finish here within %v", phrase.Count(l.Connections, "connection"), left)
+			list = append(list, journal.Event{Kind: journal.KindLinger, Subject: name, To: "began", Detail: detail})
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(was)) {
+		if was[name].Reported && !is[name].Reported {
+			reason := string(cmp.Or(endings[name], withdrawn))
+			list = append(list, journal.Event{Kind: journal.KindLinger, Subject: name, To: "ended", Reason: reason})
+		}
+	}
+	return list
+}
+
+func failureEvent(v node.View, err error) journal.Event {
+	return journal.Event{
+		Kind: journal.KindLinger, Subject: v.Config.Node, To: "failed", Reason: err.Error(),
+		Detail: "the handover continues, and open connections are reset",
+	}
+}

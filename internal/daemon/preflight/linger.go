@@ -1,0 +1,36 @@
+package preflight
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strconv"
+
+	"github.com/haldir-lb/haldir/internal/config"
+)
+
+// LacksLinger returns an error if a virtual router of this node has a linger, and the function try shows that the
+// kernel does not support that. Without the privilege to try, it returns a doubt instead.
+func LacksLinger(cfg *config.Config, try func() error) (wrong, doubts config.Diagnostics) {
+	i := slices.IndexFunc(cfg.VRRP, func(v config.VRRP) bool { return v.Linger > 0 && v.Priority != 0 })
+	if i < 0 {
+		return nil, nil
+	}
+	err := try()
+	if err == nil {
+		return nil, nil
+	}
+	block := cfg.VRRP[i]
+	found := config.Diagnostic{
+		Path: fmt.Sprintf("vrrp %q linger", block.Name), Value: strconv.Quote(block.Linger.String()), Message: err.Error(),
+	}
+	if len(cfg.Files) > 0 {
+		found.File = cfg.Files[0]
+	}
+	if errors.Is(err, fs.ErrPermission) {
+		found.Message = "cannot tell whether this kernel supports a linger: " + found.Message
+		return nil, config.Diagnostics{found}
+	}
+	return config.Diagnostics{found}, nil
+}

@@ -1,0 +1,190 @@
+package relay
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/linux/nft"
+	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
+)
+
+// maxRecorded is how many connections of one family a relay can record. Each takes about 100 bytes.
+const maxRecorded = 1<<20 - 1
+
+// family is what the rules need to know of a version of IP.
+type family struct {
+	set                     string
+	etherType               uint16
+	address                 nftables.SetDatatype
+	sourceAt, destinationAt uint32
+	icmp                    byte
+	tooBig                  []byte // the type and code of the ICMP error
+}
+
+var (
+	ipv4 = family{
+		set: "own4", etherType: unix.ETH_P_IP, address: nftables.TypeIPAddr, sourceAt: 12, destinationAt: 16,
+		icmp: unix.IPPROTO_ICMP, tooBig: []byte{3, 4},
+	}
+	ipv6 = family{
+		set: "own6", etherType: unix.ETH_P_IPV6, address: nftables.TypeIP6Addr, sourceAt: 8, destinationAt: 24,
+		icmp: unix.IPPROTO_ICMPV6, tooBig: []byte{2, 0},
+	}
+)
+
+// The offsets in an Ethernet header.
+const (
+	destinationMACAt = 0
+	sourceMACAt      = 6
+)
+
+// relayChain is the chain of one Relay. All chains of a table share its sets.
+type relayChain struct {
+	Relay
+	family family
+	chain  *nftables.Chain
+	own    *nftables.Set // the connections of this host
+	full   *nftables.Set // has an element once a connection could not be recorded
+	index  uint32        // of Relay.Out
+	mac    [6]byte       // of Relay.Out
+}
+
+func newRelayChain(table *nftables.Table, r Relay) (relayChain, error) {
+	out, err := netlink.LinkByName(r.Out)
+	if err != nil {
+		return relayChain{}, fmt.Errorf("reading the interface %s: %w", r.Out, err)
+	}
+	c := relayChain{Relay: r, family: ipv4, index: uint32(out.Attrs().Index)}
+	copy(c.mac[:], out.Attrs().HardwareAddr)
+	if r.Address.Is6() {
+		c.family = ipv6
+	}
+	c.chain = &nftables.Chain{
+		Table: table, Name: chainName(r), Type: nftables.ChainTypeFilter,
+		Hooknum: nftables.ChainHookIngress, Priority: nftables.ChainPriorityFilter, Device: r.In,
+	}
+	address, port := c.family.address, nftables.TypeInetService
+	c.own = &nftables.Set{
+		Table: table, Name: c.family.set, Dynamic: true, Size: maxRecorded,
+		KeyType: nftables.MustConcatSetType(address, port, address, port),
+	}
+	c.full = &nftables.Set{Table: table, Name: "full", Dynamic: true, Size: 1, KeyType: nftables.TypeInetProto}
+	return c, nil
+}
+
+// keyOf returns the element of a connection. Each part has a multiple of four bytes.
+func keyOf(c tcpconn.Connection) []byte {
+	padding := []byte{0, 0}
+	return slices.Concat(c.Remote.Addr().AsSlice(), be16(c.Remote.Port()), padding,
+		c.Local.Addr().AsSlice(), be16(c.Local.Port()), padding)
+}
+
+// loadKey loads the element of a segment, in the form of keyOf.
+func (c relayChain) loadKey() []expr.Any {
+	size := c.family.address.Bytes
+	words := size / 4
+	return []expr.Any{
+		load(unix.NFT_REG32_00, expr.PayloadBaseNetworkHeader, c.family.sourceAt, size),
+		load(unix.NFT_REG32_00+words, expr.PayloadBaseTransportHeader, sourcePortAt, 2),
+		load(unix.NFT_REG32_00+words+1, expr.PayloadBaseNetworkHeader, c.family.destinationAt, size),
+		load(unix.NFT_REG32_00+2*words+1, expr.PayloadBaseTransportHeader, destinationPortAt, 2),
+	}
+}
+
+// record adds the chain with the rules that accept all packets except those that may have to be relayed:
+//
+//	meta pkttype != host accept
+//	meta protocol != ip accept
+//	ip daddr != ADDRESS accept
+//	tcp dport SERVICES accept
+//	tcp flags & syn != 0 add @own4 { ip saddr . tcp sport . ip daddr . tcp dport } accept
+//	tcp flags & syn != 0 add @full { meta l4proto } accept
+//	ether saddr TO accept
+func (c relayChain) record(conn *nftables.Conn) error {
+	const syn = 0x02
+	conn.AddTable(c.chain.Table)
+	for _, set := range []*nftables.Set{c.own, c.full} {
+		if err := conn.AddSet(set, nil); err != nil {
+			return err
+		}
+	}
+	accept := verdict(expr.VerdictAccept)
+	otherAddress := []expr.Any{
+		load(1, expr.PayloadBaseNetworkHeader, c.family.destinationAt, c.family.address.Bytes),
+		&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: c.Address.AsSlice()},
+	}
+	addRules(conn, conn.AddChain(c.chain),
+		slices.Concat(meta(expr.MetaKeyPKTTYPE, expr.CmpOpNeq, unix.PACKET_HOST), accept),
+		slices.Concat(meta(expr.MetaKeyPROTOCOL, expr.CmpOpNeq, be16(c.family.etherType)...), accept),
+		slices.Concat(c.isFamily(), otherAddress, accept))
+	for _, r := range c.Services {
+		if r.Protocol == tcp {
+			addRules(conn, c.chain, slices.Concat(c.carries(tcp), toPorts(r), accept))
+		}
+	}
+	begins := slices.Concat(c.carries(tcp), []expr.Any{
+		load(1, expr.PayloadBaseTransportHeader, flagsAt, 1),
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{syn}, Xor: []byte{0}},
+		&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: []byte{0}},
+	})
+	addRules(conn, c.chain,
+		slices.Concat(begins, c.loadKey(), addTo(c.own), accept),
+		slices.Concat(begins, loadProtocol(), addTo(c.full), accept),
+		slices.Concat(isEthernet(), nft.MatchBytes(expr.PayloadBaseLLHeader, sourceMACAt, c.To[:]), accept))
+	return nil
+}
+
+// forward adds the rules that relay. Both hosts get an ICMP error about the size of packets, because either may have
+// caused it.
+//
+//	icmp type destination-unreachable icmp code frag-needed COPY
+//	ip saddr . tcp sport . ip daddr . tcp dport != @own4 meta l4proto != @full COPY drop
+//
+// COPY is: ether daddr set TO ether saddr set OWN dup to OUT. With the client's MAC address as the source, switches
+// would learn that the client is here.
+func (c relayChain) forward(conn *nftables.Conn) {
+	sendCopy := slices.Concat(
+		store(expr.PayloadBaseLLHeader, destinationMACAt, c.To[:]),
+		store(expr.PayloadBaseLLHeader, sourceMACAt, c.mac[:]),
+		[]expr.Any{
+			&expr.Immediate{Register: 1, Data: binary.NativeEndian.AppendUint32(nil, c.index)},
+			&expr.Dup{RegDev: 1, IsRegDevSet: true},
+		})
+	tooBig := nft.MatchBytes(expr.PayloadBaseTransportHeader, 0, c.family.tooBig)
+	foreign := slices.Concat(c.loadKey(), notIn(c.own), loadProtocol(), notIn(c.full))
+	addRules(conn, c.chain,
+		slices.Concat(isEthernet(), c.carries(c.family.icmp), tooBig, sendCopy),
+		slices.Concat(isEthernet(), c.carries(tcp), foreign, sendCopy, verdict(expr.VerdictDrop)))
+}
+
+// isFamily matches the version of IP. Each rule repeats that, so that the program nft can name the fields.
+func (c relayChain) isFamily() []expr.Any {
+	return meta(expr.MetaKeyPROTOCOL, expr.CmpOpEq, be16(c.family.etherType)...)
+}
+
+func (c relayChain) carries(protocol byte) []expr.Any {
+	return slices.Concat(c.isFamily(), meta(expr.MetaKeyL4PROTO, expr.CmpOpEq, protocol))
+}
+
+func isEthernet() []expr.Any {
+	return meta(expr.MetaKeyIIFTYPE, expr.CmpOpEq, binary.NativeEndian.AppendUint16(nil, unix.ARPHRD_ETHER)...)
+}
+
+func loadProtocol() []expr.Any {
+	return []expr.Any{&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: unix.NFT_REG32_00}}
+}
+
+// addTo adds the loaded element to a set. If that fails, the rule does not match.
+func addTo(set *nftables.Set) []expr.Any {
+	return []expr.Any{&expr.Dynset{SrcRegKey: unix.NFT_REG32_00, SetName: set.Name, SetID: set.ID, Operation: unix.NFT_DYNSET_OP_ADD}}
+}
+
+func notIn(set *nftables.Set) []expr.Any {
+	return []expr.Any{&expr.Lookup{SourceRegister: unix.NFT_REG32_00, SetName: set.Name, SetID: set.ID, Invert: true}}
+}

@@ -1,0 +1,109 @@
+package relay
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"github.com/vishvananda/netlink"
+
+	"github.com/haldir-lb/haldir/internal/linux/nft"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+func arpTable() *nftables.Table {
+	return &nftables.Table{Family: nftables.TableFamilyARP, Name: HiddenTable}
+}
+
+func servicesTable() *nftables.Table {
+	return &nftables.Table{Family: nftables.TableFamilyINet, Name: HiddenTable}
+}
+
+// Hide replaces the hidden addresses in one transaction, and reports whether that changed anything.
+func Hide(want []Hidden) (changed bool, err error) {
+	changed, err = change(len(want), func(conn *nftables.Conn) (bool, error) { return hide(conn, want) })
+	if err != nil {
+		return false, fmt.Errorf("setting the nftables tables %s: %w", HiddenTable, err)
+	}
+	return changed, nil
+}
+
+func hide(conn *nftables.Conn, want []Hidden) (changed bool, err error) {
+	withARP := slicesx.Filter(want, func(h Hidden) bool { return h.Address.Is4() })
+	silences, err := compare(conn, arpTable(), withARP)
+	if err != nil {
+		return false, err
+	}
+	withServices := slicesx.Filter(want, func(h Hidden) bool { return len(h.Services) > 0 })
+	drops, err := compare(conn, servicesTable(), withServices)
+	if err != nil {
+		return false, err
+	}
+	for _, h := range silences.missing {
+		addSilence(conn, silences.table, h)
+	}
+	for _, h := range drops.missing {
+		ports, err := unserved(h)
+		if err != nil {
+			return false, err
+		}
+		addDrops(conn, drops.table, h, ports)
+	}
+	silences.removeSurplus(conn)
+	drops.removeSurplus(conn)
+	return silences.exists() || drops.exists(), conn.Flush()
+}
+
+// addSilence adds a chain that drops the kernel's ARP replies for an address. A request that has the address as its
+// sender becomes a probe (RFC 5227), from which neighbours learn nothing. Without its answer, the host could not
+// reach the client.
+func addSilence(conn *nftables.Conn, table *nftables.Table, h Hidden) {
+	const (
+		arpOutput = 1 // NF_ARP_OUT
+		header    = expr.PayloadBaseNetworkHeader
+		opcodeAt  = 6
+		senderAt  = 14
+		request   = 1
+	)
+	chain := conn.AddChain(&nftables.Chain{
+		Table: conn.AddTable(table), Name: chainName(h), Type: nftables.ChainTypeFilter,
+		Hooknum: nftables.ChainHookRef(arpOutput), Priority: nftables.ChainPriorityFilter,
+	})
+	ipv4OverEthernet := nft.MatchBytes(header, 0, []byte{0, 1, 8, 0, 6, 4})
+	fromAddress := slices.Concat(ipv4OverEthernet, nft.MatchBytes(header, senderAt, h.Address.AsSlice()))
+	addRules(conn, chain,
+		slices.Concat(fromAddress, nft.MatchBytes(header, opcodeAt, be16(request)), store(header, senderAt, make([]byte, 4))),
+		slices.Concat(fromAddress, verdict(expr.VerdictDrop)))
+}
+
+// unserved returns the ports of the services, unless this host is also a real server, with the address on another
+// interface.
+func unserved(h Hidden) (Ports, error) {
+	assigned, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
+	if err != nil {
+		return nil, fmt.Errorf("reading the addresses of the host: %w", err)
+	}
+	for _, a := range assigned {
+		if !a.IP.Equal(h.Address.AsSlice()) {
+			continue
+		}
+		if link, err := netlink.LinkByIndex(a.LinkIndex); err == nil && link.Attrs().Name != h.Interface {
+			return nil, nil
+		}
+	}
+	return h.Services, nil
+}
+
+// addDrops adds a chain that drops packets for some ports of an address, unless IPVS or NAT has taken them.
+func addDrops(conn *nftables.Conn, table *nftables.Table, h Hidden, ports Ports) {
+	const afterIPVS = 200
+	chain := conn.AddChain(&nftables.Chain{
+		Table: conn.AddTable(table), Name: chainName(h), Type: nftables.ChainTypeFilter,
+		Hooknum: nftables.ChainHookInput, Priority: nftables.ChainPriorityRef(afterIPVS),
+	})
+	for _, r := range ports {
+		toAddress := nft.MatchIP(h.Address, ipv4.destinationAt, ipv6.destinationAt, r.Protocol)
+		addRules(conn, chain, slices.Concat(toAddress, toPorts(r), verdict(expr.VerdictDrop)))
+	}
+}

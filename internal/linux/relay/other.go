@@ -1,0 +1,19 @@
+//go:build !linux
+
+package relay
+
+import (
+	"errors"
+	"fmt"
+)
+
+var errLinux = fmt.Errorf("a linger requires Linux: %w", errors.ErrUnsupported)
+
+// Set requires Linux.
+func Set([]Relay) (changed bool, err error) { return false, errLinux }
+
+// Hide requires Linux.
+func Hide([]Hidden) (changed bool, err error) { return false, errLinux }
+
+// Try requires Linux.
+func Try() error { return errLinux }

@@ -1,0 +1,58 @@
+// Package relay has the nftables rules by which TCP connections finish on the old master of an address. The new master
+// relays their segments to it. The old master still accepts them, and hides the address from its neighbours.
+//
+// Each address has its own chains, whose names identify their rules. So a change of one address never disturbs another,
+// and a new process adopts what it finds.
+package relay
+
+import (
+	"net/netip"
+	"slices"
+)
+
+// The names of our nftables tables.
+const (
+	RelayTable  = "haldir-relay"  // of the family netdev
+	HiddenTable = "haldir-linger" // of the families arp and inet
+)
+
+// Relay passes those TCP segments for an address to another host that belong to no connection of this host.
+//
+// The kernel records each connection that begins here, and sends all other segments on as Ethernet frames, before the
+// firewall and connection tracking see them. Frames from the other host are never sent back. If the record is full,
+// relaying ends, so that new connections never suffer.
+type Relay struct {
+	Address netip.Addr
+	// In is the interface on which the segments arrive, and Out the one on which they leave. They differ if the address
+	// has a virtual MAC address.
+	In, Out string
+	To      [6]byte // the MAC address of the other host
+	// Services are the ports of IPVS, which has its own means to keep connections. They are not relayed.
+	Services Ports
+}
+
+// Hidden keeps the kernel from naming an address in ARP, although a local route makes it accept packets for the address.
+// IPv6 needs no such rule, because neighbour discovery ignores routes.
+type Hidden struct {
+	Address netip.Addr
+	// Interface is where the address was. If no other interface has it, packets for the ports in Services are dropped,
+	// as on any backup. The kernel would refuse them, which would end connections that the new master can continue.
+	Interface string
+	Services  Ports
+}
+
+// PortRange is a range of ports of one IP protocol, including both ends.
+type PortRange struct {
+	Protocol uint8
+	From, To uint16
+}
+
+// Ports is a list of ranges.
+type Ports []PortRange
+
+const tcp = 6
+
+// HasTCP reports whether the list contains a TCP port.
+func (p Ports) HasTCP(port uint16) bool {
+	return slices.ContainsFunc(p, func(r PortRange) bool { return r.Protocol == tcp && r.From <= port && port <= r.To })
+}

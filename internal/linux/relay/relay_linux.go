@@ -1,0 +1,92 @@
+package relay
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/google/nftables"
+
+	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
+)
+
+func relayTable() *nftables.Table {
+	return &nftables.Table{Family: nftables.TableFamilyNetdev, Name: RelayTable}
+}
+
+// Set replaces the relays, and reports whether that changed anything.
+func Set(want []Relay) (changed bool, err error) {
+	changed, err = change(len(want), func(conn *nftables.Conn) (bool, error) { return set(conn, want) })
+	if err != nil {
+		return false, fmt.Errorf("setting the nftables table %s: %w", RelayTable, err)
+	}
+	return changed, nil
+}
+
+// set begins to record connections, adds those that the host has already, and only then relays the others.
+func set(conn *nftables.Conn, want []Relay) (changed bool, err error) {
+	d, err := compare(conn, relayTable(), want)
+	if err != nil || !d.exists() {
+		return false, err
+	}
+	var chains []relayChain
+	for _, r := range d.missing {
+		chain, err := newRelayChain(d.table, r)
+		if err != nil {
+			return false, err
+		}
+		if err := chain.record(conn); err != nil {
+			return false, err
+		}
+		chains = append(chains, chain)
+	}
+	if err := conn.Flush(); err != nil {
+		return false, err
+	}
+	if err := recordOpen(conn, chains); err != nil {
+		return true, err
+	}
+	for _, chain := range chains {
+		chain.forward(conn)
+	}
+	d.removeSurplus(conn)
+	return true, conn.Flush()
+}
+
+// recordOpen records the connections that this host has already, as after a failback within a linger. A host that does
+// not accept packets for an address has none, which saves the time to list them.
+func recordOpen(conn *nftables.Conn, chains []relayChain) error {
+	const perMessage = 500 // the length of a netlink attribute is limited
+	var accepted []netip.Addr
+	for _, chain := range chains {
+		local, err := tcpconn.IsLocal(chain.Address)
+		if err != nil {
+			return err
+		}
+		if local {
+			accepted = append(accepted, chain.Address)
+		}
+	}
+	if len(accepted) == 0 {
+		return nil
+	}
+	open, err := tcpconn.List(accepted)
+	if err != nil {
+		return err
+	}
+	elements := make(map[netip.Addr][]nftables.SetElement)
+	for _, c := range open {
+		elements[c.Local.Addr()] = append(elements[c.Local.Addr()], nftables.SetElement{Key: keyOf(c)})
+	}
+	for _, chain := range chains {
+		for some := range slices.Chunk(elements[chain.Address], perMessage) {
+			if err := conn.SetAddElements(chain.own, some); err != nil {
+				return err
+			}
+			if err := conn.Flush(); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

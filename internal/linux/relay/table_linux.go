@@ -1,0 +1,133 @@
+package relay
+
+import (
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"net/netip"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/linux/nft"
+	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
+)
+
+// chainName returns a name that differs for each value.
+func chainName(value any) string {
+	sum := fnv.New64a()
+	_, _ = fmt.Fprint(sum, value)
+	return fmt.Sprintf("address-%016x", sum.Sum64())
+}
+
+// difference is what has to change in a table that has one chain for each wanted value.
+type difference[T any] struct {
+	table   *nftables.Table
+	missing []T
+	surplus []*nftables.Chain
+	unused  bool // no value is wanted
+}
+
+// compare reads the chains of a table, and compares them with the wanted values.
+func compare[T any](conn *nftables.Conn, table *nftables.Table, want []T) (difference[T], error) {
+	d := difference[T]{table: table, unused: len(want) == 0}
+	chains, err := conn.ListChainsOfTableFamily(table.Family)
+	if d.unused && (nft.Unsupported(err) || errors.Is(err, unix.EINVAL)) {
+		return d, nil // a kernel without nftables has no rules
+	}
+	if err != nil {
+		return d, err
+	}
+	d.surplus = slices.DeleteFunc(chains, func(c *nftables.Chain) bool { return c.Table.Name != table.Name })
+	for _, value := range want {
+		name := chainName(value)
+		i := slices.IndexFunc(d.surplus, func(c *nftables.Chain) bool { return c.Name == name })
+		if i < 0 {
+			d.missing = append(d.missing, value)
+		} else {
+			d.surplus = slices.Delete(d.surplus, i, i+1)
+		}
+	}
+	return d, nil
+}
+
+func (d difference[T]) exists() bool { return len(d.missing)+len(d.surplus) > 0 }
+
+// removeSurplus adds the removal of the surplus chains to the next transaction. The last chain takes the table along.
+func (d difference[T]) removeSurplus(conn *nftables.Conn) {
+	if d.unused && len(d.surplus) > 0 {
+		nft.Remove(conn, d.table)
+		return
+	}
+	for _, c := range d.surplus {
+		chain := &nftables.Chain{Table: d.table, Name: c.Name}
+		conn.FlushChain(chain)
+		conn.DelChain(chain)
+	}
+}
+
+// addRules adds rules to the end of a chain.
+func addRules(conn *nftables.Conn, chain *nftables.Chain, rules ...[]expr.Any) {
+	for _, rule := range rules {
+		conn.AddRule(&nftables.Rule{Table: chain.Table, Chain: chain, Exprs: rule})
+	}
+}
+
+// change calls a function with a connection to nftables. If no rules are wanted and the kernel has not loaded nftables,
+// it does nothing, because any request would load the module.
+func change(wanted int, do func(*nftables.Conn) (bool, error)) (changed bool, err error) {
+	if wanted == 0 {
+		state, err := netif.Module("nf_tables")
+		if err == nil && (state == netif.ModuleAvailable || state == netif.ModuleAbsent) {
+			return false, nil
+		}
+	}
+	conn, err := nft.New()
+	if err == nil {
+		changed, err = do(conn)
+	}
+	return changed, explain(err)
+}
+
+// Try returns an error if this kernel lacks something that a linger needs. It changes nothing.
+func Try() error {
+	if _, err := tcpconn.List(nil); err != nil {
+		return err
+	}
+	_, err := change(1, func(conn *nftables.Conn) (bool, error) {
+		example := netip.AddrFrom4([4]byte{192, 0, 2, 1})
+		services := Ports{{Protocol: tcp, From: 1, To: 2}}
+		hidden := Hidden{Address: example, Services: services}
+		tables := []*nftables.Table{relayTable(), arpTable(), servicesTable()}
+		for _, table := range tables {
+			table.Name += "-trial"
+		}
+		r, err := newRelayChain(tables[0], Relay{Address: example, In: "lo", Out: "lo", Services: services})
+		if err == nil {
+			err = r.record(conn)
+		}
+		if err != nil {
+			return false, err
+		}
+		r.forward(conn)
+		addSilence(conn, tables[1], hidden)
+		addDrops(conn, tables[2], hidden, hidden.Services)
+		for _, table := range tables {
+			conn.DelTable(table)
+		}
+		return false, conn.Flush()
+	})
+	return err
+}
+
+// explain adds the cause if the kernel lacks a feature. The kernel reports a missing expression as ENOENT.
+func explain(err error) error {
+	if number, is := errors.AsType[unix.Errno](err); is && (nft.Unsupported(err) || number == unix.ENOENT) {
+		return fmt.Errorf("this kernel lacks nftables, its families netdev and arp, or the expression dup "+
+			"(remedy: modprobe nft_dup_netdev; for a container, on its host): %w", number)
+	}
+	return err
+}

@@ -1,0 +1,77 @@
+package tcpconn
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// List returns the open connections at some addresses: the sockets of this host, and the connections that destination
+// NAT passes on, as for a port that a container publishes.
+func List(addresses []netip.Addr) ([]Connection, error) {
+	wanted := setOf(addresses)
+	sockets, err := readSockets(wanted)
+	if err != nil {
+		return nil, err
+	}
+	all, err := readTranslated(wanted)
+	if err != nil {
+		return nil, err
+	}
+	translated := setOf(all)
+	for _, s := range sockets {
+		if !translated[s.Connection] {
+			all = append(all, s.Connection)
+		}
+	}
+	return all, nil
+}
+
+// Stranded returns the sockets at those of the addresses that this host does not have.
+func Stranded(addresses []netip.Addr) ([]Socket, error) {
+	sockets, err := readSockets(setOf(addresses))
+	if err != nil {
+		return nil, err
+	}
+	local := make(map[netip.Addr]bool)
+	for _, s := range sockets {
+		address := s.Local.Addr()
+		if _, known := local[address]; known {
+			continue
+		}
+		if local[address], err = IsLocal(address); err != nil {
+			return nil, err
+		}
+	}
+	return slicesx.Filter(sockets, func(s Socket) bool { return !local[s.Local.Addr()] }), nil
+}
+
+// IsLocal reports whether this host accepts packets for an address, because an interface has it or by a local route.
+func IsLocal(address netip.Addr) (bool, error) {
+	routes, _ := netlink.RouteGet(address.AsSlice()) // it fails if there is no route
+	if len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL {
+		return true, nil
+	}
+	assigned, err := net.InterfaceAddrs() // the route does not show an address in a VRF
+	if err != nil {
+		return false, fmt.Errorf("reading the addresses of the host: %w", err)
+	}
+	return slices.ContainsFunc(assigned, func(a net.Addr) bool {
+		prefix, ok := a.(*net.IPNet)
+		return ok && prefix.IP.Equal(address.AsSlice())
+	}), nil
+}
+
+func setOf[T comparable](list []T) map[T]bool {
+	set := make(map[T]bool, len(list))
+	for _, element := range list {
+		set[element] = true
+	}
+	return set
+}

@@ -1,0 +1,20 @@
+//go:build !linux
+
+package tcpconn
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+)
+
+var errLinux = fmt.Errorf("listing connections requires Linux: %w", errors.ErrUnsupported)
+
+// List requires Linux.
+func List([]netip.Addr) ([]Connection, error) { return nil, errLinux }
+
+// Stranded requires Linux.
+func Stranded([]netip.Addr) ([]Socket, error) { return nil, errLinux }
+
+// Reset requires Linux.
+func Reset([]Socket) error { return errLinux }

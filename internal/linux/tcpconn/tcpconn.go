@@ -1,0 +1,23 @@
+// Package tcpconn lists the TCP connections that this host has at some addresses, and resets them.
+package tcpconn
+
+import (
+	"errors"
+	"net/netip"
+)
+
+// Connection is an open TCP connection, as its packets appear on the network.
+type Connection struct {
+	Local, Remote netip.AddrPort
+}
+
+// Socket is a connection that ends in the network namespace of this process.
+type Socket struct {
+	Connection
+	// Request is the message by which the kernel finds exactly this socket.
+	Request []byte
+}
+
+// ErrCannotReset means that the kernel cannot close the sockets of other programs.
+var ErrCannotReset = errors.New("this kernel cannot close the sockets of other programs " +
+	"(remedy: a kernel with CONFIG_INET_DIAG_DESTROY)")

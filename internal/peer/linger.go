@@ -1,0 +1,24 @@
+package peer
+
+import "net/netip"
+
+// Linger reports that the sender lets TCP connections to a virtual address finish on the old master. Versions without
+// this feature send no such entries.
+type Linger struct {
+	Address netip.Addr  `json:"address"`
+	State   LingerState `json:"state"`
+	// MAC is where the sender accepts relayed segments. It is empty if that is unknown.
+	MAC string `json:"mac,omitempty"`
+	// RelaysTo is the node to which the sender relays the segments of connections that it does not have, if any.
+	RelaysTo string `json:"relays_to,omitempty"`
+}
+
+// LingerState is the part that a node has in a linger.
+type LingerState string
+
+// The values of LingerState.
+const (
+	LingerReady   LingerState = "ready"   // the sender would relay if it took over
+	LingerHolds   LingerState = "holds"   // the sender is master, and would linger if it handed over
+	LingerLingers LingerState = "lingers" // the sender hands over or has done so, and its connections continue
+)
