@@ -48,15 +48,28 @@ func TestMixedPairs(t *testing.T) {
 	var all sync.WaitGroup
 	slots := make(chan struct{}, 20) // the hosts mostly wait
 	for name, files := range configurations {
-		for ours := range 2 {
-			all.Go(func() {
-				slots <- struct{}{}
-				defer func() { <-slots }()
-				t.Run(fmt.Sprintf("%s, haldir on lvs%d", name, ours+1), func(t *testing.T) { electTogether(t, files, ours) })
-			})
-		}
+		all.Go(func() {
+			slots <- struct{}{}
+			defer func() { <-slots }()
+			t.Run(name, func(t *testing.T) { electInBothOrders(t, files) })
+		})
 	}
 	all.Wait()
+}
+
+// electInBothOrders runs haldir on each of the nodes in turn.
+func electInBothOrders(t *testing.T, files nodeFiles) {
+	warned, split := false, false
+	for ours := range 2 {
+		t.Run(fmt.Sprint("haldir on lvs", ours+1), func(t *testing.T) {
+			m := startMixedPair(t, files, ours)
+			warned = warning.MatchString(m.toDo)
+			split = m.awaitElection(warned) || split
+		})
+	}
+	if warned && !split {
+		t.Error("the report warns, but there is one master in both orders")
+	}
 }
 
 // toTestNetwork adapts the names and addresses of nodes in the test data to the hosts of a pair.
@@ -100,8 +113,16 @@ func filesOfTestData(t *testing.T) map[string]nodeFiles {
 	return all
 }
 
-// electTogether runs haldir on the host with the index ours, and keepalived on the other.
-func electTogether(t *testing.T, files nodeFiles, ours int) {
+// mixedPair is a pair with haldir on one host, and keepalived on the other.
+type mixedPair struct {
+	*testing.T
+	haldir     *api.Client
+	keepalived *host
+	toDo       string // the first part of the report
+}
+
+// startMixedPair imports the files, and starts haldir on the host with the index ours.
+func startMixedPair(t *testing.T, files nodeFiles, ours int) *mixedPair {
 	p := newPair(t, "keepalived --dont-fork --log-console --no-syslog --vrrp", files)
 	h, k := p.hosts[ours], p.hosts[1-ours]
 	haldir := haldirProgram()
@@ -121,22 +142,28 @@ func electTogether(t *testing.T, files nodeFiles, ours int) {
 	testenv.Must(t, os.WriteFile(filepath.Join(h.dir, "imported.toml"), []byte(routers), 0o600))
 	p.event("run both")
 	p.event("start both")
+	toDo, _, _ := strings.Cut(report.String(), "Different from keepalived:")
+	socket := fmt.Sprintf("/proc/%d/root/run/haldir/%s", h.init.Process.Pid, api.SocketName)
+	return &mixedPair{T: t, haldir: api.NewClient(socket), keepalived: k, toDo: toDo}
+}
 
-	want, long := []string{"backup+master"}, 5*time.Second // longer than a backup waits
-	actions, _, _ := strings.Cut(report.String(), "Different from keepalived:")
-	if warning.MatchString(actions) {
-		want, long = []string{"master+master"}, 0
-	}
-	client := api.NewClient(fmt.Sprintf("/proc/%d/root/run/haldir/%s", h.init.Process.Pid, api.SocketName))
+// awaitElection waits until each virtual router has had one master and one backup for longer than a backup waits. If
+// maySplit is set, it also accepts two masters, and then returns true.
+func (m *mixedPair) awaitElection(maySplit bool) (split bool) {
 	var status api.Status
-	var got []string
-	if !lasts(long, func() bool {
-		status, _ = client.Status(t.Context())
-		got = statesOfPair(status, k)
-		return slices.Equal(got, want)
-	}) {
-		t.Fatalf("the states are %q, want %q\n%s\n%s\n%s", got, want, status.Pair.Text, routers, &report)
+	var states []string
+	settled := lasts(5*time.Second, func() bool {
+		before := states
+		status, _ = m.haldir.Status(m.Context())
+		states = statesOfPair(status, m.keepalived)
+		split = slices.Equal(states, []string{"master+master"})
+		elected := slices.Equal(states, []string{"backup+master"})
+		return slices.Equal(states, before) && (elected || (split && maySplit))
+	})
+	if !settled {
+		m.Fatalf("the states are %q\n%s\n%s", states, status.Pair.Text, m.toDo)
 	}
+	return split
 }
 
 // entering matches a change of state in the log of keepalived.
@@ -152,7 +179,7 @@ func statesOfPair(status api.Status, keepalived *host) []string {
 	}
 	combinations := map[string]bool{}
 	for _, r := range status.Routers {
-		ours, other := string(r.State), theirs[strings.TrimSuffix(r.Name, "/ipv6")]
+		ours, other := r.State, theirs[strings.TrimSuffix(r.Name, "/ipv6")]
 		combinations[min(ours, other)+"+"+max(ours, other)] = true
 	}
 	return slices.Sorted(maps.Keys(combinations))

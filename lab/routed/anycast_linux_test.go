@@ -75,6 +75,8 @@ func TestRouterFollowsNodesWithServers(t *testing.T) {
 			client.loseNone("the time after the withdrawal")
 			client.stop()
 
+			s.switchSessions("disable", 3, 4)
+			lvs2.awaitVerdict("Withdrawn: lvs2 does not offer 203.0.113.10 and 2001:db8:a::10, because bgp-session is down")
 			lvs2.signal(d.process, syscall.SIGKILL)
 			lvs2.awaitVerdict("Withdrawn: lvs2 does not offer 203.0.113.10 and 2001:db8:a::10, because process " + d.process)
 		})
@@ -251,4 +253,9 @@ func TestPairWithoutSharedNetwork(t *testing.T) {
 	lvs2.command("status --check", 0)
 	lvs2.command("maintenance on", 0, "handed over to lvs1")
 	serves(lvs1, "192.0.2.2")
+	lvs2.command("maintenance off", 0)
+	lvs1.awaitVerdict("OK: lvs1 serves, lvs2 can take over")
+	s.switchSessions("disable", 1)
+	serves(lvs2, "10.0.2.2")
+	lvs2.awaitVerdict("Not redundant: lvs2 serves")
 }

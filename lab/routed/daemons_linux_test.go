@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"os/user"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -96,6 +97,24 @@ func (h *host) startFRR() {
 // tracker returns the keys of a tracker of the daemon on one host. All hosts see each other's processes.
 func (d daemon) tracker(h *host) string {
 	return fmt.Sprintf("process = %q, arguments = %q", d.process, filepath.Join(h.dir, strings.ToLower(d.name)+".conf"))
+}
+
+// trackersOf returns the key track of a packaged example, with its value.
+func (s *site) trackersOf(name string) string {
+	return regexp.MustCompile(`(?ms)^track .*?^\]`).FindString(s.example(name))
+}
+
+// switchSessions makes the router "disable" or "enable" some sessions. They are counted from 1, in the order of
+// startRouter.
+func (s *site) switchSessions(command string, numbers ...int) {
+	s.Helper()
+	birdc, socket := testenv.Program(s.T, "bird", "birdc"), filepath.Join(s.router.dir, "bird.ctl")
+	for _, n := range numbers {
+		out, _ := s.router.try(exec.Command(birdc, "-s", socket, command, fmt.Sprint("bgp", n)))
+		if !strings.Contains(out, command+"d") {
+			s.Fatalf("birdc %s: %s", command, out)
+		}
+	}
 }
 
 // routes returns the next hops in the kernel of the router, by destination. It omits the routes that BIRD has not added.
@@ -202,6 +221,27 @@ func (h *host) wantNoTraces(after string) {
 	h.Helper()
 	if left := h.traces(); len(left) > 0 {
 		h.Errorf("after %s, %s still has %q", after, h.name, left)
+	}
+}
+
+// Before Linux 5.18, haldir marks its addresses with a metric. The router must not prefer the nodes without one.
+func TestNodesWithDifferentKernelsShareTheLoad(t *testing.T) {
+	t.Parallel()
+	for _, d := range daemons {
+		t.Run(d.name, func(t *testing.T) {
+			t.Parallel()
+			s := newSite(t)
+			older, newer := s.member("lvs1", 2), s.member("lvs2", 3)
+			s.startRouter(slices.Concat(older.addresses(), newer.addresses())...)
+			for h, metric := range map[*host]int{older: 18504, newer: 0} {
+				h.addIsland("haldir0")
+				for _, vip := range vips {
+					h.ip(fmt.Sprintf("address add %s dev haldir0 metric %d", vip, metric))
+				}
+			}
+			s.startDaemons(d, older, newer)
+			s.awaitRoutes(older, newer)
+		})
 	}
 }
 

@@ -23,7 +23,7 @@ func TestRouterFollowsDirectors(t *testing.T) {
 	testenv.Long(t)
 	testenv.IPVS(t)
 	s := newSite(t)
-	config := s.example("dr-anycast.toml", `track     = [{ process = "bird" }]`, "linger = '1m'",
+	config := s.example("dr-anycast.toml", s.trackersOf("dr-anycast.toml"), "linger = '1m'",
 		`:80"`, `:80-81"`, `type = "tcp"`, `port = 80, every = "20s", timeout = "20s"`)
 	for _, h := range []*host{s.member("rs1", 11), s.member("rs2", 12)} {
 		h.write("haldir.toml", config)
