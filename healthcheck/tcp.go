@@ -65,6 +65,8 @@ func dialResult(err error) Result {
 	return connectResult(err)
 }
 
+const noPort = "no free local port or address: "
+
 // connectResult returns the result for a connection error.
 func connectResult(err error) Result {
 	switch {
@@ -81,8 +83,11 @@ func connectResult(err error) Result {
 	case errors.Is(err, syscall.EACCES), errors.Is(err, syscall.EPERM):
 		return failure(ReasonProhibited, errnoText(err))
 	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE), errors.Is(err, syscall.ENOBUFS),
-		errors.Is(err, syscall.ENOMEM), errors.Is(err, syscall.EADDRNOTAVAIL):
+		errors.Is(err, syscall.ENOMEM):
 		return Result{Outcome: Inconclusive, Reason: ReasonResources, Detail: errnoText(err)}
+	// Without a free port, TCP reports the first error, a socket with a source the second, and UDP the third.
+	case errors.Is(err, syscall.EADDRNOTAVAIL), errors.Is(err, syscall.EADDRINUSE), errors.Is(err, syscall.EAGAIN):
+		return Result{Outcome: Inconclusive, Reason: ReasonResources, Detail: noPort + errnoText(err)}
 	case timedOut(err), errors.Is(err, syscall.ETIMEDOUT):
 		return Result{Outcome: Fail, Reason: ReasonTimeout}
 	default:

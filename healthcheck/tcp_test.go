@@ -98,7 +98,7 @@ func TestEveryConnectErrorHasItsReason(t *testing.T) {
 		{syscall.ETIMEDOUT, Result{Outcome: Fail, Reason: ReasonTimeout, Detail: ""}},
 		{context.DeadlineExceeded, Result{Outcome: Fail, Reason: ReasonTimeout, Detail: ""}},
 		{os.ErrDeadlineExceeded, Result{Outcome: Fail, Reason: ReasonTimeout, Detail: ""}},
-		{syscall.EADDRNOTAVAIL, Result{Outcome: Inconclusive, Reason: ReasonResources, Detail: syscall.EADDRNOTAVAIL.Error()}},
+		{syscall.EADDRNOTAVAIL, Result{Outcome: Inconclusive, Reason: ReasonResources, Detail: noPort + syscall.EADDRNOTAVAIL.Error()}},
 		{syscall.ENOBUFS, Result{Outcome: Inconclusive, Reason: ReasonResources, Detail: syscall.ENOBUFS.Error()}},
 		{errors.New("something else"), Result{Outcome: Fail, Reason: ReasonError, Detail: "something else"}},
 	}
