@@ -43,7 +43,7 @@ type Entrance struct {
 	Remedy string
 }
 
-// EntranceProtocols returns the protocols whose sockets Entrances has to know. The result needed is false if there is no entrance.
+// EntranceProtocols returns the protocols whose sockets Inspect has to know. The result needed is false if there is no entrance.
 func EntranceProtocols(c *config.Config) (protocols []string, needed bool) {
 	for _, v := range c.Blocks() {
 		for _, s := range trackedServers(c, v) {
@@ -53,8 +53,23 @@ func EntranceProtocols(c *config.Config) (protocols []string, needed bool) {
 	return protocols, len(protocols)+len(c.Services) > 0
 }
 
-// entranceExamination returns an examination for the daemon, which tests only the requests for the addresses that the
-// host has.
+// mostWays limits the routes that the daemon looks up at each inspection.
+const mostWays = 64
+
+// EntranceServers returns the real servers whose routes Inspect has to know: the first one of each listener.
+func EntranceServers(c *config.Config) (all []netip.Addr) {
+	for listen, s := range config.Listeners(c.Services) {
+		if len(all) == mostWays {
+			break
+		}
+		if servers := s.At(listen).RemoteServers(); len(servers) > 0 {
+			all = slicesx.Include(all, servers[0].Address)
+		}
+	}
+	return all
+}
+
+// entranceExamination returns an examination for the daemon, which tests only the packets of clients.
 func entranceExamination(in Input) *examination {
 	in.Status = &api.Status{} // the daemon runs
 	p := newExamination(in)
@@ -62,7 +77,7 @@ func entranceExamination(in Input) *examination {
 	return p
 }
 
-// EntrancePackets returns the test packets whose passages Entrances needs.
+// EntrancePackets returns the test packets whose passages Inspect needs.
 func EntrancePackets(in Input) []nftrace.Packet {
 	if in.Host == nil || len(in.Host.Firewall.NFT) == 0 || len(in.Host.Firewall.Legacy) > 0 {
 		return nil
@@ -70,17 +85,54 @@ func EntrancePackets(in Input) []nftrace.Packet {
 	return packets(entranceExamination(in).tests())
 }
 
-// Entrances returns an entry for each tracked server, and for each listener whose requests the firewall drops.
-func Entrances(in Input) (all []Entrance) {
+// Inspection is what the daemon learns from the sockets and the firewall of its host.
+type Inspection struct {
+	// Entrances has an entry for each tracked server, and for each listener whose clients the firewall stops.
+	Entrances []Entrance
+	// Unclosed describes the listeners whose connections the firewall keeps open, with a remedy. It may be empty.
+	Unclosed string
+	// Exempt is true for a TCP listener whose invalid packets have to be untracked, and false if that might do harm. A
+	// listener is absent if it makes no difference, or if the test packets do not show it.
+	Exempt map[netip.AddrPort]bool
+	// TracksIPVS is true if connection tracking knows the connections of IPVS.
+	TracksIPVS bool
+}
+
+// Inspect examines the entrances of this host.
+func Inspect(in Input) Inspection {
 	p := entranceExamination(in)
-	refusals := p.refusals()
-	for _, s := range p.served {
-		for _, listen := range s.Endpoints() {
-			if r, refused := refusals[request{s.Protocol, listen}]; refused {
-				all = append(all, Entrance{s.VRRP, s.Name, listen, Closed, "the firewall drops " + r.what, r.remedy})
-			}
+	found := Inspection{Exempt: p.outcomes().exempt, TracksIPVS: p.tracksIPVS()}
+	var unclosed []Blocked
+	for _, b := range p.obstructed() {
+		router, _ := p.directs(b.Listen.Addr())
+		switch {
+		case len(p.Host.Has(b.Listen.Addr())) == 0:
+		case b.OnlyEnds:
+			unclosed = append(unclosed, b)
+		default:
+			found.Entrances = append(found.Entrances, Entrance{router.Name, b.Service, b.Listen, Closed, b.What, b.Remedy})
 		}
 	}
+	found.Entrances = append(found.Entrances, p.serverEntrances()...)
+	found.Unclosed = describeUnclosed(unclosed)
+	return found
+}
+
+func describeUnclosed(all []Blocked) string {
+	if len(all) == 0 {
+		return ""
+	}
+	what := all[0].What
+	if len(all) > 1 {
+		what += " and others"
+	}
+	remedy := firewall.Join(slicesx.Map(all, func(b Blocked) string { return b.Remedy })...)
+	return fmt.Sprintf("%s, so they stay open (remedy: %s)", what, remedy)
+}
+
+// serverEntrances returns an entry for each tracked server.
+func (p *examination) serverEntrances() (all []Entrance) {
+	refusals := p.refusals()
 	for _, v := range p.blocks() {
 		for _, s := range trackedServers(p.Config, v) {
 			e := p.entrance(v, s, refusals).Entrance
@@ -138,16 +190,10 @@ type refusal struct{ what, evidence, remedy string }
 // refusals returns the requests that the firewall drops, whoever sends them.
 func (p *examination) refusals() map[request]refusal {
 	all := make(map[request]refusal)
-	if p.Segment == nil {
-		return all
-	}
-	for number, t := range p.tests() {
-		if !t.request.to.IsValid() {
-			continue
-		}
-		way, seen := p.passage(t, 2*number)
-		if by, dropped := way.Dropped(); seen && dropped && !way.BySource && !(t.instead && way.ByDestination) {
-			all[t.request] = refusal{t.what, by.String(), way.Blocker.Command(firewall.Path{Interface: t.packet.In}, matchOf(t.packet))}
+	for _, o := range p.outcomes().real {
+		if o.stage == opening && o.stops() {
+			by, _ := o.way.Dropped()
+			all[o.request] = refusal{o.what, by.String(), o.accept()}
 		}
 	}
 	return all

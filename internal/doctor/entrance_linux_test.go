@@ -3,8 +3,6 @@ package doctor
 import (
 	"strings"
 	"testing"
-
-	"github.com/haldir-lb/haldir/internal/doctor/facts"
 )
 
 // trackerText is a pair without services, whose tracker checks port 80.
@@ -70,14 +68,7 @@ func TestEntrancesForTheDaemon(t *testing.T) {
 			t.Parallel()
 			w := master(t, "dr")
 			c.make(w)
-			var got []Entrance
-			w.do(func() error {
-				protocols, _ := EntranceProtocols(w.cfg)
-				in := Input{Config: w.cfg, Host: facts.ReadEntrances(t.Context(), protocols)}
-				in.Segment = facts.LookAtFirewall(t.Context(), EntrancePackets(in))
-				got = Entrances(in)
-				return nil
-			})
+			got := w.inspect().Entrances
 			if len(got) != 1 || got[0].State != c.want || !strings.HasPrefix(got[0].What, c.what) || got[0].Router != "edge" {
 				t.Errorf("got %+v, want state %d and %q", got, c.want, c.what)
 			}

@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -19,11 +18,13 @@ var firewallKinds = []Kind{
 	{"firewall-vrrp", Fault, "a backup that receives no adverts takes over from a healthy master; haldir hears adverts that its own host's firewall drops, keepalived does not"},
 	{"firewall-arp", Fault, "neighbours cannot find the address, or this host cannot find its neighbours"},
 	{"firewall-service", Fault, "clients get no answer"},
+	{"firewall-close", Warning, "closed connections stay open on the director and the real servers; schedulers count them, and a drain waits for them"},
 	{"firewall-checks", Fault, "every check fails, and the real server leaves the pool"},
 	{"ipvs-conntrack", Fault, "clients get no answer"},
 	{"firewall-peers", Warning, "the nodes cannot notice different configurations, different verdicts or lost announcements"},
 	{"firewall-sync", Fault, "the nodes do not synchronise their connections, which break at a failover"},
 	{"firewall-unclear", Note, "these packets may be dropped; the doctor cannot tell"},
+	{"firewall-untested", Note, "if it drops them, clients get no answer"},
 }
 
 // markKinds concern services that match packets by firewall mark.
@@ -51,7 +52,6 @@ func (p *examination) firewall() {
 			"look at the rules: iptables-legacy-save; ip6tables-legacy-save", "the firewall may drop packets of the directors and of services")
 		return
 	}
-	const rulesPassed = "nft monitor trace shows the rules that a packet passes"
 	if p.Segment.Untraced != "" {
 		p.found("firewall-unclear", "the doctor cannot trace all test packets: "+p.Segment.Untraced, rulesPassed, "the firewall may drop packets that the doctor did not test")
 	}
@@ -59,37 +59,51 @@ func (p *examination) firewall() {
 	if len(p.Host.Firewall.NFT) > 0 && slices.ContainsFunc(p.served, sctp) {
 		p.found("firewall-unclear", "the doctor has no test packets for SCTP", rulesPassed, "the firewall may drop packets of SCTP services")
 	}
-	tests, drops, order := p.tests(), map[string]*drop{}, []string(nil)
-	if len(tests) > mostTests {
-		p.found("firewall-unclear", fmt.Sprintf("the doctor tests only the first %d of %d kinds of packets", mostTests, len(tests)),
+	if tests := len(p.tests()); tests > mostTests {
+		p.found("firewall-unclear", fmt.Sprintf("the doctor tests only the first %d of %d kinds of packets", mostTests, tests),
 			rulesPassed, "the firewall may drop packets of some services")
 	}
-	for number, t := range tests {
-		way, seen := p.passage(t, 2*number)
-		by, dropped := way.Dropped()
-		d := drop{id: t.id, evidence: by.String(), title: "the firewall drops " + t.what, remedy: "%s", blocker: way.Blocker}
-		switch shown, _ := p.passage(test{}, 2*number+1); {
-		case seen && t.mark != 0:
-			p.unmarked(t, way)
+	p.drops()
+}
+
+const rulesPassed = "nft monitor trace shows the rules that a packet passes"
+
+// drops adds a finding for each rule that drops packets of a kind.
+func (p *examination) drops() {
+	all := p.outcomes()
+	drops := make(map[string]*drop)
+	var order []string
+	for _, o := range all.real {
+		by, dropped := o.way.Dropped()
+		d := drop{id: o.id, evidence: by.String(), title: "the firewall drops " + o.what, remedy: "%s", blocker: o.way.Blocker}
+		switch {
+		case o.mark != 0:
+			p.unmarked(o.test, o.way)
 			continue
-		case t.id == "", !seen, way.Arrived(), !dropped && t.packet.In != "" && t.packet.Out != "": // a host that does not forward
+		case o.id == "", o.way.Arrived():
+			continue
+		case !dropped && o.stage == replying:
+			p.unforwarded(o.test)
 			continue
 		case !dropped:
-			d.id, d.title, d.evidence = "firewall-unclear", "the firewall may drop "+t.what, "a test packet disappeared, but no rule of nftables dropped it"
+			d.id, d.title, d.evidence = "firewall-unclear", "the firewall may drop "+o.what, "a test packet disappeared, but no rule of nftables dropped it"
 			d.remedy = rulesPassed
-		case way.Test >= 0 && t.anySource && way.BySource || t.instead && way.ByDestination:
-			d.id, d.title, d.remedy = "firewall-unclear", "the firewall may drop "+t.what, "if they should pass: %s"
-			d.evidence += fmt.Sprintf(" drops a test packet from %s to %s, but other rules accept certain addresses", t.packet.Source.Addr(), t.packet.Destination.Addr())
-		case shown.Arrived():
+		case o.unclear():
+			d.id, d.title, d.remedy = "firewall-unclear", "the firewall may drop "+o.what, "if they should pass: %s"
+			d.evidence += fmt.Sprintf(" drops a test packet from %s to %s, but other rules accept certain addresses", o.packet.Source.Addr(), o.packet.Destination.Addr())
+		case o.needsTracking():
 			d.id, d.evidence = "ipvs-conntrack", "net.ipv4.vs.conntrack = 0, and "+d.evidence+" drops packets of connections that connection tracking does not know"
-			d.remedy = "%s, or sysctl -w net.ipv4.vs.conntrack=1 (on Linux before 5.9, connections that reuse a client port then begin a second late)"
+			if o.nat {
+				d.remedy = all.remedy(o)
+			}
 		}
-		key := d.id + t.id + by.String()
+		key := d.id + o.id + by.String() + d.remedy
 		if drops[key] == nil {
-			d.path = firewall.Path{Interface: cmp.Or(t.packet.In, t.packet.Out), Out: t.packet.In == ""}
-			drops[key], order = &d, append(order, key)
+			d.path = o.path()
+			drops[key] = &d
+			order = append(order, key)
 		}
-		drops[key].accept = slicesx.Include(drops[key].accept, matchOf(t.packet))
+		drops[key].accept = slicesx.Include(drops[key].accept, matchOf(o.packet))
 	}
 	for _, key := range order {
 		d := drops[key]
@@ -100,18 +114,27 @@ func (p *examination) firewall() {
 	}
 }
 
-// passage returns the path of a test packet through the firewall. If real packets of this kind were seen between
-// directors, it returns the path of a real packet instead, preferably a dropped one.
-func (p *examination) passage(t test, number int) (way firewall.Passage, seen bool) {
+// unforwarded adds a finding if a reply cannot be tested because haldir has not enabled forwarding yet. While haldir
+// runs, other findings report a host that does not forward.
+func (p *examination) unforwarded(t test) {
+	if !p.active() && p.first("firewall-untested", nil) {
+		p.found("firewall-untested", "this host does not forward packets from "+t.packet.In+" until haldir runs",
+			"start haldir, and then run haldir doctor", "the firewall may drop %s", t.what)
+	}
+}
+
+// realPassage returns the path of a real packet between directors that the test stands for, preferably a dropped one.
+func (p *examination) realPassage(t test, between []firewall.Passage) (way firewall.Passage, seen bool) {
 	in, _ := p.Host.Link(t.packet.In)
 	out, _ := p.Host.Link(t.packet.Out)
-	for _, w := range p.Segment.Passages {
-		_, drops := w.Dropped()
-		_, dropped := way.Dropped()
-		// Adverts can also disappear because no program listens for them yet.
-		real := w.Test < 0 && (drops || w.Arrived()) && w.In == in.Index && w.Out == out.Index && p.standsFor(t, w)
-		switch preferred := seen && way.Test < 0; {
-		case real && (!preferred || !dropped), w.Test == number && !preferred: // in a VRF a packet is traced twice; keep the second trace
+	for _, w := range between {
+		if w.In != in.Index || w.Out != out.Index || !p.standsFor(t, w) {
+			continue
+		}
+		if _, dropped := w.Dropped(); dropped {
+			return w, true
+		}
+		if w.Arrived() { // adverts can also disappear because no program listens for them yet
 			way, seen = w, true
 		}
 	}
@@ -145,8 +168,8 @@ func matchOf(p nftrace.Packet) firewall.Match {
 		return firewall.Adverts
 	case p.Protocol != rawip.TCP && p.Protocol != rawip.UDP:
 		return firewall.Match{NFT: fmt.Sprintf("meta l4proto %d", p.Protocol), IPTables: fmt.Sprintf("-p %d", p.Protocol)}
-	case p.In != "" && p.Out != "":
-		return firewall.Match{NFT: fmt.Sprintf("%s sport %d", name, p.Source.Port()), IPTables: fmt.Sprintf("-p %s --sport %d", name, p.Source.Port())}
+	case p.Forwarded():
+		return replyMatch(name, p)
 	}
 	return firewall.ToPort(name, p.Destination.Port())
 }

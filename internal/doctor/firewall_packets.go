@@ -19,15 +19,20 @@ var protocolNumbers = map[string]uint8{"tcp": rawip.TCP, "udp": rawip.UDP}
 // test is a test packet, with the real packets that it stands for.
 type test struct {
 	id, what string  // the ID is empty for a tracked server, which trackedEntrances judges
-	request  request // zero unless the packet stands for the first packet of a client
+	request  request // zero unless the packet belongs to the connection of a client
+	stage    stage
+	handicap handicap
 	packet   nftrace.Packet
 	// anySource is true if the real packets can have other sources.
 	anySource bool
 	// instead is true if the packet goes to this host's own address in place of the virtual address, which a backup
 	// lacks.
 	instead bool
-	router  uint8  // the VRID of adverts
-	mark    uint32 // the firewall mark that the packet must have when it reaches IPVS
+	// trial is true if such packets do not occur with the present mode and kernel parameters.
+	trial  bool
+	nat    bool   // the packet belongs to a service with NAT
+	router uint8  // the VRID of adverts
+	mark   uint32 // the firewall mark that the packet must have when it reaches IPVS
 }
 
 type tester struct {
@@ -36,14 +41,14 @@ type tester struct {
 }
 
 // mostTests limits the test packets of a host with thousands of services.
-const mostTests = 1000
+const mostTests = 2000
 
 // tests returns the tests for this host. It does not depend on what was observed in the segment.
 func (p *examination) tests() []test {
 	f := &tester{examination: p}
 	if p.onlyEntrances {
 		f.entrances()
-		return slices.DeleteFunc(f.list, func(t test) bool { return t.instead || !t.request.to.IsValid() })
+		return slices.DeleteFunc(f.list, func(t test) bool { return !t.request.to.IsValid() || (t.instead && t.id == "") })
 	}
 	for _, s := range p.served {
 		if p.active() && s.FWMark != 0 {
@@ -60,22 +65,20 @@ func (p *examination) tests() []test {
 		}
 	}
 	f.connections()
-	f.entrances()
 	for _, d := range p.duties {
 		f.resolution(d.ifname, d.real.Address)
 		f.delivered(d)
 	}
+	f.entrances()
 	return f.list
 }
 
 // entrances adds tests with the packets of services and of tracked servers on their director.
 func (f *tester) entrances() {
-	for _, s := range f.served {
-		f.balanced(s)
-	}
 	for _, v := range f.blocks() {
 		f.tracked(v)
 	}
+	f.balanced()
 }
 
 // families returns the routers that this host is a director of, split by IP family.
@@ -86,17 +89,11 @@ func (p *examination) families() []config.VRRP {
 
 const clientPort = 61000
 
-// packets returns two packets for each test. If the first packet has Hidden set, the second is a copy with Hidden
-// cleared. Otherwise the second packet is empty.
+// packets returns two packets for each test. The second one may be empty.
 func packets(tests []test) []nftrace.Packet {
 	var list []nftrace.Packet
 	for _, t := range tests[:min(len(tests), mostTests)] {
-		var shown nftrace.Packet
-		if t.packet.Hidden {
-			shown = t.packet
-			shown.Hidden = false
-		}
-		list = append(list, t.packet, shown)
+		list = append(list, apart(t.packet), apart(t.second()))
 	}
 	return list
 }
@@ -204,66 +201,6 @@ func (f *tester) resolution(ifname string, addr netip.Addr) {
 	}
 	t.what = "neighbour solicitations for " + addr.String()
 	f.add(t, rawip.ICMPv6, f.neighbour(ifname, addr), netip.AddrPortFrom(addr, 0))
-}
-
-// balanced adds tests with the packets of a service on its director.
-func (f *tester) balanced(s config.Service) {
-	protocol, tested := protocolNumbers[s.Protocol]
-	if !tested {
-		return
-	}
-	for _, listen := range s.Endpoints() {
-		router, _ := f.directs(listen.Addr())
-		client, to := f.neighbour(router.Interface, listen.Addr()), listen
-		t := test{id: "firewall-service", what: "requests for " + listen.String() + " (service " + s.Name + ")", packet: received(router.Interface), anySource: true}
-		if t.request = (request{s.Protocol, listen}); len(f.Host.Has(listen.Addr())) == 0 {
-			t.instead, to = true, netip.AddrPortFrom(f.own(router.Interface, listen.Addr()).Addr(), listen.Port())
-		}
-		f.add(t, protocol, client, to)
-		for _, real := range s.At(listen).RemoteServers() {
-			if way, ok := f.Host.Ways[real.Address]; ok && !way.Local {
-				f.forwarded(s, real, listen, client, router.Interface, way.Interface)
-			}
-		}
-	}
-}
-
-// forwarded adds tests with the packets between the director and a real server. The parameter front names the interface
-// towards the client, and back names the interface towards the real server.
-func (f *tester) forwarded(s config.Service, real config.Real, listen netip.AddrPort, client netip.Addr, front, back string) {
-	protocol, to, own := protocolNumbers[s.Protocol], listen, f.own(back, real.Address).Addr()
-	request := test{id: "firewall-service", what: "packets that service " + s.Name + " forwards to " + real.Address.String(), packet: sent(back)}
-	switch at, hidden := realPort(real, listen), f.Host.Sysctls["net/ipv4/vs/conntrack"] != "1"; s.Forward {
-	case "tun":
-		protocol, to := tunnel(s, real, listen.Addr())
-		f.add(request, protocol, own, to)
-	case "nat", "snat":
-		// IPVS rewrites the reply after the filter. If connection tracking knows the connection, no test packet can
-		// stand for the reply. With snat it does as soon as haldir runs.
-		if hidden = hidden && !s.SNAT(); hidden {
-			packet := nftrace.Packet{In: back, Out: front, Source: at, Hidden: true}
-			f.add(test{id: "firewall-service", what: "replies of " + at.String() + " (service " + s.Name + ")", packet: packet}, protocol, client, netip.AddrPortFrom(client, clientPort))
-		}
-		to = at
-		fallthrough
-	default: // IPVS sends the request like a packet of this host
-		if to.Addr().Is6() {
-			to = at // IPVS would balance a test packet for the virtual address
-		}
-		request.packet.Hidden, request.packet.Next = hidden, real.Address
-		f.add(request, protocol, client, to)
-	}
-	for _, c := range s.ChecksOf(real) {
-		protocol := uint8(rawip.TCP)
-		switch c.Type {
-		case "udp", "dns":
-			protocol = rawip.UDP
-		case "ping", "file", "exec":
-			continue
-		}
-		port := cmp.Or(c.Port, real.Port, listen.Port())
-		f.add(test{id: "firewall-checks", what: "checks of " + real.Address.String() + " (service " + s.Name + ")", packet: sent(back)}, protocol, own, netip.AddrPortFrom(real.Address, port))
-	}
 }
 
 // delivered adds tests with the packets of a service on its real server.

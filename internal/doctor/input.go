@@ -41,8 +41,9 @@ type examination struct {
 	// to the first service that needs it.
 	hidden map[netip.Addr]config.Service
 
-	// onlyEntrances limits the test packets to requests for the virtual addresses that this host has.
+	// onlyEntrances limits the test packets to those of clients, and to one real server of each listener.
 	onlyEntrances bool
+	followed      *outcomes // the result of the method outcomes; nil before its first call
 
 	findings []Finding
 	seen     map[any]bool // used by the method first

@@ -2,6 +2,7 @@ package evidence
 
 import (
 	"context"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -65,7 +66,8 @@ func (i *Inspector) Inspect(ctx context.Context, now time.Time, c *config.Config
 	if !needed {
 		return nil
 	}
-	in := doctor.Input{Config: c, Host: facts.ReadEntrances(ctx, protocols)}
+	servers := func() []netip.Addr { return doctor.EntranceServers(c) }
+	in := doctor.Input{Config: c, Host: facts.ReadEntrances(ctx, protocols, servers)}
 	if packets := doctor.EntrancePackets(in); len(packets) > 0 {
 		generation, _ := nft.Generation() // after an error, the test reports the cause
 		if i.due(now, packets, generation) {
@@ -74,7 +76,7 @@ func (i *Inspector) Inspect(ctx context.Context, now time.Time, c *config.Config
 		}
 		in.Segment = i.result
 	}
-	found := doctor.Entrances(in)
+	found := doctor.Inspect(in).Entrances
 	i.closed = slices.ContainsFunc(found, func(e doctor.Entrance) bool { return e.State == doctor.Closed })
 	return found
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/haldir-lb/haldir/internal/linux/conntrack"
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/util/nldump"
@@ -43,14 +44,19 @@ func Read(ctx context.Context, want Wants) *Host {
 }
 
 // ReadEntrances reads only what decides whether clients get through to this host: the sockets of some protocols, the
-// tables of the firewall, and if there are any of these, the interfaces and addresses.
-func ReadEntrances(ctx context.Context, protocols []string) *Host {
+// tables of the firewall, and if there are any of these, the interfaces and addresses. With a firewall it also reads
+// the settings of connection tracking, and the routes to the real servers that the function servers returns.
+func ReadEntrances(ctx context.Context, protocols []string, servers func() []netip.Addr) *Host {
 	h := &Host{}
 	h.try("the firewall", func() (err error) { h.Firewall, err = firewall.ReadTables(); return err })
 	if len(protocols)+len(h.Firewall.NFT) > 0 {
 		h.try("interfaces", func() (err error) { h.Links, err = netif.Links(ctx); return err })
 		h.try("addresses", func() (err error) { h.Addresses, err = netif.NewAddresses().Read(ctx); return err })
 		h.try("listening sockets", func() error { return h.readListeners(protocols...) })
+	}
+	if len(h.Firewall.NFT) > 0 {
+		h.try("kernel parameters", func() error { return h.readValues(trackingPaths) })
+		h.readWays(ctx, servers())
 	}
 	return h
 }
@@ -149,16 +155,18 @@ var sysctlKeys = map[string][]string{
 // sysctlPaths are the other parameters to read.
 var sysctlPaths = []string{
 	"net/ipv4/ip_forward",
-	"net/ipv4/vs/conntrack", "net/ipv4/vs/conn_reuse_mode", "net/ipv4/vs/expire_nodest_conn",
+	"net/ipv4/vs/conn_reuse_mode", "net/ipv4/vs/expire_nodest_conn",
 	"net/ipv4/vs/expire_quiescent_template", "net/ipv4/vs/pmtu_disc", "net/ipv4/vs/sloppy_tcp", "net/ipv4/vs/sloppy_sctp", "net/ipv4/vs/schedule_icmp",
 	"net/ipv4/vs/sync_version", "net/ipv4/vs/sync_threshold", "net/ipv4/vs/sync_refresh_period",
 	"net/ipv4/vs/sync_retries", "net/ipv4/vs/sync_qlen_max", "net/ipv4/vs/sync_persist_mode", "net/ipv4/vs/backup_only",
-	"net/netfilter/nf_conntrack_count", "net/netfilter/nf_conntrack_max",
+	conntrack.CountPath, conntrack.LimitPath,
 }
 
+// trackingPaths are the parameters that decide how connection tracking sees the packets of IPVS.
+var trackingPaths = []string{netif.IPVSConntrack, "net/netfilter/nf_conntrack_tcp_loose"}
+
 func (h *Host) readSysctls() error {
-	h.Sysctls = map[string]string{}
-	paths := slices.Clone(sysctlPaths)
+	paths := slices.Concat(sysctlPaths, trackingPaths)
 	for _, l := range append([]netif.Link{{Name: "all"}, {Name: "default"}}, h.Links...) {
 		for family, keys := range sysctlKeys {
 			for _, key := range keys {
@@ -166,6 +174,12 @@ func (h *Host) readSysctls() error {
 			}
 		}
 	}
+	return h.readValues(paths)
+}
+
+// readValues reads kernel parameters, and omits those that the kernel lacks.
+func (h *Host) readValues(paths []string) error {
+	h.Sysctls = map[string]string{}
 	for _, path := range paths {
 		if value, err := netif.ReadSysctl(path); err == nil {
 			h.Sysctls[path] = value

@@ -4,6 +4,7 @@ package facts
 
 import (
 	"context"
+	"net/netip"
 
 	"github.com/haldir-lb/haldir/internal/linux/nftrace"
 )
@@ -14,7 +15,9 @@ func Read(context.Context, Wants) *Host {
 }
 
 // ReadEntrances supports only Linux.
-func ReadEntrances(ctx context.Context, _ []string) *Host { return Read(ctx, Wants{}) }
+func ReadEntrances(ctx context.Context, _ []string, _ func() []netip.Addr) *Host {
+	return Read(ctx, Wants{})
+}
 
 // ReadModules supports only Linux.
 func (h *Host) ReadModules(...string) {}

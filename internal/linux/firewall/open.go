@@ -38,6 +38,22 @@ func ToPort(protocol string, port uint16) Match {
 	}
 }
 
+// FromPort matches packets from a port. Firewalld and ufw have no simple command for that.
+func FromPort(protocol string, port uint16) Match {
+	return Match{NFT: fmt.Sprintf("%s sport %d", protocol, port), IPTables: fmt.Sprintf("-p %s --sport %d", protocol, port)}
+}
+
+// Join joins command lines into one. It omits repeated lines, and moves all comments to the end.
+func Join(lines ...string) string {
+	var commands, comments []string
+	for _, line := range lines {
+		parts := strings.Split(line, " # ")
+		commands = slicesx.Include(commands, parts[0])
+		comments = slicesx.Include(comments, parts[1:]...)
+	}
+	return strings.Join(append([]string{strings.Join(commands, " && ")}, comments...), " # ")
+}
+
 // Adverts matches VRRP adverts.
 var Adverts = Match{fmt.Sprintf("meta l4proto %d", vrrp.Protocol), fmt.Sprintf("-p %d", vrrp.Protocol), "--add-protocol=vrrp", "proto vrrp"}
 

@@ -55,6 +55,8 @@ func decode(family nftables.TableFamily, element []byte) expr.Any {
 	switch unix.ByteSliceToString(attribute(element, unix.NFTA_EXPR_NAME)) {
 	case "ct":
 		return decodeCt(data)
+	case "notrack":
+		return &expr.Notrack{}
 	case "immediate":
 		e = &expr.Immediate{}
 		if attribute(attribute(data, unix.NFTA_IMMEDIATE_DATA), unix.NFTA_DATA_VERDICT) != nil {

@@ -7,6 +7,7 @@ import (
 )
 
 const (
+	flagFIN = 0x01
 	flagSYN = 0x02
 	flagRST = 0x04
 	flagACK = 0x10
@@ -14,6 +15,8 @@ const (
 	solicitation = 135 // of a neighbour
 	maxHops      = 255 // which VRRP and neighbour discovery require
 )
+
+var partFlags = map[Part]byte{First: flagSYN, Answer: flagSYN | flagACK, Later: flagACK, End: flagFIN | flagACK}
 
 // encode returns the packet's Ethernet type and its bytes, which include the given number. All IP packets except ICMPv6
 // contain the sequence argument 8 octets after the IP header. TCP segments also contain it 4 octets after the IP
@@ -54,12 +57,8 @@ func (p Packet) payload(sequence uint32) (b []byte, sum int) {
 	b = binary.BigEndian.AppendUint16(b, p.Destination.Port())
 	switch p.Protocol {
 	case rawip.TCP:
-		flags := byte(flagSYN)
-		if p.Hidden && p.In != "" {
-			flags |= flagACK
-		}
 		b = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(b, sequence), sequence)
-		return append(b, 0x50, flags, 4, 0, 0, 0, 0, 0), 16
+		return append(b, 0x50, partFlags[p.Part], 4, 0, 0, 0, 0, 0), 16
 	case rawip.UDP:
 		return binary.BigEndian.AppendUint32(append(b, 0, 12, 0, 0), sequence), 6
 	case rawip.ICMPv6:

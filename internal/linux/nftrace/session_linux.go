@@ -21,6 +21,7 @@ type Session struct {
 	rules     *nftables.Conn
 	messages  *netlink.Conn
 	events    []event
+	entries   entries
 	receivers map[string]*receiver // by the interface on which packets seem to arrive
 	refused   map[string]error     // by interface: why no receiver could be created
 	lock      int                  // the descriptor of the socket that is bound to lockName
@@ -51,7 +52,7 @@ func (s *Session) exclude() (err error) {
 
 // Start begins to trace packets between directors. It works in the network namespace of this thread, like Send.
 func Start() (*Session, error) {
-	s := &Session{receivers: map[string]*receiver{}, refused: map[string]error{}, signs: signs{mac: [6]byte{2}, priority: rand.Uint32() | 1<<31, sequence: rand.Uint32()}}
+	s := &Session{receivers: map[string]*receiver{}, refused: map[string]error{}, signs: signs{mac: [5]byte{2}, priority: rand.Uint32() | 1<<31, sequence: rand.Uint32()}}
 	for i := range s.signs.mac[1:] {
 		s.signs.mac[i+1] = byte(rand.Uint32())
 	}
@@ -82,6 +83,9 @@ const messageBuffer = 4 << 20
 
 // Send sends a test packet.
 func (s *Session) Send(number int, p Packet) error {
+	if err := s.entries.prepare(p); err != nil {
+		return err
+	}
 	etherType, b := p.encode(number, s.signs.sequence)
 	if p.In == "" {
 		return errors.Join(s.output(p, b), s.collect())
@@ -97,11 +101,13 @@ func (s *Session) Send(number int, p Packet) error {
 		}
 		s.receivers[p.In] = r
 	}
-	source := s.signs.mac
-	if p.Out != "" {
-		source[5]++
+	kind := delivered
+	if p.Forwarded() {
+		kind = passing
+	} else if p.Tracking == Untracked {
+		kind = deliveredUntracked
 	}
-	return errors.Join(r.input(source, etherType, b), s.collect())
+	return errors.Join(r.input([6]byte(s.signs.source(kind)), etherType, b), s.collect())
 }
 
 // Stop ends the session and returns the trace of each packet.
@@ -138,6 +144,7 @@ func (s *Session) collect() error {
 }
 
 func (s *Session) close() {
+	s.entries.close()
 	for _, r := range s.receivers {
 		_ = r.Close()
 	}
@@ -166,7 +173,7 @@ func (s *Session) output(p Packet, b []byte) error {
 	}
 	defer func() { _ = unix.Close(fd) }()
 	priority := s.signs.priority
-	if p.Hidden {
+	if p.Tracking == Untracked {
 		priority++
 	}
 	err = errors.Join(unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PRIORITY, int(priority)), unix.BindToDevice(fd, p.Out))

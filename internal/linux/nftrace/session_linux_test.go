@@ -11,6 +11,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"github.com/haldir-lb/haldir/internal/linux/conntrack"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
@@ -82,11 +83,17 @@ func TestKernelReportsTheWayOfTestPackets(t *testing.T) {
 		{Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:22"), Protocol: rawip.TCP}, ""},
 		{Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:23"), Protocol: rawip.TCP}, "of chain input"},
 		{Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:53"), Protocol: rawip.UDP}, "of chain input"},
-		{Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:22"), Protocol: rawip.TCP, Hidden: true}, "rule with handle"},
+		{Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:22"), Protocol: rawip.TCP, Part: Answer}, "rule with handle"},
+		{Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:22"), Protocol: rawip.TCP, Part: End}, "rule with handle"},
+		{Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:22"), Protocol: rawip.TCP, Part: End, Tracking: Untracked}, ""},
+		{Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:22"), Protocol: rawip.TCP, Part: Later}, ""},
+		{Packet{In: "eth0", Source: at("192.0.2.1:40001"), Destination: at("192.0.2.2:22"), Protocol: rawip.TCP, Part: Later, Tracking: HalfOpen}, "rule with handle"},
+		{Packet{In: "eth0", Source: at("192.0.2.1:40002"), Destination: at("192.0.2.2:22"), Protocol: rawip.TCP, Part: End, Tracking: Established}, ""},
+		{Packet{In: "eth0", Source: at("192.0.2.1:40002"), Destination: at("192.0.2.2:23"), Protocol: rawip.TCP, Part: End, Tracking: Established}, "of chain input"},
 		{Packet{In: "eth0", Source: at("[2001:db8::1]:40000"), Destination: at("[2001:db8::2]:22"), Protocol: rawip.TCP}, ""},
 		{Packet{In: "eth0", Destination: at("192.0.2.2:0")}, ""},
 		{Packet{Out: "eth0", Source: at("192.0.2.2:40000"), Destination: at("192.0.2.1:80"), Protocol: rawip.TCP}, ""},
-		{Packet{Out: "eth0", Next: at("192.0.2.1:0").Addr(), Source: at("192.0.2.9:40000"), Destination: at("192.0.2.2:80"), Protocol: rawip.TCP, Hidden: true}, "of chain output"},
+		{Packet{Out: "eth0", Next: at("192.0.2.1:0").Addr(), Source: at("192.0.2.9:40000"), Destination: at("192.0.2.2:80"), Protocol: rawip.TCP, Tracking: Untracked}, "of chain output"},
 	}
 	ns.Do(t, func() {
 		nft := testenv.Program(t, "firewall", "nft")
@@ -113,6 +120,9 @@ func TestKernelReportsTheWayOfTestPackets(t *testing.T) {
 			if by, dropped := trace.Dropped(); trace.Test != i || dropped != (want != "") || trace.Arrived() == dropped || dropped && !strings.Contains(by.String(), want) {
 				t.Errorf("packet %d: dropped %v, arrived %v, %s; want %q", i, dropped, trace.Arrived(), by, want)
 			}
+		}
+		if left := conntrack.Read().Count; left != 0 {
+			t.Errorf("%d tracked connections are left", left)
 		}
 		if mark, by := traces[1].Mark(); mark != 7 || by.Chain != "ssh" {
 			t.Errorf("mark %d by %s, want 7 by chain ssh", mark, by)

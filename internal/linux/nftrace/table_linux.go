@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
@@ -12,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/internal/linux/nft"
+	"github.com/haldir-lb/haldir/internal/linux/notrack"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/util/rawip"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -22,10 +24,22 @@ const beforeIPVS = 97
 
 // signs identify our test packets, and the replies of the firewall to them.
 type signs struct {
-	mac      [6]byte // the source MAC address of received packets; forwarded packets use this value plus one
+	mac      [5]byte // the beginning of the source MAC address of received packets; see source
 	priority uint32  // the priority of sent packets; untracked packets use this value plus one
 	sequence uint32  // the TCP sequence number
 }
+
+// arrival is a kind of received packet.
+type arrival byte
+
+const (
+	delivered arrival = iota
+	deliveredUntracked
+	passing
+)
+
+// source returns the source MAC address of received packets of a kind.
+func (s signs) source(kind arrival) []byte { return append(s.mac[:], byte(kind)) }
 
 // chain is one of our base chains. It accepts what no rule drops.
 type chain struct {
@@ -39,8 +53,8 @@ func matchMeta(key expr.MetaKey, value ...byte) []expr.Any {
 	return []expr.Any{&expr.Meta{Key: key, Register: 1}, nft.Equals(value)}
 }
 
-func setMeta(key expr.MetaKey, value byte) []expr.Any {
-	return []expr.Any{&expr.Immediate{Register: 1, Data: []byte{value}}, &expr.Meta{Key: key, SourceRegister: true, Register: 1}}
+func setMeta(key expr.MetaKey, value ...byte) []expr.Any {
+	return []expr.Any{&expr.Immediate{Register: 1, Data: value}, &expr.Meta{Key: key, SourceRegister: true, Register: 1}}
 }
 
 // chains returns the chains for each family.
@@ -53,7 +67,10 @@ func (s signs) chains() map[nftables.TableFamily][]chain {
 		}
 		return list
 	}
-	received := nft.MatchBytes(link, 6, s.mac[:5])
+	received := nft.MatchBytes(link, 6, s.mac[:])
+	local := nft.MatchBytes(link, 6, s.source(delivered))
+	untracked := nft.MatchBytes(link, 6, s.source(deliveredUntracked))
+	unexempted := setMeta(expr.MetaKeyPRIORITY, binary.NativeEndian.AppendUint32(nil, notrack.TestPriority)...)
 	sent := matchMeta(expr.MetaKeyPRIORITY, binary.NativeEndian.AppendUint32(nil, s.priority)...)
 	hidden := matchMeta(expr.MetaKeyPRIORITY, binary.NativeEndian.AppendUint32(nil, s.priority+1)...)
 	directors := rules(trace, matchMeta(expr.MetaKeyL4PROTO, vrrp.Protocol),
@@ -64,10 +81,11 @@ func (s signs) chains() map[nftables.TableFamily][]chain {
 	return map[nftables.TableFamily][]chain{
 		nftables.TableFamilyARP: {{testOf + "arp", arpInput, first, rules(trace, received)}, {endOf + "arp", arpInput, last, rules(drop, received)}},
 		nftables.TableFamilyINet: {
-			{testOf + "received", nftables.ChainHookPrerouting, first, rules(trace, received)},
+			{testOf + "received", nftables.ChainHookPrerouting, first, slices.Concat(
+				rules(slices.Concat(trace, unexempted), received), rules([]expr.Any{&expr.Notrack{}}, untracked))},
 			{realOf + "received", nftables.ChainHookPrerouting, first + 1, directors},
 			// The kernel does not forward packets of this type, and sends no ICMP error if a later rule rejects them.
-			{"received", nftables.ChainHookPrerouting, last, rules(setMeta(expr.MetaKeyPKTTYPE, unix.PACKET_OTHERHOST), nft.MatchBytes(link, 6, s.mac[:]))},
+			{"received", nftables.ChainHookPrerouting, last, rules(setMeta(expr.MetaKeyPKTTYPE, unix.PACKET_OTHERHOST), local, untracked)},
 			{endOf + "input", nftables.ChainHookInput, beforeIPVS, rules(drop, received)},
 			{endOf + "forward", nftables.ChainHookForward, beforeIPVS, rules(drop, received)},
 			{testOf + "sent", nftables.ChainHookOutput, first, append(rules(trace, sent), rules(append(trace, &expr.Notrack{}), hidden)...)},

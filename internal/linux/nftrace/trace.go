@@ -19,10 +19,38 @@ type Packet struct {
 	Next                netip.Addr
 	Source, Destination netip.AddrPort
 	Protocol            uint8 // the IP protocol; zero means an ARP request, and ICMPv6 means a neighbour solicitation
-	// Hidden marks a packet of a connection that IPVS hides from connection tracking. Such a packet is
-	// untracked when it is sent, and invalid when it is a reply.
-	Hidden bool
+	Part                Part
+	Tracking            Tracking
 }
+
+// Forwarded reports whether the packet passes through this host, as the reply of a real server does.
+func (p Packet) Forwarded() bool { return p.In != "" && p.Out != "" }
+
+// Part is the place of a TCP segment in its connection.
+type Part uint8
+
+// The parts of a connection.
+const (
+	First  Part = iota // SYN
+	Answer             // SYN and ACK
+	Later              // ACK
+	End                // FIN and ACK
+)
+
+// Tracking is what connection tracking knows of the connection of a packet.
+type Tracking uint8
+
+// The kinds of tracking. An entry lasts until the session ends, and applies to all packets with the same addresses and
+// ports. A forwarded packet is the reply of its entry.
+const (
+	NoEntry     Tracking = iota // an Answer and an End are invalid
+	Untracked                   // not for forwarded packets
+	HalfOpen                    // it has seen only the first packet, so later ones are invalid
+	Established                 // it has seen both directions
+)
+
+// HasEntry reports whether connection tracking has an entry for the connection.
+func (t Tracking) HasEntry() bool { return t == HalfOpen || t == Established }
 
 // Trace is the path of a packet through the rules.
 type Trace struct {

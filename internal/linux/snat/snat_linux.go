@@ -151,10 +151,10 @@ func (f family) chains(rules []Rule) []chain {
 func (f family) translate(r Rule) []expr.Any {
 	return []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, nft.Equals([]byte{r.Protocol}),
-		&expr.Ct{Key: expr.CtKeyDST, Register: 1}, compare(expr.CmpOpEq, r.From.AsSlice(), r.To.AsSlice()),
+		&expr.Ct{Key: expr.CtKeyDST, Register: 1}, nft.CompareRange(expr.CmpOpEq, r.From.AsSlice(), r.To.AsSlice()),
 		&expr.Ct{Key: expr.CtKeyPROTODST, Register: 1}, r.Ports.match(),
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: f.destination, Len: f.length},
-		compare(expr.CmpOpNeq, r.From.AsSlice(), r.To.AsSlice()),
+		nft.CompareRange(expr.CmpOpNeq, r.From.AsSlice(), r.To.AsSlice()),
 		&expr.Counter{},
 		&expr.Immediate{Register: 1, Data: r.Source.AsSlice()},
 		&expr.NAT{Type: expr.NATTypeSourceNAT, Family: uint32(f.table), RegAddrMin: 1, RegAddrMax: 1},
@@ -184,13 +184,5 @@ func (f family) dropStrays(r Rule, ports Ports) []expr.Any {
 }
 
 func (p Ports) match() expr.Any {
-	return compare(expr.CmpOpEq, binaryutil.BigEndian.PutUint16(p.From), binaryutil.BigEndian.PutUint16(p.To))
-}
-
-// compare compares register 1 with an inclusive range.
-func compare(op expr.CmpOp, from, to []byte) expr.Any {
-	if slices.Equal(from, to) {
-		return &expr.Cmp{Op: op, Register: 1, Data: from}
-	}
-	return &expr.Range{Op: op, Register: 1, FromData: from, ToData: to}
+	return nft.CompareRange(expr.CmpOpEq, binaryutil.BigEndian.PutUint16(p.From), binaryutil.BigEndian.PutUint16(p.To))
 }

@@ -1,0 +1,235 @@
+package doctor
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/linux/firewall"
+	"github.com/haldir-lb/haldir/internal/linux/nftrace"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// outcome is a test with the paths of its two packets.
+type outcome struct {
+	test
+	way, other firewall.Passage
+}
+
+// outcomes holds what the test packets have shown.
+type outcomes struct {
+	// real lists the tests that stand for packets that occur. If haldir exempts a packet, its way is that of the
+	// untracked one.
+	real []outcome
+	// trials lists the other tests in the same form.
+	trials []outcome
+	// exempt is described at Inspection.Exempt.
+	exempt map[netip.AddrPort]bool
+}
+
+// outcomes follows the test packets. It omits a client's later packets if the first one does not arrive.
+func (p *examination) outcomes() *outcomes {
+	if p.followed != nil {
+		return p.followed
+	}
+	all := p.traced()
+	p.followed = &outcomes{exempt: exemptions(all)}
+	opens := make(map[request]bool)
+	for _, o := range all {
+		if o.stage == opening {
+			opens[o.request] = o.way.Arrived()
+		}
+		if o.handicap == foundInvalid && p.followed.exempt[o.request.to] {
+			o.way = o.other
+		}
+		switch {
+		case o.continues() && !opens[o.request]:
+		case o.trial:
+			p.followed.trials = append(p.followed.trials, o)
+		default:
+			p.followed.real = append(p.followed.real, o)
+		}
+	}
+	return p.followed
+}
+
+// traced returns the tests whose first packet the kernel has traced.
+func (p *examination) traced() (all []outcome) {
+	if p.Segment == nil {
+		return nil
+	}
+	numbered := make(map[int]firewall.Passage)
+	var between []firewall.Passage // real packets between directors
+	for _, w := range p.Segment.Passages {
+		if w.Test < 0 {
+			between = append(between, w)
+		} else {
+			numbered[w.Test] = w // in a VRF a packet is traced twice; keep the second trace
+		}
+	}
+	for number, t := range p.tests() {
+		way, seen := p.realPassage(t, between)
+		if !seen {
+			way, seen = numbered[2*number]
+		}
+		if seen {
+			all = append(all, outcome{t, way, numbered[2*number+1]})
+		}
+	}
+	return all
+}
+
+// continues reports whether the test stands for a packet of a client after its first one.
+func (t test) continues() bool { return t.stage == carrying || t.stage == closing }
+
+// exemptions decides for which listeners invalid packets have to be untracked, and for which they must not.
+func exemptions(all []outcome) map[netip.AddrPort]bool {
+	exempt := make(map[netip.AddrPort]bool)
+	for _, o := range all {
+		if !o.continues() || o.handicap != foundInvalid {
+			continue
+		}
+		_, decided := exempt[o.request.to]
+		switch {
+		case o.exemptionMayHarm():
+			exempt[o.request.to] = false
+		case o.exemptionHelps() && !decided:
+			exempt[o.request.to] = true
+		}
+	}
+	return exempt
+}
+
+// exemptionMayHarm reports whether the firewall drops an untracked packet, and may accept an invalid one.
+func (o outcome) exemptionMayHarm() bool {
+	_, dropped := o.other.Dropped()
+	return dropped && (o.way.Arrived() || o.way.BySource)
+}
+
+// exemptionHelps reports whether a rule drops the packet because it is invalid. The untracked packet then arrives, or
+// reaches the rules that decide about the port.
+func (o outcome) exemptionHelps() bool {
+	by, dropped := o.way.Dropped()
+	if !dropped || (o.instead && o.way.ByDestination) {
+		return false
+	}
+	later, droppedLater := o.other.Dropped()
+	return o.other.Arrived() || (droppedLater && later != by)
+}
+
+// dropped reports whether a rule drops the packet.
+func (o outcome) dropped() bool {
+	_, dropped := o.way.Dropped()
+	return dropped
+}
+
+// unclear reports whether real packets might fare better than the test packet, because they have other addresses. A
+// client whose first packet arrives is a real one.
+func (o outcome) unclear() bool {
+	bySource := o.way.Test >= 0 && o.anySource && o.way.BySource && !o.continues()
+	return bySource || (o.instead && o.way.ByDestination)
+}
+
+// needsTracking reports whether the packet would pass with net.ipv4.vs.conntrack = 1.
+func (o outcome) needsTracking() bool { return o.handicap == hiddenByIPVS && o.other.Arrived() }
+
+// stops reports whether the firewall is sure to drop these packets of all clients. The test packets between a director
+// and a real server stand for other clients and servers too, unless rules depend on their addresses.
+func (o outcome) stops() bool {
+	switch {
+	case !o.request.to.IsValid() || !o.dropped() || o.unclear():
+		return false
+	case o.needsTracking():
+		return true
+	case o.stage == forwarding:
+		return !o.way.BySource && !o.way.ByDestination
+	case o.stage == replying:
+		return !o.way.ByDestination
+	}
+	return true
+}
+
+// path returns where the packet passes the firewall.
+func (t test) path() firewall.Path {
+	return firewall.Path{Interface: cmp.Or(t.packet.In, t.packet.Out), Out: t.packet.In == ""}
+}
+
+// accept returns the command that makes the firewall accept packets like this one.
+func (o outcome) accept() string { return o.way.Blocker.Command(o.path(), matchOf(o.packet)) }
+
+// trackIPVS makes connection tracking know the connections of IPVS.
+const trackIPVS = "sysctl -w net.ipv4.vs.conntrack=1 # and set it in /etc/sysctl.d, with ip_vs in /etc/modules-load.d"
+
+// remedy returns the command that lets the packets of a test pass. Tracking mends NAT, but makes the later packets of
+// DR and TUN invalid, so the firewall has to accept these first.
+func (all *outcomes) remedy(o outcome) string {
+	if !o.nat || !o.needsTracking() {
+		return o.accept()
+	}
+	endangered := slicesx.Filter(all.trials, func(o outcome) bool { return !o.nat && o.dropped() })
+	return firewall.Join(append(slicesx.Map(endangered, outcome.accept), trackIPVS)...)
+}
+
+// Obstacle is what the firewall of this host does to the connections of a listener.
+type Obstacle struct {
+	// What names the first packets that are dropped. Remedy lets all packets of the connection pass.
+	What, Remedy string
+	// OnlyEnds is true if clients are served, but their connections stay open.
+	OnlyEnds bool
+}
+
+// obstacles returns the obstacle of each listener that is sure to have one.
+func (all *outcomes) obstacles() map[request]Obstacle {
+	dropped := make(map[request][]outcome)
+	for _, o := range all.real {
+		if o.stops() {
+			dropped[o.request] = append(dropped[o.request], o)
+		}
+	}
+	found := make(map[request]Obstacle)
+	for r, list := range dropped {
+		first := max(0, slices.IndexFunc(list, func(o outcome) bool { return o.stage != closing }))
+		found[r] = Obstacle{
+			What:     "the firewall drops " + list[first].what,
+			Remedy:   firewall.Join(slicesx.Map(list, all.remedy)...),
+			OnlyEnds: list[first].stage == closing,
+		}
+	}
+	return found
+}
+
+// Blocked is a listener whose clients the firewall stops.
+type Blocked struct {
+	Service, Protocol string
+	Listen            netip.AddrPort
+	Obstacle
+}
+
+// BlockedListeners returns the listeners whose clients the firewall stops, or will stop when this host is master. It
+// needs the passages of EntrancePackets.
+func BlockedListeners(in Input) []Blocked {
+	return slicesx.Filter(entranceExamination(in).obstructed(), func(b Blocked) bool { return !b.OnlyEnds })
+}
+
+// obstructed returns the listeners that have an obstacle, in the order of the configuration.
+func (p *examination) obstructed() (all []Blocked) {
+	obstacles := p.outcomes().obstacles()
+	for _, s := range p.served {
+		for _, listen := range s.Endpoints() {
+			if obstacle, found := obstacles[request{s.Protocol, listen}]; found {
+				all = append(all, Blocked{s.Name, s.Protocol, listen, obstacle})
+			}
+		}
+	}
+	return all
+}
+
+// replyMatch returns a match for the replies from a port. Those of tracked connections need no hole for other packets.
+func replyMatch(protocol string, p nftrace.Packet) firewall.Match {
+	m := firewall.FromPort(protocol, p.Source.Port())
+	if p.Tracking == nftrace.Established {
+		m.NFT += " ct state established"
+		m.IPTables += " -m conntrack --ctstate ESTABLISHED"
+	}
+	return m
+}

@@ -1,0 +1,185 @@
+package doctor
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/linux/notrack"
+	"github.com/haldir-lb/haldir/internal/testutil/firewalls"
+)
+
+// installed returns a function that loads the whole rules of a firewall, with the port of the service opened.
+func installed(f firewalls.Firewall) func(*ward) {
+	return func(w *ward) { w.load(strings.ReplaceAll(f.Rules, "8101", "80"), f.Loader[0], f.Loader[1:]...) }
+}
+
+// tracking is a director whose IPVS leaves its connections to connection tracking.
+func tracking(t *testing.T, mode string) *ward {
+	w := director(t, mode)
+	w.ipvs = map[string]string{"conntrack": "1"}
+	return w
+}
+
+// unstarted is a director before the first start of haldir.
+func unstarted(t *testing.T, mode string) *ward {
+	w := director(t, "dr")
+	w.cfg = load(t, "d1", text(mode))
+	w.status = nil
+	return w
+}
+
+// inspect examines the host as the daemon does.
+func (w *ward) inspect() (found Inspection) {
+	w.t.Helper()
+	w.ns.Settle(w.t)
+	in := Input{Config: w.cfg}
+	w.do(func() error {
+		protocols, _ := EntranceProtocols(w.cfg)
+		in.Host = facts.ReadEntrances(w.t.Context(), protocols, func() []netip.Addr { return EntranceServers(w.cfg) })
+		return nil
+	})
+	if value, set := w.ipvs["conntrack"]; set {
+		in.Host.Sysctls[netif.IPVSConntrack] = value
+	}
+	want := facts.Look{Packets: EntrancePackets(in)}
+	w.awaitRoutes(want)
+	in.Segment = w.lookThrough(want)
+	if in.Segment.Untraced != "" {
+		w.t.Error(in.Segment.Untraced)
+	}
+	return Inspect(in)
+}
+
+const (
+	letDirectors = letVRRP + letND + letPeers
+	letNewWeb    = "ct state established accept\nct state new tcp dport 80 accept\n"
+	dropInvalid  = "ct state invalid drop\n"
+
+	ends  = "the ends of connections to 192.0.2.100:80 (service web)"
+	later = "later packets of connections to 192.0.2.100:80 (service web)"
+)
+
+var connectionFaults = []fault{
+	{"DR behind firewalld", hiding, "dr", installed(firewalls.Firewalld), nil, "", ""},
+	{"tracked DR behind firewalld", tracking, "dr", installed(firewalls.Firewalld), nil, "", ""},
+	{"tracked TUN behind ufw", tracking, "tun", installed(firewalls.UFW), nil, "", ""},
+	{"source NAT behind firewalld", tracking, "snat", installed(firewalls.Firewalld), nil, "", ""},
+	{"tracked NAT behind a strict firewall", tracking, "nat", installed(firewalls.Strict), nil, "", ""},
+	dropped("NAT behind firewalld", hiding, "nat", installed(firewalls.Firewalld), "ipvs-conntrack", natReplies, "of table inet firewalld"),
+	dropped("source NAT beside Docker", tracking, "snat", installed(firewalls.Docker), "firewall-service", natReplies, "policy of chain FORWARD"),
+	dropped("ends", hiding, "dr", rules(closed(letDirectors+letNewWeb)), "firewall-close", ends, "policy"),
+	dropped("later packets that are new", hiding, "dr", rules(chain("input", "accept", "ct state new tcp flags != syn drop")), "firewall-service", later, "rule"),
+	dropped("established packets", tracking, "nat", rules(closed(letDirectors+"ct state new accept")), "firewall-service", later, "policy").and("firewall-close"),
+	dropped("later packets that are invalid", tracking, "dr", rules(closed(letDirectors+letNewWeb)), "firewall-service", later, "policy").and("firewall-close"),
+	dropped("forwarded invalid packets", tracking, "dr", rules(chain("output", "accept", dropInvalid)), "firewall-service", forwarded, "rule"),
+	{
+		"replies before the first start", unstarted, "nat", installed(firewalls.Firewalld),
+		[]string{"firewall-untested"}, "the firewall may drop " + natReplies, "until haldir runs",
+	},
+}
+
+// and adds a further finding to a fault.
+func (f fault) and(id string) fault {
+	f.want = append(f.want, id)
+	return f
+}
+
+func TestWholeConnectionsAreFollowed(t *testing.T) {
+	native(t)
+	playAll(t, connectionFaults)
+}
+
+func TestInvalidPacketsAreExemptOnlyWhereThatIsSafe(t *testing.T) {
+	native(t)
+	web := netip.MustParseAddrPort("192.0.2.100:80")
+	const undecided = "undecided"
+	for name, c := range map[string]struct {
+		host     func(*testing.T, string) *ward
+		firewall func(*ward)
+		want     any
+	}{
+		"firewalld":             {master, installed(firewalls.Firewalld), true},
+		"ufw on a backup":       {director, installed(firewalls.UFW), true},
+		"Docker":                {master, installed(firewalls.Docker), undecided},
+		"strict":                {master, installed(firewalls.Strict), undecided},
+		"untracked are dropped": {master, rules(closed("ct state { new, established, invalid } accept")), false},
+		"invalid packets of some clients pass": {
+			master, rules(closed("ip saddr 198.51.100.0/24 ct state { new, invalid } accept\n" + dropInvalid)), false,
+		},
+		"invalid packets to the address of a master may pass": {
+			director, rules(closed("ip daddr 192.0.2.100 ct state invalid accept\n" + dropInvalid + letWeb)), undecided,
+		},
+		"ufw for some clients": {master, func(w *ward) {
+			installed(firewalls.UFW)(w)
+			w.load("*filter\n-F ufw-user-input\n-A ufw-user-input -s 198.51.100.0/24 -j ACCEPT\nCOMMIT\n", "iptables-nft-restore", "-n")
+		}, true},
+		"our rules do not hide the need for them": {master, func(w *ward) {
+			w.nft(closed(dropInvalid + letWeb))
+			w.do(func() error {
+				_, err := notrack.Set(w.t.Context(), []notrack.Rule{{From: web.Addr(), To: web.Addr(), FromPort: 80, ToPort: 80}})
+				return err
+			})
+		}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := c.host(t, "dr")
+			c.firewall(w)
+			var got any = undecided
+			if exempt, decided := w.inspect().Exempt[web]; decided {
+				got = exempt
+			}
+			if got != c.want {
+				t.Errorf("exempt: %v, want %v", got, c.want)
+			}
+		})
+	}
+}
+
+func TestDaemonNamesTheFirewallWithOneRemedy(t *testing.T) {
+	native(t)
+	const inChain = "nft insert rule inet filter "
+	for name, c := range map[string]struct {
+		mode                   string
+		firewall               firewalls.Firewall
+		what, remedy, unclosed string
+	}{
+		"source NAT beside Docker": {
+			"snat", firewalls.Docker, natReplies, "iptables -I FORWARD -p tcp --sport 80 -m conntrack --ctstate ESTABLISHED -j ACCEPT #", "",
+		},
+		"NAT behind ufw": {"nat", firewalls.UFW, natReplies, trackIPVS, ""},
+		"DR behind a strict firewall": {
+			"dr", firewalls.Strict, forwarded, inChain + "input tcp dport 80 accept && " + inChain + "output tcp dport 80 accept #", "",
+		},
+		"TUN behind a strict firewall": {"tun", firewalls.Strict, "", "", ends + ", so they stay open (remedy: " + inChain + "input tcp dport 80 accept #"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := master(t, c.mode)
+			installed(c.firewall)(w)
+			got := w.inspect()
+			e := append(got.Entrances, Entrance{})[0]
+			if !strings.HasSuffix(e.What, c.what) || !strings.HasPrefix(e.Remedy, c.remedy) || (e.State == Closed) != (c.what != "") {
+				t.Errorf("got %+v, want %q and %q", e, c.what, c.remedy)
+			}
+			if !strings.Contains(got.Unclosed, c.unclosed) || (got.Unclosed == "") != (c.unclosed == "") {
+				t.Errorf("unclosed: %q, want %q", got.Unclosed, c.unclosed)
+			}
+		})
+	}
+}
+
+// Tracking would stop a DR service whose firewall accepts only new and established packets.
+func TestRemedyOfNATKeepsDRWorking(t *testing.T) {
+	native(t)
+	w := master(t, "nat")
+	w.cfg = load(t, "d1", text("nat")+"[[service]]\nname = \"direct\"\nlisten = [\"192.0.2.100:81\"]\nreal = [{ address = \"192.0.2.11\" }]\n")
+	installed(firewalls.Strict)(w)
+	remedy := w.inspect().Entrances[0].Remedy
+	if opens, tracks := strings.Index(remedy, "input tcp dport 81 accept"), strings.Index(remedy, "sysctl"); opens < 0 || tracks < opens {
+		t.Errorf("the remedy does not open the firewall for DR first: %s", remedy)
+	}
+}

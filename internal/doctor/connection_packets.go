@@ -1,0 +1,234 @@
+package doctor
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/linux/nftrace"
+	"github.com/haldir-lb/haldir/internal/util/rawip"
+)
+
+// stage is the part of a client's connection that a test packet stands for.
+type stage uint8
+
+const (
+	opening    stage = iota // the first packet arrives
+	carrying                // a later packet arrives
+	closing                 // the last packet arrives
+	forwarding              // a packet leaves for a real server
+	replying                // a reply passes the director
+)
+
+// handicap is what connection tracking does wrong with the packets of IPVS. A test with a handicap has a second packet.
+type handicap uint8
+
+const (
+	noHandicap handicap = iota
+	// hiddenByIPVS means that net.ipv4.vs.conntrack is 0. The second packet shows the effect of 1.
+	hiddenByIPVS
+	// foundInvalid means that connection tracking has missed the replies. The second packet is untracked, as package
+	// notrack makes it.
+	foundInvalid
+)
+
+// second returns the second packet of a test, which is empty if there is none.
+func (t test) second() nftrace.Packet {
+	p := t.packet
+	switch {
+	case t.handicap == foundInvalid:
+		p.Tracking = nftrace.Untracked
+	case t.handicap == hiddenByIPVS && p.Forwarded():
+		p.Part = nftrace.Later
+		p.Tracking = nftrace.Established
+	case t.handicap == hiddenByIPVS:
+		p.Tracking = nftrace.NoEntry
+	default:
+		return nftrace.Packet{}
+	}
+	return p
+}
+
+// apart gives a packet with an entry of connection tracking its own client port, so that other packets miss the entry.
+func apart(p nftrace.Packet) nftrace.Packet {
+	if !p.Tracking.HasEntry() {
+		return p
+	}
+	client := &p.Source
+	if p.Forwarded() {
+		client = &p.Destination
+	}
+	*client = netip.AddrPortFrom(client.Addr(), clientPort+uint16(p.Tracking))
+	return p
+}
+
+// tracksIPVS reports whether connection tracking knows the connections of IPVS while haldir runs.
+func (p *examination) tracksIPVS() bool {
+	return p.Host.Sysctls[netif.IPVSConntrack] == "1" || slices.ContainsFunc(p.Config.Services, config.Service.SNAT)
+}
+
+// listener is one address and port of a service, with the client of its test packets.
+type listener struct {
+	service  config.Service
+	at       netip.AddrPort
+	protocol uint8
+	client   netip.Addr
+	front    string // the interface towards the client
+}
+
+// listeners returns the listeners of this director for which there are test packets.
+func (p *examination) listeners() (all []listener) {
+	for _, s := range p.served {
+		for _, at := range s.Endpoints() {
+			if protocol, tested := protocolNumbers[s.Protocol]; tested {
+				router, _ := p.directs(at.Addr())
+				all = append(all, listener{s, at, protocol, p.neighbour(router.Interface, at.Addr()), router.Interface})
+			}
+		}
+	}
+	return all
+}
+
+func (l listener) String() string { return l.at.String() + " (service " + l.service.Name + ")" }
+
+func (l listener) request() request { return request{l.service.Protocol, l.at} }
+
+// test returns a test for one stage of the listener's connections.
+func (l listener) test(at stage, what string, packet nftrace.Packet) test {
+	return test{id: "firewall-service", what: what, request: l.request(), stage: at, nat: l.service.NAT(), packet: packet}
+}
+
+// balanced adds tests that follow a connection to each service through its director. The first packets come first,
+// because the number of tests is limited.
+func (f *tester) balanced() {
+	listeners := f.listeners()
+	tracked := f.tracksIPVS()
+	for _, l := range listeners {
+		f.arriving(l, l.test(opening, "requests for "+l.String(), received(l.front)))
+	}
+	for _, l := range listeners {
+		if l.protocol == rawip.TCP {
+			f.continuing(l, tracked)
+		}
+		servers := l.service.At(l.at).RemoteServers()
+		if f.onlyEntrances {
+			servers = servers[:min(1, len(servers))]
+		}
+		for _, real := range servers {
+			if way, ok := f.Host.Ways[real.Address]; ok && !way.Local {
+				f.forwarded(l, real, way.Interface, tracked)
+				f.checks(l, real, way.Interface)
+			}
+		}
+	}
+}
+
+// arriving adds a test with a packet of the client.
+func (f *tester) arriving(l listener, t test) {
+	to := l.at
+	if len(f.Host.Has(to.Addr())) == 0 {
+		t.instead = true
+		to = netip.AddrPortFrom(f.own(l.front, to.Addr()).Addr(), to.Port())
+	}
+	t.anySource = true
+	f.add(t, l.protocol, l.client, to)
+}
+
+// continuing adds tests with the packets of a TCP client after its first one. Connection tracking sees them like this:
+//
+//	                             later packet    end
+//	IPVS hides the connection    new             invalid
+//	tracked, DR and TUN          invalid         invalid
+//	tracked, NAT                 established     established
+//
+// Invalid packets are always tested, so that their exemption is ready before a reload needs it.
+func (f *tester) continuing(l listener, tracked bool) {
+	add := func(t test, tracking nftrace.Tracking) {
+		t.packet.Tracking = tracking
+		f.arriving(l, t)
+	}
+	invalid := func(t test, occurs bool) test {
+		t.handicap = foundInvalid
+		t.trial = !occurs
+		return t
+	}
+	later := l.test(carrying, "later packets of connections to "+l.String(), nftrace.Packet{In: l.front, Part: nftrace.Later})
+	end := l.test(closing, "the ends of connections to "+l.String(), nftrace.Packet{In: l.front, Part: nftrace.End})
+	end.id = "firewall-close"
+
+	bothWays := tracked && l.service.NAT()
+	picksUp := !tracked && f.Host.Sysctls[conntrackPicksUp] != "0"
+	switch {
+	case bothWays:
+		add(later, nftrace.Established)
+		add(end, nftrace.Established)
+	case picksUp:
+		add(later, nftrace.NoEntry)
+	}
+	add(invalid(later, !bothWays && !picksUp), nftrace.HalfOpen)
+	add(invalid(end, !bothWays), nftrace.NoEntry)
+}
+
+// conntrackPicksUp is 0 if connection tracking does not begin to track a connection in its middle.
+const conntrackPicksUp = "net/netfilter/nf_conntrack_tcp_loose"
+
+// forwarded adds tests with the packets between the director and a real server. The parameter back names the interface
+// towards that server. IPVS sends requests like packets of this host.
+func (f *tester) forwarded(l listener, real config.Real, back string, tracked bool) {
+	s := l.service
+	t := l.test(forwarding, "packets that service "+s.Name+" forwards to "+real.Address.String(), sent(back))
+	if s.Forward == "tun" {
+		protocol, to := tunnel(s, real, l.at.Addr())
+		f.add(t, protocol, f.own(back, real.Address).Addr(), to)
+		return
+	}
+	to := l.at
+	if s.NAT() || to.Addr().Is6() { // IPVS would balance an IPv6 test packet for the virtual address
+		to = realPort(real, l.at)
+	}
+	if s.NAT() {
+		f.reply(l, to, back, tracked)
+	}
+	t.packet.Next = real.Address
+	if !tracked {
+		t.handicap = hiddenByIPVS
+		t.packet.Tracking = nftrace.Untracked
+	}
+	f.add(t, l.protocol, l.client, to)
+	if tracked && !s.NAT() && l.protocol == rawip.TCP {
+		t.handicap = foundInvalid
+		t.packet.Part = nftrace.End
+		f.add(t, l.protocol, l.client, to)
+	}
+}
+
+// reply adds a test with a reply of a real server. The filter sees it after source NAT was undone, and before IPVS
+// rewrites it.
+func (f *tester) reply(l listener, server netip.AddrPort, back string, tracked bool) {
+	packet := nftrace.Packet{In: back, Out: l.front, Source: server, Part: nftrace.Answer}
+	t := l.test(replying, "replies of "+server.String()+" (service "+l.service.Name+")", packet)
+	t.handicap = hiddenByIPVS
+	if tracked {
+		t.packet = t.second()
+		t.handicap = noHandicap
+	}
+	f.add(t, l.protocol, l.client, netip.AddrPortFrom(l.client, clientPort))
+}
+
+// checks adds tests with the health checks of a real server.
+func (f *tester) checks(l listener, real config.Real, back string) {
+	for _, c := range l.service.ChecksOf(real) {
+		protocol := uint8(rawip.TCP)
+		switch c.Type {
+		case "udp", "dns":
+			protocol = rawip.UDP
+		case "ping", "file", "exec":
+			continue
+		}
+		what := "checks of " + real.Address.String() + " (service " + l.service.Name + ")"
+		to := netip.AddrPortFrom(real.Address, cmp.Or(c.Port, real.Port, l.at.Port()))
+		f.add(test{id: "firewall-checks", what: what, packet: sent(back)}, protocol, f.own(back, real.Address).Addr(), to)
+	}
+}

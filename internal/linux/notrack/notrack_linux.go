@@ -1,0 +1,99 @@
+package notrack
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"syscall"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/binaryutil"
+	"github.com/google/nftables/expr"
+
+	"github.com/haldir-lb/haldir/internal/linux/nft"
+)
+
+const chainName = "invalid"
+
+// Set replaces all our rules in one transaction, or removes the table if there are no rules. It reports whether it
+// changed anything.
+func Set(ctx context.Context, rules []Rule) (changed bool, err error) {
+	want := chainRules(rules)
+	same, err := nft.Read(ctx, func(conn *nftables.Conn) (bool, error) { return has(conn, want) })
+	switch {
+	case same && err == nil, nft.Unsupported(err) && len(rules) == 0:
+		return false, nil
+	case err != nil:
+		return false, fmt.Errorf("reading the table %s: %w", TableName, err)
+	}
+	if err := replace(want); err != nil {
+		return false, fmt.Errorf("setting the table %s: %w", TableName, err)
+	}
+	return true, nil
+}
+
+// has reports whether our table contains exactly these rules. Without rules, the table must not exist.
+func has(conn *nftables.Conn, want [][]expr.Any) (bool, error) {
+	if len(want) == 0 {
+		tables, err := conn.ListTablesOfFamily(nftables.TableFamilyINet)
+		return !slices.ContainsFunc(tables, func(t *nftables.Table) bool { return t.Name == TableName }), err
+	}
+	live, err := nft.Rules(nft.Chain{Family: nftables.TableFamilyINet, Table: TableName, Name: chainName})
+	return slices.EqualFunc(want, live, nft.Same), err
+}
+
+func replace(rules [][]expr.Any) error {
+	conn, err := nft.New()
+	if err != nil {
+		return err
+	}
+	table := &nftables.Table{Family: nftables.TableFamilyINet, Name: TableName}
+	nft.Remove(conn, table)
+	if len(rules) > 0 {
+		chain := conn.AddChain(&nftables.Chain{
+			Name: chainName, Table: conn.AddTable(table), Type: nftables.ChainTypeFilter,
+			Hooknum: nftables.ChainHookPrerouting, Priority: nftables.ChainPriorityRef(*nftables.ChainPriorityConntrack + 1),
+		})
+		for _, rule := range rules {
+			conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: rule})
+		}
+	}
+	return conn.Flush()
+}
+
+// chainRules returns the rules of our chain, or nil if it is not needed. Other packets leave it at the first rule.
+func chainRules(rules []Rule) [][]expr.Any {
+	if len(rules) == 0 {
+		return nil
+	}
+	native := binaryutil.NativeEndian.PutUint32
+	accept := &expr.Verdict{Kind: expr.VerdictAccept}
+	valid := &expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: native(expr.CtStateBitINVALID)}
+	all := [][]expr.Any{
+		{&expr.Ct{Key: expr.CtKeySTATE, Register: 1}, valid, accept},
+		{&expr.Meta{Key: expr.MetaKeyPRIORITY, Register: 1}, nft.Equals(native(TestPriority)), accept},
+	}
+	for _, r := range rules {
+		all = append(all, r.expressions())
+	}
+	return all
+}
+
+// expressions returns the rule: daddr FROM-TO, tcp dport FROM-TO, counter, notrack.
+func (r Rule) expressions() []expr.Any {
+	family := nftables.TableFamilyIPv4
+	destination := &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: 16, Len: 4}
+	if r.From.Is6() {
+		family = nftables.TableFamilyIPv6
+		destination = &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: 24, Len: 16}
+	}
+	port := binaryutil.BigEndian.PutUint16
+	return []expr.Any{
+		&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1}, nft.Equals([]byte{byte(family)}),
+		destination, nft.CompareRange(expr.CmpOpEq, r.From.AsSlice(), r.To.AsSlice()),
+		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, nft.Equals([]byte{syscall.IPPROTO_TCP}),
+		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2},
+		nft.CompareRange(expr.CmpOpEq, port(r.FromPort), port(r.ToPort)),
+		&expr.Counter{}, &expr.Notrack{},
+	}
+}

@@ -1,0 +1,35 @@
+// Package firewalls has the whole rules of common firewalls, as the real programs load them. Each accepts the packets
+// between directors, and connections to the TCP ports 8101 to 8105.
+package firewalls
+
+import _ "embed"
+
+// Firewall is a set of rules.
+type Firewall struct {
+	Name  string
+	Rules string
+	// Loader is the command that reads the rules from its standard input.
+	Loader []string
+}
+
+var (
+	//go:embed testdata/firewalld.nft
+	firewalld string
+	//go:embed testdata/ufw.iptables
+	ufw string
+	//go:embed testdata/docker.iptables
+	docker string
+	//go:embed testdata/strict.nft
+	strict string
+
+	nft      = []string{"nft", "-f", "-"}
+	iptables = []string{"iptables-nft-restore"}
+)
+
+// The firewalls. Strict is written by hand, and accepts only new and established connections.
+var (
+	Firewalld = Firewall{"firewalld", firewalld, nft}
+	UFW       = Firewall{"ufw", ufw, iptables}
+	Docker    = Firewall{"Docker", docker, iptables}
+	Strict    = Firewall{"strict", strict, nft}
+)
