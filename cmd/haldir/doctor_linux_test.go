@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -128,5 +129,14 @@ func TestDoctorRefusesAWrongConfiguration(t *testing.T) {
 	status, _, stderr = haldir("doctor", "-c", "/nonexistent/haldir.toml")
 	if status != exitUsage || !strings.Contains(stderr, "no such file") {
 		t.Errorf("a file that is not there: status %d, %q, want %d", status, stderr, exitUsage)
+	}
+}
+
+func TestDoctorWithoutRootSaysOnlyThat(t *testing.T) {
+	m := newMachine(t)
+	nobody := &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
+	const want = "haldir: the doctor needs root (remedy: sudo haldir doctor)\n"
+	if status, output := m.run(nobody, "doctor", "-c", m.config); status != exitUsage || output != want {
+		t.Errorf("status %d, %q, want %d and %q", status, output, exitUsage, want)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os/signal"
+	"strings"
 	"syscall"
 	"time"
 
@@ -37,11 +38,16 @@ func (c *daemonCommand) logged(process string, run func() error) error {
 }
 
 // afterLog waits for the last lines of a log, and returns the result of its command. If the log is blocked, only the
-// exit status remains, because printing the error would block too.
+// exit status remains, because printing the error would block too. In systemd's journal, the error is logged as one.
 func afterLog(log daemon.Log, err error) error {
-	blocked := log.Flush() != nil
 	status, failed := errors.AsType[*statusError](problem(err))
-	if blocked && failed {
+	if failed && status.err != nil && log.Journaled {
+		for line := range strings.Lines(status.err.Error()) {
+			log.Error(strings.TrimSpace(line))
+		}
+	}
+	blocked := log.Flush() != nil
+	if failed && (blocked || log.Journaled) {
 		return &statusError{code: status.code}
 	}
 	return err
@@ -79,6 +85,9 @@ adds details such as each VRRP transition and each change of a priority.`,
 }
 
 func (c *daemonCommand) run(ctx context.Context, uptime time.Duration) error {
+	if !supervisor.Upgraded() {
+		c.forgetRefusal(ctx)
+	}
 	err := c.daemon().Supervise(ctx, uptime)
 	if refused, ok := errors.AsType[daemon.RefusedError](err); ok {
 		return usage(refused.Err)
@@ -154,6 +163,7 @@ func newDirector(out output, release string) *cobra.Command {
 	cmd := c.newRole(supervisor.Director, func(ctx context.Context, in *supervisor.Inherited) error {
 		err := c.daemon().RunDirector(ctx, in, next)
 		if refused, ok := errors.AsType[daemon.RefusedError](err); ok {
+			c.recordRefusal(refused.Err)
 			return &statusError{supervisor.Refused, prefixed(refused.Err)}
 		}
 		return err

@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"errors"
+	"io/fs"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -8,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/cli/render"
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/linux/privilege"
 )
 
 // doctorCommand is haldir doctor.
@@ -25,7 +28,7 @@ func newDoctor(out output) *cobra.Command {
 		Long: `Find the classic mistakes on LVS hosts: directors, real servers, or both. The command
 reads the kernel, the configuration and the status of the daemon, if it runs. It tests
 the firewall with packets that do not leave this host. It changes no settings, and
-lists what it could not read.
+lists what it could not read. It needs root.
 
 For a second, or two of the longest advertisement intervals, it also looks for other
 hosts with the virtual addresses, listens for VRRP adverts, and measures how punctual
@@ -45,6 +48,10 @@ func (c *doctorCommand) run(cmd *cobra.Command) error {
 	ctx, stop := interruptible(cmd.Context()) // to remove the rules and interfaces for test packets
 	defer stop()
 	in, unknown, err := c.readHost(ctx, cmd.Flags().Changed("config"))
+	// Without root, what cannot be read would look like a fault.
+	if privilege.Check() != nil && (err == nil || errors.Is(err, fs.ErrPermission)) {
+		return usagef("the doctor needs root (remedy: sudo haldir doctor)")
+	}
 	if err != nil {
 		return usage(err)
 	}

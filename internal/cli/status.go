@@ -126,7 +126,7 @@ func (c *statusCommand) fetchStatus(ctx context.Context) (api.Status, error) {
 		if ours, _ := c.heldAddresses(ctx); len(ours) > 0 {
 			return status, fmt.Errorf("%w, but this host still has %s (remedy: start haldir, or run haldir cleanup)", err, safetext.List(ours))
 		}
-		return status, explainNotRunning(err)
+		return status, c.explainRefusal(err)
 	}
 	silent := errors.Is(err, api.ErrNoDirector)
 	if err == nil || ctx.Err() != nil || bounded.Err() == nil && !silent {

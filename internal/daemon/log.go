@@ -27,7 +27,9 @@ const flushTimeout = 3 * time.Second
 // Log is the log of a process that must continue even if its log blocks or has no reader.
 type Log struct {
 	*slog.Logger
-	queue *logqueue.Queue
+	// Journaled is true if the log is systemd's journal, where other lines than those of the logger have no priority.
+	Journaled bool
+	queue     *logqueue.Queue
 }
 
 // OpenLog returns a log that never waits for w. Call Flush before the process ends.
@@ -38,7 +40,8 @@ func OpenLog(w io.Writer, process string) Log {
 	queue := logqueue.New(w, func(dropped int) {
 		direct.Warn("dropped lines because the log did not accept them", "lines_lost", dropped)
 	})
-	return Log{newLogger(queue, isJournal(w)).With("process", process), queue}
+	journaled := isJournal(w)
+	return Log{newLogger(queue, journaled).With("process", process), journaled, queue}
 }
 
 // Flush waits until all lines are written. It returns an error if the log is blocked.

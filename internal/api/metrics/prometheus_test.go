@@ -25,13 +25,14 @@ func TestAlerts(t *testing.T) {
 	}
 }
 
-// TestDashboardHasData evaluates every query of the dashboard in a Prometheus that scrapes four pairs.
+// TestDashboardHasData evaluates every query of the dashboard in a Prometheus that scrapes six pairs.
 func TestDashboardHasData(t *testing.T) {
 	testenv.Long(t)
 	program := testenv.Program(t, "prometheus", "prometheus")
 	serve := func(change func(*api.Status)) string {
 		s := full()
 		s.Routers = s.Routers[:1]
+		s.Anycast = nil
 		change(s)
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", ContentType)
@@ -47,6 +48,13 @@ func TestDashboardHasData(t *testing.T) {
 	state := func(state string) func(*api.Status) {
 		return func(s *api.Status) { s.Pair = api.PairStatus{State: state, Served: state != "not served"} }
 	}
+	anycast := func(offered bool) func(*api.Status) {
+		return func(s *api.Status) {
+			s.Routers = nil
+			s.Anycast = full().Anycast
+			s.Anycast[0].Addresses[0].Present = &offered
+		}
+	}
 	gone := httptest.NewServer(nil)
 	vanished := gone.Listener.Addr().String()
 	gone.Close()
@@ -54,6 +62,8 @@ func TestDashboardHasData(t *testing.T) {
 		"well":     {serve(master), serve(backup)},
 		"degraded": {serve(state("not redundant")), vanished},
 		"split":    {serve(state("two masters")), serve(state("two masters"))},
+		"anycast":  {serve(anycast(true)), serve(anycast(true))},
+		"drained":  {serve(anycast(true)), serve(anycast(false))},
 		"dead":     {serve(func(s *api.Status) { state("not served")(s); backup(s) }), vanished},
 	}
 	var targets strings.Builder
@@ -106,16 +116,22 @@ func TestDashboardHasData(t *testing.T) {
 	var dashboard struct {
 		Panels []struct {
 			Title, Type string
-			Targets     []struct {
+			FieldConfig struct {
+				Defaults struct{ Color struct{ Mode string } }
+			}
+			Targets []struct {
 				Expr    string
 				Instant bool
 			}
 		}
 	}
 	testenv.Must(t, json.Unmarshal(data, &dashboard))
-	want := map[string]string{ // by panel: the values for a pair that is well, degraded, split and dead
-		"Clients": "[1] [1] [1] [0]", "Redundancy": "[1] [0] [0] [0]", "Nodes": "[1 1] [0 1] [1 1] [0 1]",
-		"Masters of each virtual router": "[1] [1] [2] [0]", "Which node is master": "[0 1] [-1 1] [1 1] [-1 0]",
+	want := map[string]string{ // by panel: the values for a pair that is well, degraded, split, dead, anycast and drained
+		"Clients":                        "[1] [1] [1] [0] [2] [2]",
+		"Redundancy":                     "[1] [0] [0] [0] [2] [0]",
+		"Nodes":                          "[1 1] [0 1] [1 1] [0 1] [1 1] [1 1]",
+		"Masters of each virtual router": "[1] [1] [2] [0] [] []",
+		"Which node has each address":    "[0 1] [-1 1] [1 1] [-1 0] [3 3] [2 3]",
 	}
 	var got string
 	defer func() { t.Log("last result: ", got) }()
@@ -123,11 +139,18 @@ func TestDashboardHasData(t *testing.T) {
 		if panel.Targets[0].Instant != (panel.Type == "stat") {
 			t.Errorf("%s: only tiles make instant queries, which leave out series that have ended", panel.Title)
 		}
+		if panel.Type == "state-timeline" && panel.FieldConfig.Defaults.Color.Mode != "fixed" {
+			t.Errorf("%s: with thresholds, Grafana ignores the colours of the states", panel.Title)
+		}
 		expression := strings.NewReplacer("$pair", ".*", "$__rate_interval", "10s").Replace(panel.Targets[0].Expr)
 		testenv.Await(t, "data of every pair for "+panel.Title, func() bool {
 			values := query(expression)
-			got = fmt.Sprint(values["well"], values["degraded"], values["split"], values["dead"])
-			return len(values) == len(pairs) && (want[panel.Title] == "" || got == want[panel.Title])
+			got = fmt.Sprint(values["well"], values["degraded"], values["split"], values["dead"], values["anycast"], values["drained"])
+			if wanted, known := want[panel.Title]; known {
+				return got == wanted
+			}
+			onlyVRRP := strings.Contains(expression, "haldir_vrrp_")
+			return len(values) == len(pairs) || (onlyVRRP && len(values) == len(pairs)-2)
 		})
 	}
 }

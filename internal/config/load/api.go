@@ -41,7 +41,4 @@ func (l *loader) decodeAPI(t *table) {
 			l.found.warn(t.at("group"), problem{message: "this host has no such group, so only root can read the status"})
 		}
 	}
-	if t.isSet("listen") && !l.config.API.Listen.Addr().IsLoopback() {
-		l.found.warn(t.at("listen"), problem{message: "everyone who can reach this address can read metrics and status without a password"})
-	}
 }

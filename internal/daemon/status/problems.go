@@ -209,6 +209,10 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 	for _, a := range r.Addresses {
 		// If this node has announced the address after the claim, clients send to this node again.
 		claimed := a.Claimed != nil && a.Announced.Before(v.Now.Add(-a.Claimed.Duration()))
+		// Some switches return our own announcements. A second master with the same virtual MAC address shows as a split brain.
+		if r.VirtualMAC != nil && a.ClaimedBy == r.VirtualMAC.MAC {
+			claimed = false
+		}
 		if a.PutBack >= manyRemovals {
 			addf("virtual router %q: another program keeps removing %s from %s (put back %d times within a minute)", r.Name, a.Address, a.Interface, a.PutBack)
 		}

@@ -1,0 +1,26 @@
+package status
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+)
+
+// Some switches return the announcements of a master to it.
+func TestOwnVirtualMACAddressIsNoRival(t *testing.T) {
+	const own = "00:00:5e:00:01:33"
+	for claimant, rival := range map[string]bool{own: false, "02:00:00:00:00:99": true} {
+		v := healthy()
+		r := v.Status().Routers[0]
+		r.VirtualMAC = &api.VirtualMAC{MAC: own}
+		r.Addresses[0].ClaimedBy = claimant
+		r.Addresses[0].Claimed = new(api.Of(time.Millisecond))
+		said := ""
+		v.routerProblems(func(format string, _ ...any) { said += format }, r)
+		if strings.Contains(said, "also claims") != rival {
+			t.Errorf("a claim by %s: problems %q", claimant, said)
+		}
+	}
+}
