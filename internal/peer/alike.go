@@ -4,23 +4,43 @@ import (
 	"cmp"
 	"math/bits"
 	"slices"
+
+	"github.com/haldir-lb/haldir/internal/hindrance"
 )
 
 // Alike is a group of virtual routers of the sender that have the same state. A message contains such groups if it has
 // no room for all Routers. Only directors with the same configuration can decode the groups.
 type Alike struct {
-	State    string `json:"state"`
-	Priority uint8  `json:"priority"`
-	Why      string `json:"why,omitempty"`
-	Lacks    string `json:"lacks,omitempty"`
-	Serves   bool   `json:"serves,omitempty"`
-	Outage   string `json:"outage,omitempty"`
-	Ceded    bool   `json:"ceded,omitempty"`
-	Of       []byte `json:"of"` // a bit for each virtual router, in the order of their names
+	State    string              `json:"state"`
+	Priority uint8               `json:"priority"`
+	Bar      hindrance.Hindrance `json:"bar,omitzero"`
+	Lack     hindrance.Hindrance `json:"lack,omitzero"`
+	BarText  string              `json:"why,omitempty"`
+	LackText string              `json:"lacks,omitempty"`
+	Serves   bool                `json:"serves,omitempty"`
+	Outage   string              `json:"outage,omitempty"`
+	Ceded    bool                `json:"ceded,omitempty"`
+	Of       []byte              `json:"of"` // a bit for each virtual router, in the order of their names
+}
+
+// alikeOf returns the state of a router that it can share with others.
+func alikeOf(r Router) Alike {
+	return Alike{
+		State: r.State, Priority: r.Priority, Bar: r.Bar, Lack: r.Lack, BarText: r.BarText, LackText: r.LackText,
+		Serves: r.Serves, Outage: r.Outage, Ceded: r.Ceded,
+	}
+}
+
+// router returns a member of the group.
+func (a Alike) router(name string) Router {
+	return Router{
+		Name: name, State: a.State, Priority: a.Priority, Bar: a.Bar, Lack: a.Lack, BarText: a.BarText, LackText: a.LackText,
+		Serves: a.Serves, Outage: a.Outage, Ceded: a.Ceded,
+	}
 }
 
 // alwaysFit is the number of Routers that always fit into a message.
-const alwaysFit = 100
+const alwaysFit = 50
 
 // groupAlike returns the groups of routers with the same state, or nil if all Routers fit.
 func groupAlike(routers []Router) []Alike {
@@ -34,12 +54,12 @@ func groupAlike(routers []Router) []Alike {
 	slices.SortFunc(sorted, func(a, b *Router) int { return cmp.Compare(a.Name, b.Name) })
 	var all []Alike
 	for i, r := range sorted {
-		at := slices.IndexFunc(all, func(a Alike) bool {
-			return a.State == r.State && a.Priority == r.Priority && a.Why == r.Why && a.Lacks == r.Lacks && a.Serves == r.Serves && a.Outage == r.Outage && a.Ceded == r.Ceded
-		})
+		state := alikeOf(*r).router("")
+		at := slices.IndexFunc(all, func(a Alike) bool { return a.router("") == state })
 		if at < 0 {
 			at = len(all)
-			all = append(all, Alike{State: r.State, Priority: r.Priority, Why: r.Why, Lacks: r.Lacks, Serves: r.Serves, Outage: r.Outage, Ceded: r.Ceded, Of: make([]byte, (len(sorted)+7)/8)})
+			all = append(all, alikeOf(*r))
+			all[at].Of = make([]byte, (len(sorted)+7)/8)
 		}
 		all[at].Of[i/8] |= 1 << (i % 8)
 	}
@@ -62,7 +82,7 @@ func (m *Message) States(names []string) map[string]Router {
 	for _, a := range m.Alike {
 		for i, name := range names {
 			if i/8 < len(a.Of) && a.Of[i/8]>>(i%8)&1 == 1 {
-				states[name] = Router{Name: name, State: a.State, Priority: a.Priority, Why: a.Why, Lacks: a.Lacks, Serves: a.Serves, Outage: a.Outage, Ceded: a.Ceded}
+				states[name] = a.router(name)
 			}
 		}
 	}

@@ -6,9 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"slices"
-
-	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
 const (
@@ -20,8 +17,10 @@ const (
 	MaxServes = 8
 	// MaxAddresses is the largest number of addresses in Message.Addresses.
 	MaxAddresses = 256
-	// MaxUnserved is the largest number of services in Message.Unserved.
-	MaxUnserved = 3
+	// pageUnserved is the largest number of services in the field Unserved of a datagram. Message.MoreUnserved has the
+	// others, up to maxUnserved in all.
+	pageUnserved = 3
+	maxUnserved  = 200
 	// MaxKeys is the largest number of proofs in Message.Keys.
 	MaxKeys = 4
 	// maxAgo is the maximum age of a connection count, in milliseconds.
@@ -32,8 +31,6 @@ const (
 	// of events in an answer.
 	MaxWants  = 15 * 60_000
 	MaxEvents = 60
-	// maxText is the largest length of a text in a received message.
-	maxText = 256
 )
 
 // page is one datagram of a message. The lists are split across the pages, and all other fields are repeated on each
@@ -47,11 +44,15 @@ type page struct {
 
 // Encode returns the datagrams of a message.
 func Encode(m Message) ([][]byte, error) {
+	m = printable(m)
+	unserved := m.Unserved[:min(len(m.Unserved), maxUnserved)]
+	m.Unserved = unserved[:min(len(unserved), pageUnserved)]
 	p := &packer{head: m}
 	p.head.Routers, p.head.Heard, p.head.NotUp, p.head.Orders, p.head.Events, p.head.Addresses = nil, nil, nil, nil, nil, nil
 	p.room = pageSize - slack - size(page{Version: Version, Message: p.head})
 	p.begin()
 	put(p, groupAlike(m.Routers), func(page *Message) *[]Alike { return &page.Alike })
+	put(p, unserved[len(m.Unserved):], func(page *Message) *[]string { return &page.MoreUnserved })
 	put(p, m.Routers, func(page *Message) *[]Router { return &page.Routers })
 	put(p, m.Heard, func(page *Message) *[]Heard { return &page.Heard })
 	put(p, m.Orders, func(page *Message) *[]Order { return &page.Orders })
@@ -116,7 +117,7 @@ func put[T any](p *packer, entries []T, list func(*Message) *[]T) {
 	}
 }
 
-// decode reads one datagram. It rejects values beyond the limits of a message, and unprintable text.
+// decode reads one datagram. It rejects values beyond the limits of a message, but no text: it makes texts printable.
 func decode(data []byte) (page, error) {
 	var p page
 	if err := json.Unmarshal(data, &p); err != nil {
@@ -129,8 +130,8 @@ func decode(data []byte) (page, error) {
 		return page{}, fmt.Errorf("reading a peer's message: page %d of %d", p.Page, p.Pages)
 	case len(p.Serves) > MaxServes:
 		return page{}, fmt.Errorf("reading a peer's message: %d own addresses, but at most %d are allowed", len(p.Serves), MaxServes)
-	case len(p.Unserved) > MaxUnserved:
-		return page{}, fmt.Errorf("reading a peer's message: %d services without real servers, but at most %d are allowed", len(p.Unserved), MaxUnserved)
+	case len(p.Unserved) > pageUnserved:
+		return page{}, fmt.Errorf("reading a peer's message: %d services without real servers, but at most %d are allowed", len(p.Unserved), pageUnserved)
 	case len(p.Keys) > MaxKeys:
 		return page{}, fmt.Errorf("reading a peer's message: %d keys, but at most %d are allowed", len(p.Keys), MaxKeys)
 	case p.Connections != nil && (p.Connections.Ago < 0 || p.Connections.Ago > maxAgo):
@@ -141,35 +142,13 @@ func decode(data []byte) (page, error) {
 		return page{}, errors.New("reading a peer's message: the sender is missing")
 	}
 	p.limitDurations()
-	texts := slices.Concat([]string{p.Node, p.Run, p.Release, p.Config, p.Reason, p.Signs}, p.Unserved, p.Keys)
-	for _, r := range p.Routers {
-		texts = append(texts, r.Name, r.State, r.Why, r.Lacks, r.Outage, r.Units, r.Move.State, r.Move.Asks, r.Move.Problem, r.Without.Zone())
+	p.Message = printable(p.Message)
+	for i, r := range p.Routers {
+		p.Routers[i] = translate(r)
 	}
-	for _, a := range p.Alike {
-		texts = append(texts, a.State, a.Why, a.Lacks, a.Outage)
-	}
-	for _, h := range p.Heard {
-		texts = append(texts, h.MAC, h.Address.Zone())
-	}
-	for _, a := range slices.Concat(p.Serves, p.Addresses) {
-		texts = append(texts, a.Zone())
-	}
-	for _, n := range p.NotUp {
-		texts = append(texts, n.ID, n.Status, n.Reason)
-	}
-	for _, o := range p.Orders {
-		texts = append(texts, o.Service, o.Real, o.What)
-	}
-	for _, e := range p.Events {
-		texts = append(texts, e.Kind, e.Subject, e.From, e.To, e.Reason, e.Detail)
-	}
-	for _, text := range texts {
-		if len(text) > maxText {
-			return page{}, errors.New("reading a peer's message: a text is too long")
-		}
-		if !safetext.IsLine(text) {
-			return page{}, fmt.Errorf("reading a peer's message: %q is not printable", text)
-		}
+	for i, a := range p.Alike {
+		p.Alike[i] = alikeOf(translate(a.router("")))
+		p.Alike[i].Of = a.Of
 	}
 	return p, nil
 }

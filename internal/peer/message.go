@@ -10,6 +10,8 @@ import (
 	"net/netip"
 	"reflect"
 	"slices"
+
+	"github.com/haldir-lb/haldir/internal/hindrance"
 )
 
 // Version is the version of the messages. Other versions are ignored.
@@ -46,8 +48,10 @@ type Message struct {
 	// sends.
 	DropsReceived bool `json:"drops_received,omitempty"`
 	DropsSent     bool `json:"drops_sent,omitempty"`
-	// Unserved lists the names of services with too few real servers, at most MaxUnserved.
+	// Unserved lists the names of services with too few real servers. Releases up to 0.4.0 send only the first three.
 	Unserved []string `json:"unserved,omitempty"`
+	// MoreUnserved continues Unserved in a datagram. It is empty in a whole message.
+	MoreUnserved []string `json:"more_unserved,omitempty"`
 	// Keys holds a proof for each advert-signing key in the sender's key file, at most MaxKeys. Signs is the proof of
 	// the key that the sender signs with. Both fields are empty if the sender does not sign adverts. Only a node that
 	// has the key can make its proof.
@@ -95,23 +99,21 @@ type Connections struct {
 	Ago  int64 `json:"ago_ms"` // how long before the message they were counted
 }
 
-// Nothing, as the value of Router.Lacks, means that the host has everything.
-const Nothing = "nothing"
-
 // Router is one virtual router of the sender.
 type Router struct {
 	Name  string `json:"name"`
 	State string `json:"state"`
 	// Priority is the effective priority.
 	Priority uint8 `json:"priority"`
-	// Why is the reason why the sender cannot become master, if there is one.
-	Why string `json:"why,omitempty"`
-	// Lacks is what the sender's host lacks to serve the router, as in "eth1 does not exist". The constant Nothing
-	// means that the host has everything. An empty string means unknown, as in messages from versions without this
-	// field.
-	Lacks string `json:"lacks,omitempty"`
-	// Without is the first virtual address that the host cannot hold because of the problem in Lacks. It is zero if
-	// Lacks concerns only the services.
+	// Bar is what keeps the sender from becoming master, or makes it the last resort. Lack is what its host lacks to serve
+	// the router. Hindered sets these fields and their texts.
+	Bar  hindrance.Hindrance `json:"bar,omitzero"`
+	Lack hindrance.Hindrance `json:"lack,omitzero"`
+	// BarText and LackText carry the details of Bar and Lack. Releases up to 0.4.0 send and read only these.
+	BarText  string `json:"why,omitempty"`
+	LackText string `json:"lacks,omitempty"`
+	// Without is the first virtual address that the host cannot hold because of Lack. It is zero if Lack
+	// concerns only the services.
 	Without netip.Addr `json:"without,omitzero"`
 	// Serves is true if the sender is master, and has evidence that clients are served. Outage is the reason why they
 	// are not, if it knows one. Versions without these fields report neither.

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/haldir-lb/haldir/internal/hindrance"
 )
 
 func TestJudge(t *testing.T) {
@@ -63,6 +65,7 @@ func TestJudge(t *testing.T) {
 			EffectivePriority{Priority: 100, Why: "interface eth1 down, script not checked yet"}},
 	} {
 		got := Judge(test.base, test.factors, test.before, test.late)
+		got.Bar = hindrance.Hindrance{} // see TestBarNamesKindAndTrackers
 		if got != test.want {
 			t.Errorf("%s: %+v, want %+v", test.name, got, test.want)
 		}
@@ -146,4 +149,28 @@ func TestChangesStayWithinTheirBounds(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestBarNamesKindAndTrackers(t *testing.T) {
+	var (
+		failed   = Factor{Name: "uplink", Status: Down}
+		awaited  = Factor{Name: "script"}
+		weighted = Factor{Name: "bonus", Status: Up, Weight: 10}
+		excused  = Factor{Name: "proxy", Status: Down, LastResort: true}
+		replica  = Factor{Name: "patroni", Status: Down, Follows: true}
+	)
+	for _, test := range []struct {
+		factors []Factor
+		want    hindrance.Hindrance
+	}{
+		{[]Factor{weighted}, hindrance.Hindrance{}},
+		{[]Factor{weighted, awaited}, hindrance.Of(hindrance.Starting, "script")},
+		{[]Factor{awaited, failed, replica}, hindrance.Of(hindrance.Tracker, "uplink")},
+		{[]Factor{weighted, excused}, hindrance.Of(hindrance.LastResort, "proxy")},
+		{[]Factor{excused, replica}, hindrance.Of(hindrance.NotLeader)},
+	} {
+		if got := Judge(100, test.factors, EffectivePriority{}, false).Bar.Described(""); got != test.want {
+			t.Errorf("%+v: %#v, want %#v", test.factors, got, test.want)
+		}
+	}
 }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"net/netip"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/hindrance"
 )
 
 // A router whose host lacks something becomes a last resort, whatever its configured priority is. A node decides this
@@ -24,6 +26,8 @@ const flapTime = time.Minute
 // Lack is something that a host lacks to serve a virtual router. The zero value means that nothing is lacking.
 type Lack struct {
 	What string `json:"what"` // as in "eth1 does not exist"
+	// Subject is the interface, address, service or part of the kernel that it concerns.
+	Subject string `json:"subject,omitempty"`
 	// Address is the first virtual address that the host cannot hold because of this lack. It is zero if the lack
 	// concerns the services.
 	Address netip.Addr `json:"address,omitzero"`
@@ -32,6 +36,14 @@ type Lack struct {
 	Tried bool `json:"tried,omitempty"`
 	// Minor is true if most clients are served despite the lack. Such a lack affects only the priority.
 	Minor bool `json:"minor,omitempty"`
+}
+
+// Hindrance returns the lack as a hindrance, which is zero if nothing is lacking.
+func (l Lack) Hindrance() hindrance.Hindrance {
+	if l.What == "" {
+		return hindrance.Hindrance{}
+	}
+	return hindrance.Of(hindrance.Host, l.Subject).Described(l.What)
 }
 
 // LackRecord tracks over time what a host lacks to serve a virtual router. The zero value is ready to use.
@@ -83,5 +95,12 @@ func (s EffectivePriority) WithLack(what string) EffectivePriority {
 		what = s.Why + ", " + what
 	}
 	s.Why = what
+	switch {
+	case s.Eligible:
+		s.Bar.Kind = hindrance.LastResort
+	case !s.Bar.Is(hindrance.Tracker): // the node is no healthy replica, and its start will not make it ready
+		s.Bar = hindrance.Of(hindrance.Absent)
+	}
+	s.Bar.Detail = what
 	return s
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -120,19 +121,17 @@ type EffectivePriority struct {
 	Eligible bool
 	// Waiting is true if the router is ineligible only because a tracker is not checked yet.
 	Waiting bool
-	// Follows is true if this node is known not to be the leader. If nothing else keeps it out, Why is NotLeader.
+	// Follows is true if this node is known not to be the leader.
 	Follows bool
 	// LastResort is true if the router serves only if no better node can. Priority then equals the constant LastResort.
 	LastResort bool
-	// Why lists the trackers that affect the result; empty if there are none.
+	// Why lists the trackers that affect the result, for people; empty if there are none.
 	Why string
-	// Unserved lists the servers of this host that do not answer, as in "tcp 127.0.0.1:80 is down". It is empty if all
-	// answer, or if no tracker watches them. The weights of the trackers do not matter.
-	Unserved string
+	// Bar is what makes the router ineligible or a last resort, if anything does.
+	Bar hindrance.Hindrance
+	// Servers names the servers of this host that do not answer, if trackers watch them. Their weights do not matter.
+	Servers hindrance.Hindrance
 }
-
-// NotLeader is the value of EffectivePriority.Why on a healthy replica. Other directors compare their messages with it.
-const NotLeader = string(vrrp.ReasonNotLeader)
 
 // Ineligible returns why the router must not be master, or "" if it may.
 func (s EffectivePriority) Ineligible() vrrp.Reason {
@@ -191,7 +190,7 @@ func Judge(base uint8, factors []Factor, before EffectivePriority, late bool) Ef
 		}
 	}
 	if s.Follows && s.Eligible {
-		s.Eligible, why = false, []string{NotLeader}
+		s.Eligible, why = false, []string{hindrance.Of(hindrance.NotLeader).String()}
 	}
 	s.LastResort = s.LastResort && s.Eligible
 	switch {
@@ -205,30 +204,50 @@ func Judge(base uint8, factors []Factor, before EffectivePriority, late bool) Ef
 		s.Priority = Clamp(base, sum)
 	}
 	s.Waiting = s.Waiting && !slices.ContainsFunc(factors, Factor.Fails)
-	s.Why, s.Unserved = strings.Join(why, ", "), unserved(factors)
+	s.Why = strings.Join(why, ", ")
+	s.Bar = s.bar(factors, late)
+	s.Servers = serversDown(factors)
 	return s
 }
 
-// unserved describes the trackers of servers that are down.
-func unserved(factors []Factor) string {
-	var down []string
-	everUp := false
+// bar returns the value of the field Bar.
+func (s EffectivePriority) bar(factors []Factor, late bool) hindrance.Hindrance {
+	failing := func(f Factor) bool { return f.Fails() && !f.Follows }
+	awaited := func(f Factor) bool { return f.Status == Unknown && (f.required() || !late) }
+	switch {
+	case slices.ContainsFunc(factors, failing):
+		return hindrance.Of(hindrance.Tracker, namesOf(factors, failing)...).Described(s.Why)
+	case s.Waiting:
+		return hindrance.Of(hindrance.Starting, namesOf(factors, awaited)...)
+	case s.Follows:
+		return hindrance.Of(hindrance.NotLeader)
+	case s.LastResort && s.Why != "":
+		return hindrance.Of(hindrance.LastResort, namesOf(factors, Factor.Lasts)...).Described(s.Why)
+	}
+	return hindrance.Hindrance{}
+}
+
+// serversDown returns the value of EffectivePriority.Servers.
+func serversDown(factors []Factor) hindrance.Hindrance {
+	down := func(f Factor) bool { return f.Server && f.Status == Down && !f.Follows }
+	names := namesOf(factors, down)
+	switch {
+	case len(names) == 0:
+		return hindrance.Hindrance{}
+	case slices.ContainsFunc(factors, func(f Factor) bool { return down(f) && !f.NeverUp }):
+		return hindrance.Of(hindrance.ServerDown, names...)
+	}
+	return hindrance.Of(hindrance.ServerNeverUp, names...)
+}
+
+// namesOf returns the names of the factors that match.
+func namesOf(factors []Factor, matches func(Factor) bool) (names []string) {
 	for _, f := range factors {
-		if f.Server && f.Status == Down && !f.Follows {
-			down, everUp = append(down, f.Name), everUp || !f.NeverUp
+		if matches(f) {
+			names = append(names, f.Name)
 		}
 	}
-	is, were := "is", "was"
-	if len(down) > 1 {
-		is, were = "are", "were"
-	}
-	switch {
-	case len(down) == 0:
-		return ""
-	case !everUp:
-		return strings.Join(down, " and ") + " " + were + " never up"
-	}
-	return strings.Join(down, " and ") + " " + is + " down"
+	return names
 }
 
 // state describes the status.

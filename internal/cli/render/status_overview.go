@@ -9,8 +9,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/track"
+	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
@@ -124,7 +123,7 @@ func nodeRow(n api.NodeRole, s api.Status, p Paint) []string {
 		role, note = p.good(role), "by adverts of "+n.Advert
 	case n.State == "master":
 		role = p.good(role)
-	case n.Hindrance == desired.Stopped && !n.Maintenance:
+	case n.Hindrance == hindrance.Of(hindrance.Stopped).String() && !n.Maintenance:
 		role, note = p.bad("stopped"), ""
 	case n.State == "unknown" && n.Silent > 0:
 		role, note = p.bad(role), "silent for "+brief(n.Silent.Duration())
@@ -132,7 +131,7 @@ func nodeRow(n api.NodeRole, s api.Status, p Paint) []string {
 		role = p.middle(role)
 	case n.Maintenance:
 		role, note = p.middle("maintenance"), ""
-	case n.Hindrance == track.NotLeader:
+	case n.Hindrance == hindrance.Of(hindrance.NotLeader).String():
 		role, note = "replica", ""
 	case n.State == "init" && note == "":
 		role = p.middle("starting")

@@ -13,10 +13,10 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/evidence"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peer"
-	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/internal/util/retry"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -68,8 +68,8 @@ type Own struct {
 	Count    Count
 	// Examined is true once Lacking is complete. The maps are keyed by block name.
 	Examined bool
-	Lacking  map[string]track.Lack
-	Moves    map[string]status.Moved
+	Lacking  map[string]pair.Lack
+	Moves    map[string]pair.Moved
 	Units    map[string]string // see peer.Router
 	Clients  map[string]evidence.Finding
 	// Events returns the events of the journal since a time.
@@ -166,8 +166,7 @@ func (t *Table) message(v node.View, own *Own, at time.Time, room peer.Message) 
 	if v.Maintenance != nil {
 		m.Maintenance, m.Reason = true, safetext.Line(v.Maintenance.Reason, peer.MaxReason)
 	}
-	unserved := desired.Unserved(v.Config, v.Pools, v.Roles)
-	m.Unserved = unserved[:min(len(unserved), peer.MaxUnserved)]
+	m.Unserved = desired.Unserved(v.Config, v.Pools, v.Roles)
 	if slices.ContainsFunc(v.Heard, func(p peer.Peer) bool { return p.Config != m.Config && !p.Silent(at) }) {
 		if all := v.Config.VIPs(); len(all) <= peer.MaxAddresses {
 			m.Addresses = all
@@ -193,8 +192,7 @@ func routerOf(v node.View, own *Own, router *config.VRRP, at time.Time) peer.Rou
 	lack := own.Lacking[block]
 	r := peer.Router{
 		Name: router.Name, State: role.State.String(), Priority: cmp.Or(effective.Priority, router.Priority), For: at.Sub(role.Since).Milliseconds(),
-		Why:   safetext.Line(desired.Hindrance(v.Config, router.Name, v.Roles, effective), peer.MaxReason),
-		Lacks: cmp.Or(lack.What, safetext.Line(effective.Unserved, peer.MaxReason)), Without: lack.Address, Units: own.Units[block],
+		Without: lack.Address, Units: own.Units[block],
 		Ceded: role.Ceded && role.State == vrrp.Backup,
 	}
 	if at.Sub(role.Since) < ledTime {
@@ -206,13 +204,11 @@ func routerOf(v node.View, own *Own, router *config.VRRP, at time.Time) peer.Rou
 	if found := own.Clients[block]; role.Holds() {
 		r.Serves, r.Outage = found.Serves(), safetext.Line(found.Outage, peer.MaxReason)
 	}
-	if r.Lacks == "" && own.Examined {
-		r.Lacks = peer.Nothing
-	}
 	if move, moves := own.Moves[block]; moves {
 		r.Move = move.Message(at)
 	}
-	return r
+	bar := desired.Bar(v.Config, router.Name, v.Roles, effective)
+	return r.Hindered(bar, cmp.Or(lack.Hindrance, effective.Servers), own.Examined)
 }
 
 // servesOf returns the addresses of this host that the configuration lists as real servers.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -93,7 +94,7 @@ func (t *Table) keyHolders(now time.Time) []peer.Peer {
 	if slices.ContainsFunc(trusted, func(p peer.Peer) bool { return !p.Silent(now) }) {
 		return trusted
 	}
-	return append(trusted, status.Trusted(t.index.Config, t.masters, t.ignored(now))...)
+	return append(trusted, pair.Trusted(t.index.Config, t.masters, t.ignored(now))...)
 }
 
 // OtherKey returns a director that lacks the first key of the file, and the remedy.

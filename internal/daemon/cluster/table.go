@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -53,7 +54,7 @@ type Table struct {
 func New(run string, x *node.Index, log *slog.Logger) *Table {
 	t := &Table{log: log, index: x, run: run, signer: peer.NewSigner(run), book: peer.NewBook(run), unproven: peer.NewBook(run)}
 	t.book.Expects = func(name string, from netip.Addr) bool {
-		return slices.Contains(t.index.Nodes, name) || status.Proven(t.index.Config, t.masters, from)
+		return slices.Contains(t.index.Nodes, name) || pair.Proven(t.index.Config, t.masters, from)
 	}
 	t.unproven.Expects = t.book.Expects
 	return t
@@ -167,7 +168,7 @@ func (t *Table) Peers(now time.Time) (heard, trusted []peer.Peer) {
 	if heard = t.book.Peers(now); len(heard) == 0 {
 		return nil, nil
 	}
-	return heard, status.Trusted(t.index.Config, t.masters, heard)
+	return heard, pair.Trusted(t.index.Config, t.masters, heard)
 }
 
 // Directors returns the addresses of the other directors, including the addresses at which they are real servers.
@@ -175,7 +176,7 @@ func (t *Table) Peers(now time.Time) (heard, trusted []peer.Peer) {
 func (t *Table) Directors(now time.Time) (all []netip.Addr) {
 	_, trusted := t.Peers(now)
 	for _, other := range trusted {
-		if now.Sub(other.Last) < silentTimeout || status.Proven(t.index.Config, t.masters, other.From) {
+		if now.Sub(other.Last) < silentTimeout || pair.Proven(t.index.Config, t.masters, other.From) {
 			all = append(append(all, other.From.Unmap()), other.Serves...)
 		}
 	}
@@ -186,7 +187,7 @@ func (t *Table) Directors(now time.Time) (all []netip.Addr) {
 func (t *Table) ignored(now time.Time) []peer.Peer {
 	counted := t.book.Peers(now)
 	return slices.DeleteFunc(t.unproven.Peers(now), func(p peer.Peer) bool {
-		return node.HeardIn(counted, p, now) || p.Silent(now) || !status.Concerns(t.index.Config, t.masters, p)
+		return node.HeardIn(counted, p, now) || p.Silent(now) || !pair.Concerns(t.index.Config, t.masters, p)
 	})
 }
 

@@ -7,7 +7,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
-	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/daemon/verdict"
 	"github.com/haldir-lb/haldir/internal/peer"
 )
@@ -58,7 +58,7 @@ func (w *VerdictWatch) Record(v node.View, present verdict.Verdict) (journal.Eve
 func steadyAfter(c *config.Config) time.Duration {
 	steady := minSteady
 	for i := range c.VRRP {
-		steady = max(steady, status.SteadyIntervals*c.VRRP[i].Interval)
+		steady = max(steady, pair.SteadyIntervals*c.VRRP[i].Interval)
 	}
 	return steady
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -158,31 +159,42 @@ func (p *Probes) track(c *config.Config) {
 	}
 }
 
-// Stopped is the hindrance of a node that has handed over to stop.
-const Stopped = "haldir is stopped"
-
-// Hindrance returns why this node cannot be master of a router. It is empty if it can.
-func Hindrance(c *config.Config, router string, roles map[string]Role, effective track.EffectivePriority) string {
+// Bar returns what keeps this node from becoming master of a router, or makes it the last resort.
+func Bar(c *config.Config, router string, roles map[string]Role, effective track.EffectivePriority) hindrance.Hindrance {
 	role := roles[router]
+	absent := hindrance.Of(hindrance.Absent).Described(string(role.Reason))
 	switch {
 	case role.State.Holds(), role.Arriving:
-		return ""
-	case effective.Why == track.NotLeader && cannotAdvertise(role.Reason):
-		return string(role.Reason)
-	case (!effective.Eligible || effective.LastResort) && effective.Why != "":
-		return effective.Why
-	case role.State != vrrp.Init:
-		return ""
+		return hindrance.Hindrance{}
+	case effective.Bar.Is(hindrance.NotLeader) && cannotAdvertise(role.Reason):
+		return absent
+	case effective.Bar.Is(hindrance.LastResort) && role.State == vrrp.Init:
+		return absent.Described(effective.Bar.Detail)
+	case effective.Bar.Exists():
+		return effective.Bar
+	case role.State != vrrp.Init, role.Reason == "":
+		return hindrance.Hindrance{}
 	}
 	switch role.Reason {
 	case vrrp.ReasonGroupFault:
-		return cmp.Or(groupFault(c, router, roles), string(role.Reason))
+		return absent.Described(cmp.Or(groupFault(c, router, roles), absent.Detail))
 	case vrrp.ReasonSuccessor, vrrp.ReasonHandoverTimeout:
-		return cmp.Or(groupFault(c, router, roles), Stopped)
+		if fault := groupFault(c, router, roles); fault != "" {
+			return absent.Described(fault)
+		}
+		return hindrance.Of(hindrance.Stopped)
 	case vrrp.ReasonShutdown:
-		return Stopped
+		return hindrance.Of(hindrance.Stopped)
+	case vrrp.ReasonMaintenance:
+		return hindrance.Of(hindrance.Maintenance)
+	case vrrp.ReasonNotLeader:
+		return hindrance.Of(hindrance.NotLeader)
+	case vrrp.ReasonWaiting:
+		return hindrance.Of(hindrance.Starting)
+	case vrrp.ReasonRemoved:
+		absent.Kind = hindrance.Removed
 	}
-	return string(role.Reason)
+	return absent
 }
 
 // groupFault returns why the routers that move together with this one cannot run: the reason and the name of the faulty

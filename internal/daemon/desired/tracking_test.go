@@ -14,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/load"
+	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -31,11 +32,11 @@ func TestHindranceNamesTheMemberThatCannotRun(t *testing.T) {
 		{"the other family has no address", Role{State: vrrp.Init, Reason: vrrp.ReasonGroupFault}, Role{State: vrrp.Init, Reason: vrrp.ReasonNoSource}, "no source address (edge/ipv6)"},
 		{"it handed over for that reason", stopped, Role{State: vrrp.Init, Reason: vrrp.ReasonNoSource}, "no source address (edge/ipv6)"},
 		{"the cause has just ended", Role{State: vrrp.Init, Reason: vrrp.ReasonGroupFault}, Role{State: vrrp.Backup}, "the group cannot run"},
-		{"haldir stops", stopped, stopped, Stopped},
+		{"haldir stops", stopped, stopped, hindrance.Of(hindrance.Stopped).String()},
 		{"the other family can run", Role{State: vrrp.Backup}, Role{State: vrrp.Backup}, ""},
 	} {
 		roles := map[string]Role{"edge": test.role, configtest.DualName: test.dual}
-		if got := Hindrance(configtest.DualStack("lvs1"), "edge", roles, track.EffectivePriority{Priority: 150, Eligible: true}); got != test.want {
+		if got := Bar(configtest.DualStack("lvs1"), "edge", roles, track.EffectivePriority{Priority: 150, Eligible: true}).String(); got != test.want {
 			t.Errorf("%s: %q, want %q", test.name, got, test.want)
 		}
 	}

@@ -13,6 +13,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/track"
@@ -80,10 +82,10 @@ func (l lacks) update(h hostFacts, now time.Time) (next time.Time) {
 func (h *hostFacts) findLack(v *config.VRRP) track.Lack {
 	for _, a := range h.Elsewhere[v.Name] {
 		if h.links.synced && !h.links.exist[a.Interface] {
-			return track.Lack{What: a.Interface + " does not exist", Address: a.Prefix.Addr()}
+			return track.Lack{What: a.Interface + " does not exist", Subject: a.Interface, Address: a.Prefix.Addr()}
 		}
 		if up, known := h.links.up[a.Interface]; known && !up {
-			return track.Lack{What: a.Interface + " has no carrier", Address: a.Prefix.Addr()}
+			return track.Lack{What: a.Interface + " has no carrier", Subject: a.Interface, Address: a.Prefix.Addr()}
 		}
 	}
 	for _, f := range h.outcome.Addresses.Failed {
@@ -91,10 +93,12 @@ func (h *hostFacts) findLack(v *config.VRRP) track.Lack {
 			continue
 		}
 		what := fmt.Sprintf("cannot add %s: %v", f.Address.Prefix, f.Err)
+		subject := f.Address.Prefix.Addr().String()
 		if errors.Is(f, netif.ErrNoInterface) {
+			subject = f.Address.Interface
 			what = f.Address.Interface + " does not exist"
 		}
-		return track.Lack{What: what, Address: f.Address.Prefix.Addr(), Tried: true}
+		return track.Lack{What: what, Subject: subject, Address: f.Address.Prefix.Addr(), Tried: true}
 	}
 	if lack := h.findServiceLack(v.Name); lack.What != "" {
 		return lack
@@ -129,21 +133,21 @@ func (h *hostFacts) findServiceLack(block string) track.Lack {
 		case s.VRRP != block:
 			continue
 		case errors.Is(h.outcome.TableErr, ipvsctl.ErrUnavailable):
-			return track.Lack{What: "the kernel has no ip_vs"}
+			return track.Lack{What: "the kernel has no ip_vs", Subject: "ip_vs"}
 		case errors.Is(h.outcome.TableErr, syscall.EPERM):
-			return track.Lack{What: "haldir lacks the privilege to change the IPVS table"}
+			return track.Lack{What: "haldir lacks the privilege to change the IPVS table", Subject: "ip_vs"}
 		case slices.Contains(h.outcome.NoSchedulers, s.Scheduler):
-			return track.Lack{What: fmt.Sprintf("the kernel has no scheduler %s for service %s", s.Scheduler, s.Name)}
+			return track.Lack{What: fmt.Sprintf("the kernel has no scheduler %s for service %s", s.Scheduler, s.Name), Subject: s.Name}
 		case s.FWMark != 0 && lasts(h.outcome.MarkErr):
-			return track.Lack{What: fmt.Sprintf("cannot mark packets for service %s: %v", s.Name, h.outcome.MarkErr), Tried: true}
+			return track.Lack{What: fmt.Sprintf("cannot mark packets for service %s: %v", s.Name, h.outcome.MarkErr), Subject: s.Name, Tried: true}
 		case s.SNAT() && lasts(h.outcome.SNATErr):
-			return track.Lack{What: fmt.Sprintf("cannot replace the source for service %s: %v", s.Name, h.outcome.SNATErr)}
+			return track.Lack{What: fmt.Sprintf("cannot replace the source for service %s: %v", s.Name, h.outcome.SNATErr), Subject: s.Name}
 		}
 		keys := desired.ServiceKeys(s)
 		for _, f := range h.outcome.Table.Failed {
 			refused := errors.Is(f, ipvsctl.ErrNoModule) || errors.Is(f, ipvsctl.ErrNoTunnel) || errors.Is(f, syscall.EPERM)
 			if refused && slices.Contains(keys, f.Op.Service.Key) {
-				return track.Lack{What: fmt.Sprintf("the kernel cannot load service %s: %v", s.Name, f.Err), Tried: true}
+				return track.Lack{What: fmt.Sprintf("the kernel cannot load service %s: %v", s.Name, f.Err), Subject: s.Name, Tried: true}
 			}
 		}
 	}
@@ -208,14 +212,14 @@ func (l lacks) resume(saved map[string]track.Lack, now time.Time) {
 
 // lacking returns what this host lacks now, by the name of the block. If a block has no addresses and routes, only its
 // hooks do something for clients, such as moving an address. So a failed hook of such a block also counts as a lack.
-func (d *Director) lacking(v node.View) map[string]track.Lack {
-	all := make(map[string]track.Lack)
-	for name, what := range d.resources.Lacks(v) {
-		all[name] = track.Lack{What: what}
+func (d *Director) lacking(v node.View) map[string]pair.Lack {
+	all := make(map[string]pair.Lack)
+	for name, lack := range d.resources.Lacks(v) {
+		all[name] = pair.Lack{Hindrance: lack}
 	}
 	for name, record := range d.tracking.lacks {
 		if record.What != "" && !record.Minor {
-			all[name] = record.Lack
+			all[name] = pair.Lack{Hindrance: record.Hindrance(), Address: record.Address}
 		}
 	}
 	for i := range v.Config.VRRP {
@@ -224,7 +228,8 @@ func (d *Director) lacking(v node.View) map[string]track.Lack {
 			continue
 		}
 		if r := d.hooks.notifier.Reports()[notify.Subject{Name: b.Name}]; r.State == notify.Master && r.Problem != "" {
-			all[b.Name] = track.Lack{What: safetext.Line("the notification of its master failed ("+r.Problem+")", peer.MaxReason)}
+			detail := safetext.Line("the notification of its master failed ("+r.Problem+")", peer.MaxReason)
+			all[b.Name] = pair.Lack{Hindrance: hindrance.Of(hindrance.Host).Described(detail)}
 		}
 	}
 	return all

@@ -353,7 +353,7 @@ func TestMessagesDoNotFollowAFlappingInterface(t *testing.T) {
 			one.plug(i%2 == 0)
 			settle(2 * time.Second)
 			told := two.lastMessage().Routers
-			if len(told) != 1 || told[0].Priority != track.LastResort || told[0].Why != "eth1 does not exist" {
+			if len(told) != 1 || told[0].Priority != track.LastResort || told[0].BarText != "eth1 does not exist" {
 				t.Errorf("after change %d, lvs1 reports %+v, want a last resort without eth1", i+1, told)
 			}
 		}

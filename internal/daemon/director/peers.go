@@ -12,8 +12,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/cluster"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/daemon/splitbrain"
-	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -73,8 +73,8 @@ func (d *Director) syncPeers(v node.View) {
 }
 
 // pairOf returns what this director knows of all directors. The result shares the maps of the view.
-func (d *Director) pairOf(v node.View) status.Pair {
-	p := status.Pair{
+func (d *Director) pairOf(v node.View) pair.Pair {
+	p := pair.Pair{
 		Now: v.Now, Since: d.cluster.since, Config: v.Config, Roles: v.Roles, Priorities: v.Priorities, Maintenance: v.Maintenance,
 		Peers: v.Heard, Masters: v.Masters, Pools: v.Pools, OtherMasters: d.splitBrain.Report(),
 		Offers: v.Offers, Firewall: d.speaker.drops(), Lacking: d.lacking(v), Moves: d.resources.Moves(), Clients: d.clients.derive(v, &d.health),

@@ -29,6 +29,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/splitbrain"
 	"github.com/haldir-lb/haldir/internal/drill/history"
 	"github.com/haldir-lb/haldir/internal/drill/report"
+	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
@@ -183,12 +184,20 @@ func TestDirectorsOfEarlierReleasesAreUnderstood(t *testing.T) {
 		probes := desired.NewProbes(c)
 		for _, recorded := range recordedMessages(t, folder) {
 			recorded.Alike = nil // Encode derives the groups from the routers
+			for i, r := range recorded.Routers {
+				// The texts that an earlier release needs follow from the hindrances that its own texts were read as.
+				r = r.Hindered(r.Bar, r.Lack, r.LackText != "")
+				r.Bar, r.Lack = hindrance.Hindrance{}, hindrance.Hindrance{}
+				recorded.Routers[i] = r
+			}
 			ours, err := peer.Encode(recorded.Message)
 			testenv.Must(t, err)
 			if len(ours) != len(recorded.datagrams) {
 				t.Fatalf("the message has %d datagrams, want %d", len(ours), len(recorded.datagrams))
 			}
 			for i, datagram := range recorded.datagrams {
+				// The age of a router without a transition is the longest duration, which the decoder limits to 50 years.
+				datagram = bytes.ReplaceAll(datagram, []byte(`"for_ms":9223372036854`), []byte(`"for_ms":1576800000000`))
 				testenv.Contains(t, ours[i], datagram)
 			}
 			if recorded.Config != c.Digest() {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/handover"
-	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
@@ -82,7 +82,7 @@ func TestWaitingMaintenanceBeginsWhenTheOtherNodeReportsThatItCanServe(t *testin
 		for range 3000 {
 			snapshot, err := handoverNode{n.director}.Snapshot(t.Context())
 			testenv.Must(t, err)
-			if slices.ContainsFunc(snapshot.Pair.Facts().Routers[0].On, func(on verdict.On) bool { return on.Node == n.other.name && on.Can }) {
+			if slices.ContainsFunc(snapshot.Pair.Facts().Routers[0].On, func(on pair.On) bool { return on.Node == n.other.name && on.Can }) {
 				break
 			}
 			s.pass(time.Millisecond)

@@ -63,7 +63,7 @@ func TestForgedMessageDoesNotPreventHandover(t *testing.T) {
 		n.start()
 		settle(election)
 		says := func(from, run string, seq uint64, state, why string) []api.Handover {
-			link.hearFrom(t, from, peer.Message{Node: "lvs2", Run: run, Seq: seq, Routers: []peer.Router{{Name: "edge", State: state, Priority: 100, Why: why}}})
+			link.hearFrom(t, from, peer.Message{Node: "lvs2", Run: run, Seq: seq, Routers: []peer.Router{{Name: "edge", State: state, Priority: 100, BarText: why}}})
 			result, err := n.director.backend.Failover(t.Context(), api.FailoverRequest{})
 			testenv.Must(t, err)
 			// If nothing speaks against an attempt, it fails, because there is no second speaker.

@@ -36,12 +36,13 @@ func (s *Snapshot) preferredNode(v config.VRRP) string {
 
 // misplacedRouters returns what a failback moves.
 func (s *Snapshot) misplacedRouters() (p plan) {
+	facts := s.Pair.Facts()
 	for _, v := range s.Routers {
 		role, preferred, why := s.Roles[v.Name], s.preferredNode(v), ""
 		switch {
 		case preferred == "":
 		case role.State == vrrp.Master && preferred != s.Config.Node:
-			if why = cmp.Or(whyNoSuccessor(&s.Pair, v, preferred), s.whyOutranked(v, preferred)); why == "" {
+			if why = cmp.Or(s.whyNoSuccessor(facts, v, preferred), s.whyOutranked(v, preferred)); why == "" {
 				p.give = append(p.give, v)
 			}
 		case preferred != s.Config.Node || role.State.Holds():
@@ -70,7 +71,7 @@ func (s *Snapshot) failure(v config.VRRP) string {
 	if _, has := s.Resources[block]; !has {
 		return ""
 	}
-	return s.Pair.Lacking[block].What
+	return s.Pair.Lacking[block].String()
 }
 
 // whyOutranked returns why another node would not take a router over: its trackers have reduced its priority below
@@ -89,8 +90,8 @@ func (s *Snapshot) whyOutranked(v config.VRRP, other string) string {
 // whyNotMaster returns why this node is not master of a router that prefers it; empty if that is unknown.
 func (s *Snapshot) whyNotMaster(v config.VRRP) string {
 	effective := s.Priorities[v.Name]
-	if why := desired.Hindrance(s.Config, v.Name, s.Roles, effective); why != "" {
-		return "this node cannot take it now: " + why
+	if bar := desired.Bar(s.Config, v.Name, s.Roles, effective); bar.Exists() {
+		return "this node cannot take it now: " + bar.String()
 	}
 	if effective.Priority < v.Priority && effective.Why != "" {
 		return fmt.Sprintf("this node has priority %d now instead of %d: %s", effective.Priority, v.Priority, effective.Why)
@@ -120,7 +121,7 @@ func (p *Procedures) reclaim(ctx context.Context, routers []config.VRRP, resourc
 	}
 	return slicesx.Map(routers, func(v config.VRRP) api.Handover {
 		if at, over := taken[v.Name]; over {
-			return api.Handover{Router: v.Name, Taken: true, Took: api.Of(at.Sub(began)), Problem: s.whyUnserved(v)}
+			return api.Handover{Router: v.Name, Taken: true, Took: api.Of(at.Sub(began)), Problem: s.missingResource(v)}
 		}
 		late := fmt.Sprintf("this node did not become master within %v: run haldir failback on the master", timeout)
 		return api.Handover{Router: v.Name, Problem: cmp.Or(s.whyNotMaster(v), late)}
@@ -140,8 +141,8 @@ func (p *Procedures) awaitResources(ctx context.Context, routers []config.VRRP) 
 	return p.node.Snapshot(ctx)
 }
 
-// whyUnserved returns which resource the master of a router lacks; empty if it has all.
-func (s *Snapshot) whyUnserved(v config.VRRP) string {
+// missingResource returns which resource the master of a router lacks; empty if it has all.
+func (s *Snapshot) missingResource(v config.VRRP) string {
 	switch r, has := s.Resources[config.Block(v.Name)]; {
 	case r.Failure != "":
 		return "this node is master, but " + r.Failure

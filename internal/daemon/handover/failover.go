@@ -10,9 +10,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/daemon/status"
-	"github.com/haldir-lb/haldir/internal/peer"
-	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -128,37 +125,4 @@ func (s *Snapshot) mastersToHandOver(names []string) (masters []config.VRRP, ref
 		return nil, fmt.Sprintf("no other node can take over: the priority of %s lists only this node", strings.Join(single, ", ")), nil
 	}
 	return masters, "", nil
-}
-
-// withSuccessor returns the routers that another node might be able to take over, and a problem for each remaining
-// router.
-func (s *Snapshot) withSuccessor(routers []config.VRRP) (ready []config.VRRP, problems []api.Handover) {
-	for _, v := range routers {
-		others := slices.DeleteFunc(v.Priorities.Nodes(), func(name string) bool { return name == s.Config.Node })
-		if why := whyNoSuccessor(&s.Pair, v, others...); why != "" {
-			problems = append(problems, api.Handover{Router: v.Name, Problem: why})
-			continue
-		}
-		ready = append(ready, v)
-	}
-	return ready, problems
-}
-
-// whyNoSuccessor returns why none of the given nodes can take a router over, according to their own reports. The result
-// is empty if any of the nodes might be able to take over.
-func whyNoSuccessor(pair *status.Pair, v config.VRRP, nodes ...string) string {
-	var all []string
-	remedy := ""
-	for _, name := range nodes {
-		why := pair.Hindrance(name, v)
-		incomplete := slices.ContainsFunc(pair.Peers, func(p peer.Peer) bool { return p.Node == name && p.Partial })
-		if why == "" || incomplete {
-			return ""
-		}
-		if why == track.NotLeader {
-			remedy = " (remedy: change the leader in the program that chooses it, and the addresses follow)"
-		}
-		all = append(all, fmt.Sprintf("%s cannot take it now: %s", name, why))
-	}
-	return strings.Join(all, "; ") + remedy
 }

@@ -16,9 +16,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
-	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -42,7 +42,7 @@ func newFakeMaster() *fakeMaster {
 	successor := netip.MustParseAddr("192.0.2.2")
 	v := node.View{Index: node.NewIndex(configtest.Pair("lvs1")), Roles: map[string]desired.Role{"edge": {State: vrrp.Master}}}
 	return &fakeMaster{
-		state: Snapshot{View: v, Pair: status.Pair{Config: v.Config, Roles: v.Roles}},
+		state: Snapshot{View: v, Pair: pair.Pair{Config: v.Config, Roles: v.Roles}},
 		next:  desired.Role{State: vrrp.Backup, Master: successor}, heard: &vrrp.Heard{From: successor}, claimant: "02:00:00:00:00:02",
 	}
 }

@@ -13,11 +13,10 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
-	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
-	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -109,7 +108,7 @@ func (p *Procedures) maintenanceOn(ctx context.Context, request api.MaintenanceR
 			return refuse(result, problems), nil
 		}
 	}
-	if problems := s.unserved(); careful && len(problems) > 0 {
+	if problems := s.withoutServer(); careful && len(problems) > 0 {
 		return refuse(result, problems), nil
 	}
 	file, err := statefile.Stage(p.state.Path(MaintenanceFile), next)
@@ -246,7 +245,7 @@ func (s *Snapshot) electing() bool {
 		}
 		end := role.ElectionEnd(s.InForce(r.Name))
 		started := role.Reason == vrrp.ReasonStart || role.Reason == vrrp.ReasonEligible
-		if started && s.elsewhere(r.Name, func(on verdict.On) bool { return on.Master }) {
+		if started && s.elsewhere(r.Name, func(on pair.On, _ pair.Standing) bool { return on.Master }) {
 			return false // this node would only preempt that master
 		}
 		if len(s.Peers) > 0 && !s.servedElsewhere(r.Name) {
@@ -256,9 +255,9 @@ func (s *Snapshot) electing() bool {
 	})
 }
 
-// unserved returns the virtual routers from which only a tracker keeps this node, while no other node is known to serve. That tracker
+// withoutServer returns the virtual routers from which only a tracker keeps this node, while no other node is known to serve. That tracker
 // may be about to come up.
-func (s *Snapshot) unserved() (problems []api.Handover) {
+func (s *Snapshot) withoutServer() (problems []api.Handover) {
 	for _, r := range s.Own {
 		role := s.Roles[r.Name]
 		if role.State == vrrp.Init && s.Barred(r.Name) == vrrp.ReasonTracker && !s.servedElsewhere(r.Name) {
@@ -274,14 +273,18 @@ func (s *Snapshot) servedElsewhere(router string) bool {
 	if len(s.Peers) == 0 {
 		return len(s.Masters) > 0
 	}
-	return s.elsewhere(router, func(on verdict.On) bool { return on.Master || on.Can })
+	return s.elsewhere(router, func(on pair.On, standing pair.Standing) bool {
+		return on.Master || len(standing.Bars()) == 0 // this node does not serve, so no harm makes clients worse off
+	})
 }
 
 // elsewhere reports whether a condition holds for a virtual router on another director that is neither silent nor leaving.
-func (s *Snapshot) elsewhere(router string, holds func(verdict.On) bool) bool {
-	r, _ := slicesx.Find(s.Pair.Facts().Routers, func(r verdict.Router) bool { return r.Name == router || r.Name == config.Block(router) })
-	return slices.ContainsFunc(r.On, func(on verdict.On) bool {
-		return holds(on) && !on.Leaving && slices.ContainsFunc(s.Alive(), func(p peer.Peer) bool { return p.Node == on.Node && p.Node != s.Config.Node })
+func (s *Snapshot) elsewhere(router string, holds func(pair.On, pair.Standing) bool) bool {
+	facts := s.Pair.Facts()
+	r := facts.Router(router)
+	return slices.ContainsFunc(r.On, func(on pair.On) bool {
+		alive := slices.ContainsFunc(s.Alive(), func(p peer.Peer) bool { return p.Node == on.Node })
+		return alive && on.Node != s.Config.Node && !on.Leaving && holds(on, facts.Standing(r, on))
 	})
 }
 

@@ -15,9 +15,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
-	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
@@ -58,7 +58,7 @@ type Host interface {
 // Snapshot is the state of the node at one moment.
 type Snapshot struct {
 	node.View
-	Pair      status.Pair                // with only the directors that this node trusts
+	Pair      pair.Pair                  // with only the directors that this node trusts
 	Resources map[string]resource.Report // by block name
 	// Announced is, by router, the time since which another station has announced all its addresses.
 	Announced map[string]time.Time

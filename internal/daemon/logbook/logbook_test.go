@@ -11,7 +11,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/track"
@@ -70,10 +72,10 @@ func TestTakeoverWaitsForItsCause(t *testing.T) {
 		want        []string
 	}{
 		"failover":    {vrrp.ReasonMasterResigned, peer.Router{State: "backup", Priority: 150}, false, []string{"INFO", "lvs1 handed over"}},
-		"stop":        {vrrp.ReasonMasterResigned, peer.Router{State: "init", Why: desired.Stopped}, false, []string{"INFO", "stopped on lvs1"}},
-		"maintenance": {vrrp.ReasonMasterResigned, peer.Router{State: "init", Why: "maintenance"}, true, []string{"INFO", "lvs1 is in maintenance"}},
-		"new leader":  {vrrp.ReasonMasterResigned, peer.Router{State: "init", Why: track.NotLeader}, false, []string{"INFO", "not the leader"}},
-		"tracker":     {vrrp.ReasonMasterResigned, peer.Router{State: "init", Why: "interface eth1 down"}, false, []string{"WARN", "on lvs1, interface eth1 down"}},
+		"stop":        {vrrp.ReasonMasterResigned, peer.Router{State: "init", Bar: hindrance.Of(hindrance.Stopped)}, false, []string{"INFO", "stopped on lvs1"}},
+		"maintenance": {vrrp.ReasonMasterResigned, peer.Router{State: "init", Bar: hindrance.Of(hindrance.Maintenance)}, true, []string{"INFO", "lvs1 is in maintenance"}},
+		"new leader":  {vrrp.ReasonMasterResigned, peer.Router{State: "init", Bar: hindrance.Of(hindrance.NotLeader)}, false, []string{"INFO", "not the leader"}},
+		"tracker":     {vrrp.ReasonMasterResigned, peer.Router{State: "init", Bar: hindrance.Of(hindrance.Tracker).Described("interface eth1 down")}, false, []string{"WARN", "on lvs1, interface eth1 down"}},
 		"weight":      {vrrp.ReasonPreempted, peer.Router{State: "backup", Priority: 90}, false, []string{"WARN", "from 150 to 90"}},
 		"cleanup":     {vrrp.ReasonMasterResigned, peer.Router{}, false, []string{"WARN", "without a planned stop"}},
 	} {
@@ -121,37 +123,37 @@ func TestFailedRealServerIsAWarning(t *testing.T) {
 
 func TestVerdictIsAWarningOnceItHasNoExcuse(t *testing.T) {
 	b := newBook(t)
-	judge := func(after time.Duration, lasting bool, other verdict.Node, on verdict.On) {
+	judge := func(after time.Duration, lasting bool, other pair.Node, on pair.On) {
 		b.v.Now = b.v.Now.Add(after)
 		other.Name, other.Heard, on.Node = "lvs1", b.v.Now, "lvs1"
-		f := verdict.Facts{
-			Now: b.v.Now, Silence: time.Second, Nodes: []verdict.Node{other, {Name: "lvs2", Here: true}},
-			Routers: []verdict.Router{{Name: "edge", Address: "192.0.2.100", On: []verdict.On{on, {Node: "lvs2", Master: true}}}},
+		f := pair.Facts{
+			Now: b.v.Now, Silence: time.Second, Nodes: []pair.Node{other, {Name: "lvs2", Here: true}},
+			Routers: []pair.Router{{Name: "edge", Address: "192.0.2.100", On: []pair.On{on, {Node: "lvs2", Master: true}}}},
 		}
 		b.Verdict(b.v, f, verdict.Judge(f), lasting)
 	}
-	able, failed := verdict.On{Can: true}, verdict.On{Why: "process haproxy down"}
+	able, failed := pair.On{Can: true}, pair.On{Bar: hindrance.Of(hindrance.Tracker).Described("process haproxy down")}
 
-	judge(0, true, verdict.Node{OtherConfig: true}, able)
+	judge(0, true, pair.Node{OtherConfig: true}, able)
 	b.want("INFO", "state=differs")
-	judge(patience-time.Second, false, verdict.Node{OtherConfig: true}, able)
+	judge(patience-time.Second, false, pair.Node{OtherConfig: true}, able)
 	b.want()
-	judge(settleTime, false, verdict.Node{OtherConfig: true}, able)
+	judge(settleTime, false, pair.Node{OtherConfig: true}, able)
 	b.want("WARN", "address=192.0.2.100", "state=differs")
-	judge(time.Hour, false, verdict.Node{OtherConfig: true}, able)
+	judge(time.Hour, false, pair.Node{OtherConfig: true}, able)
 	b.want()
 
-	judge(0, true, verdict.Node{Maintenance: true}, failed)
+	judge(0, true, pair.Node{Maintenance: true}, failed)
 	b.want("INFO", "maintenance")
-	judge(time.Hour, false, verdict.Node{Maintenance: true}, failed)
-	judge(time.Second, false, verdict.Node{}, failed)
+	judge(time.Hour, false, pair.Node{Maintenance: true}, failed)
+	judge(time.Second, false, pair.Node{}, failed)
 	b.want()
-	judge(settleTime, false, verdict.Node{}, failed)
+	judge(settleTime, false, pair.Node{}, failed)
 	b.want("WARN", "process haproxy down on lvs1")
 
-	judge(0, true, verdict.Node{}, verdict.On{Master: true})
+	judge(0, true, pair.Node{}, pair.On{Master: true})
 	b.want("ERROR", "two masters")
-	judge(0, true, verdict.Node{}, failed)
+	judge(0, true, pair.Node{}, failed)
 	b.want("INFO", "not redundant")
 }
 

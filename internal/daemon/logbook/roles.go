@@ -12,8 +12,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peer"
-	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -113,7 +113,7 @@ func (b *Book) ownCause(v node.View, router string, reason vrrp.Reason) (cause s
 	case vrrp.ReasonTracker:
 		return cmp.Or(failure, priority.Why, string(reason)), true
 	case vrrp.ReasonGroupFault:
-		return cmp.Or(failure, desired.Hindrance(v.Config, router, v.Roles, priority), string(reason)), true
+		return cmp.Or(failure, desired.Bar(v.Config, router, v.Roles, priority).String(), string(reason)), true
 	case vrrp.ReasonHigherPriority, vrrp.ReasonHigherAddress:
 		return cmp.Or(failure, phrase.Join(string(reason), priority.Why)), failure != ""
 	case vrrp.ReasonHandover: // a master with units or with addresses of a cloud hands over instead of being preempted
@@ -214,7 +214,7 @@ func (o *others) becameMaster(t transition) (s sentence, known bool) {
 		from, cause, failed = p.Node, p.Node+" stopped sending adverts and messages without a planned stop", true
 	default:
 		r := o.router(p, router)
-		from, known = p.Node, !holds(r) && (p.At.After(t.At) || r.Why == track.NotLeader) // a former leader waits for no successor
+		from, known = p.Node, !holds(r) && (p.At.After(t.At) || r.Bar.Is(hindrance.NotLeader)) // a former leader waits for no successor
 		cause, failed = o.reportedCause(p, router, reason)
 	}
 	if failed {
@@ -228,7 +228,9 @@ func (o *others) reportedCause(p *peer.Peer, router string, reason vrrp.Reason) 
 	r, block := o.router(p, router), o.InForce(router)
 	var down []string
 	for _, t := range o.Config.Trackers(*block) {
-		if n, found := slicesx.Find(p.NotUp, func(n peer.NotUp) bool { return n.ID == t.Target() && n.Status == string(healthcheck.Down) }); found {
+		if n, found := slicesx.Find(p.NotUp, func(n peer.NotUp) bool {
+			return n.ID == peer.Printable(t.Target()) && n.Status == string(healthcheck.Down)
+		}); found {
 			down = append(down, t.Name()+" is down"+phrase.InParentheses(n.Reason))
 		}
 	}
@@ -236,14 +238,14 @@ func (o *others) reportedCause(p *peer.Peer, router string, reason vrrp.Reason) 
 	switch configured := block.Priorities.For(p.Node); {
 	case p.Maintenance:
 		return p.Node + " is in maintenance" + phrase.InParentheses(p.Reason), false
-	case r.Why == desired.Stopped:
+	case r.Bar.Is(hindrance.Stopped):
 		return "haldir was stopped on " + p.Node, false
-	case r.Why == track.NotLeader:
+	case r.Bar.Is(hindrance.NotLeader):
 		return p.Node + " is not the leader", false
-	case r.Why == string(vrrp.ReasonRemoved) || r.Name == "":
+	case r.Bar.Is(hindrance.Removed) || r.Name == "":
 		return p.Node + " has a different configuration", false
-	case r.Why != "" || trackers != "" && lower:
-		return fmt.Sprintf("on %s, %s", p.Node, cmp.Or(trackers, r.Why)), true
+	case r.Bar.Exists() || (trackers != "" && lower):
+		return fmt.Sprintf("on %s, %s", p.Node, cmp.Or(trackers, r.Bar.String())), true
 	case lower && r.Priority < configured && p.Config == o.Config.Digest():
 		return fmt.Sprintf("trackers lowered the priority of %s from %d to %d", p.Node, configured, r.Priority), true
 	case reason == vrrp.ReasonPreempted:

@@ -3,11 +3,12 @@ package logbook
 import (
 	"log/slog"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -27,7 +28,7 @@ type loggedVerdict struct {
 
 // Verdict must be called with each verdict that is computed. The argument lasting is true if it is new, and has lasted long enough to be
 // reported. A worse verdict is logged as a warning or an error, unless it has an excuse. Then it is logged again if it outlasts the excuse.
-func (b *Book) Verdict(v node.View, f verdict.Facts, present verdict.Verdict, lasting bool) {
+func (b *Book) Verdict(v node.View, f pair.Facts, present verdict.Verdict, lasting bool) {
 	last, level := &b.verdict, slog.LevelInfo
 	switch {
 	case lasting:
@@ -67,9 +68,9 @@ func levelOf(s verdict.State) slog.Level {
 }
 
 // excused reports whether a verdict of the given age is what a planned step leads to.
-func excused(f verdict.Facts, present verdict.Verdict, age time.Duration) bool {
-	starting := func(r verdict.Router) bool {
-		return slices.ContainsFunc(r.On, func(on verdict.On) bool { return strings.HasPrefix(on.Passing, verdict.Starting) })
+func excused(f pair.Facts, present verdict.Verdict, age time.Duration) bool {
+	starting := func(r pair.Router) bool {
+		return slices.ContainsFunc(r.On, func(on pair.On) bool { return on.Bar.Is(hindrance.Starting) })
 	}
 	switch present.State {
 	case verdict.Differs, verdict.Unknown:
@@ -77,15 +78,15 @@ func excused(f verdict.Facts, present verdict.Verdict, age time.Duration) bool {
 	case verdict.NotServed:
 		return age < patience && len(present.By) == 0 && slices.ContainsFunc(f.Routers, starting)
 	case verdict.NotRedundant:
-		standby := slicesx.Filter(f.Nodes, func(n verdict.Node) bool { return !slices.Contains(present.By, n.Name) })
-		planned := len(standby) > 0 && !slices.ContainsFunc(standby, func(n verdict.Node) bool { return !n.Stopped && !n.Maintenance })
+		standby := slicesx.Filter(f.Nodes, func(n pair.Node) bool { return !slices.Contains(present.By, n.Name) })
+		planned := len(standby) > 0 && !slices.ContainsFunc(standby, func(n pair.Node) bool { return !n.Stopped && !n.Maintenance })
 		return planned || age < patience && slices.ContainsFunc(f.Routers, starting)
 	}
 	return false
 }
 
 // concerned returns the routers that a verdict is about.
-func concerned(v node.View, f verdict.Facts, state verdict.State) []verdict.Router {
+func concerned(v node.View, f pair.Facts, state verdict.State) []pair.Router {
 	unserved := make(map[string]bool) // by router
 	alone := f
 	alone.Nodes = slices.Clone(f.Nodes)
@@ -97,8 +98,8 @@ func concerned(v node.View, f verdict.Facts, state verdict.State) []verdict.Rout
 		}
 		alone.Nodes[i].Unserved = nil
 	}
-	return slicesx.Filter(f.Routers, func(r verdict.Router) bool {
-		alone.Routers = []verdict.Router{r}
+	return slicesx.Filter(f.Routers, func(r pair.Router) bool {
+		alone.Routers = []pair.Router{r}
 		return unserved[r.Name] || verdict.Judge(alone).State == state
 	})
 }

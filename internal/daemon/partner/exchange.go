@@ -9,10 +9,9 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
-	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/daemon/override"
-	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
@@ -90,14 +89,14 @@ func (p *Pair) exchangeWithAll(ctx context.Context) (results []api.Partnership, 
 			problems[name] = silent
 		}
 		for _, other := range v.Heard {
-			if len(v.Nodes) == 0 && p.configs.known.all()[other.Node].Address.IsValid() && status.Concerns(v.Config, v.Masters, other) {
+			if len(v.Nodes) == 0 && p.configs.known.all()[other.Node].Address.IsValid() && pair.Concerns(v.Config, v.Masters, other) {
 				problems[other.Node] = silent // no priority names it, but it has proven the key before
 			}
 		}
 		delete(problems, v.Config.Node)
 		others = slicesx.Filter(v.Heard, func(other peer.Peer) bool {
 			named := other.Node != v.Config.Node && (len(v.Nodes) == 0 || slices.Contains(v.Nodes, other.Node))
-			return named && !other.Silent(v.Now) && status.Concerns(v.Config, v.Masters, other)
+			return named && !other.Silent(v.Now) && pair.Concerns(v.Config, v.Masters, other)
 		})
 		return nil
 	})
@@ -114,7 +113,7 @@ func (p *Pair) exchangeWithAll(ctx context.Context) (results []api.Partnership, 
 		switch {
 		case slices.ContainsFunc(reached, func(r peer.Peer) bool { return r.Node == other.Node }):
 		// Other senders may have used the same name, such as a previous process.
-		case errs[i] != nil && stopped(other): // it counts as silent
+		case errs[i] != nil && pair.Stopped(other): // it counts as silent
 		case errs[i] != nil:
 			problems[other.Node] = reason(errs[i])
 		default:
@@ -125,11 +124,6 @@ func (p *Pair) exchangeWithAll(ctx context.Context) (results []api.Partnership, 
 		results = append(results, api.Partnership{Node: name, Problem: problems[name]})
 	}
 	return results, reached
-}
-
-// stopped reports whether a director has announced its stop.
-func stopped(other peer.Peer) bool {
-	return slices.ContainsFunc(other.Routers, func(r peer.Router) bool { return r.Why == desired.Stopped })
 }
 
 // exchangeWith sends the records of this node to another director, and merges those in its answer.

@@ -13,6 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/daemon/override"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/daemon/reload"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -294,7 +295,7 @@ func (p *Pair) Confirm(ctx context.Context) (api.ConfirmResult, error) {
 func (p *Pair) markSilent(others []api.Partnership) {
 	_ = p.node.Visit(p.env.Background, func(v node.View, _ *override.Book) error {
 		for i, o := range others {
-			if o.Problem != "" && !slices.ContainsFunc(v.Alive(), func(other peer.Peer) bool { return other.Node == o.Node && !stopped(other) }) {
+			if o.Problem != "" && !slices.ContainsFunc(v.Alive(), func(other peer.Peer) bool { return other.Node == o.Node && !pair.Stopped(other) }) {
 				others[i].Problem = silent
 			}
 		}

@@ -15,8 +15,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
-	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
@@ -225,22 +226,20 @@ func summary(changes []string) string {
 // othersOf returns, by virtual router, the other directors that can be master (Able), and those of them that run a
 // configuration with a different digest (Behind). A director that was never heard is in both lists, because it might be
 // running. It is not listed in Rivals.
-func othersOf(pair status.Pair, digest string) map[string]desired.Others {
-	facts := pair.Facts()
-	heard, follows := make(map[string]time.Time), make(map[string]bool)
-	for _, n := range facts.Nodes {
-		heard[n.Name] = n.Heard
-	}
-	for _, p := range pair.Peers {
+func othersOf(known pair.Pair, digest string) map[string]desired.Others {
+	facts := known.Facts()
+	follows := make(map[string]bool)
+	for _, p := range known.Peers {
 		follows[p.Node] = p.Config == digest
 	}
 	all := make(map[string]desired.Others)
 	for _, r := range facts.Routers {
-		here, _ := slicesx.Find(r.On, func(on verdict.On) bool { return on.Node == pair.Config.Node })
+		here := r.At(known.Config.Node)
 		others := desired.Others{Master: here.Master}
 		for _, on := range r.On {
-			last := heard[on.Node]
-			if on.Node == pair.Config.Node || !last.IsZero() && !on.Master && (facts.Now.Sub(last) > facts.Silence || !on.Can) {
+			// A node that would serve badly can be master all the same, so only its bars count.
+			barred := len(facts.Standing(r, on).Bars().Tolerating(hindrance.Unheard)) > 0
+			if on.Node == here.Node || (barred && !on.Master) {
 				continue
 			}
 			others.Able = append(others.Able, on.Node)
@@ -248,7 +247,7 @@ func othersOf(pair status.Pair, digest string) map[string]desired.Others {
 				continue
 			}
 			others.Behind = append(others.Behind, on.Node)
-			if here.Master && on.Can && !on.Master || !here.Master && here.Can && on.Master {
+			if (here.Master && on.Can && !on.Master) || (!here.Master && here.Can && on.Master) {
 				others.Rivals = append(others.Rivals, on.Node)
 			}
 		}

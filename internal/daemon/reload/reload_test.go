@@ -16,7 +16,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
-	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/problems"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
@@ -26,7 +26,7 @@ import (
 type willing struct{}
 
 func (willing) Preview(_ context.Context, running, _ *config.Config) (Preview, error) {
-	return Preview{Pair: status.Pair{Config: running}}, nil
+	return Preview{Pair: pair.Pair{Config: running}}, nil
 }
 func (willing) Activate(context.Context, Candidate) ([]string, error) { return nil, nil }
 func (willing) AwaitHost(context.Context) (apply.Outcome, error)      { return apply.Outcome{}, nil }

@@ -16,7 +16,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
-	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -38,7 +38,7 @@ type Node interface {
 type Preview struct {
 	Keys []vrrp.HMACKey    // for the adverts
 	Live ipvsctl.LiveTable // the changed services in the kernel, or nil if none has changed
-	Pair status.Pair       // with only the directors that this node trusts
+	Pair pair.Pair         // with only the directors that this node trusts
 }
 
 // Options configures a Reloader. director.Options describes the fields.

@@ -71,6 +71,16 @@ type Lost string
 
 func (l Lost) Error() string { return string(l) }
 
+// Fault adds to the error of a job which part of the resource it concerns.
+type Fault struct {
+	Err     error
+	Part    string // such as the name of a unit
+	Stopped bool   // an operator has stopped the part, which has not failed
+}
+
+func (f Fault) Error() string { return f.Err.Error() }
+func (f Fault) Unwrap() error { return f.Err }
+
 func isLost(err error) bool {
 	_, lost := errors.AsType[Lost](err)
 	return lost

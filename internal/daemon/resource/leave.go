@@ -7,6 +7,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -134,7 +136,10 @@ func (b *block) bestBackup(v node.View) string {
 	best, priority := "", uint8(0)
 	for _, p := range v.Alive() {
 		for _, r := range p.Routers {
-			able := r.State == vrrp.Backup.String() && r.Why == "" && (r.Move.State != "" || !b.has(Pulled))
+			// The election does not ask what a node lacks, unless that makes it the last resort.
+			standing := pair.Reported(r)
+			elected := len(standing.Bars()) == 0 && !standing.Has(hindrance.LastResort)
+			able := elected && (r.Move.State != "" || !b.has(Pulled))
 			if config.Block(r.Name) == b.config.Name && able && r.Priority > priority {
 				best, priority = p.Node, r.Priority
 			}

@@ -2,6 +2,7 @@ package resource
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -10,7 +11,8 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
-	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -63,11 +65,11 @@ func (s *Set) Reports() map[string]Report {
 }
 
 // Moves returns the state of the pulled resources, by block name.
-func (s *Set) Moves() map[string]status.Moved {
-	all := make(map[string]status.Moved)
+func (s *Set) Moves() map[string]pair.Moved {
+	all := make(map[string]pair.Moved)
 	for name, b := range s.blocks {
 		if r := b.leastAdvanced(); r != nil {
-			m := status.Moved{Here: r.Reached(), Since: r.Since, Problem: r.problem(), Asks: b.successor()}
+			m := pair.Moved{Here: r.Reached(), Since: r.Since, Problem: r.problem(), Asks: b.successor()}
 			if r.Running == None {
 				m.Again = r.Due
 			}
@@ -104,31 +106,45 @@ const failureMemory = 5 * time.Minute
 
 // Lacks returns why this node does not serve a block although it is master, or probably would not as master, by block name. It leaves out
 // a master's pulled resources, which Moves describes.
-func (s *Set) Lacks(v node.View) map[string]string {
-	all := make(map[string]string)
+func (s *Set) Lacks(v node.View) map[string]hindrance.Hindrance {
+	all := make(map[string]hindrance.Hindrance)
 	for name, b := range s.blocks {
-		if lack := b.lack(v); lack != "" {
-			all[name] = safetext.Line(lack, peer.MaxReason)
+		if lack := b.lack(v); lack.Exists() {
+			all[name] = lack.Described(safetext.Line(lack.Detail, peer.MaxReason))
 		}
 	}
 	return all
 }
 
-func (b *block) lack(v node.View) string {
+func (b *block) lack(v node.View) hindrance.Hindrance {
 	if r := b.first(Exclusive, func(r *resource) bool { return r.Err != nil }); r != nil {
-		return r.problem()
+		return lackOf(r.Err).Described(r.problem())
 	}
 	role := v.RoleOf(&b.config)
 	waits := b.others.Runs && role.State == vrrp.Master && !b.releases()
 	if r := b.first(Exclusive, func(r *resource) bool { return waits && r.Goal() == Away }); r != nil {
-		return fmt.Sprintf("%s, which has not stopped on %s, cannot start", r.spec.Name, cmp.Or(b.others.runsOn, "the other node"))
+		other := cmp.Or(b.others.runsOn, "the other node")
+		detail := fmt.Sprintf("%s, which has not stopped on %s, cannot start", r.spec.Name, other)
+		return hindrance.Of(hindrance.Host).Described(detail)
 	}
 	for _, r := range b.resources {
-		if r.failed != "" && r.Goal() == Away && !role.State.Holds() && v.Now.Sub(r.failedAt) < failureMemory {
-			return r.failure(r.failed)
+		if r.failed.Exists() && r.Goal() == Away && !role.State.Holds() && v.Now.Sub(r.failedAt) < failureMemory {
+			return r.failed
 		}
 	}
-	return ""
+	return hindrance.Hindrance{}
+}
+
+// lackOf returns the kind and the subject of the error of an exclusive resource.
+func lackOf(err error) hindrance.Hindrance {
+	switch fault, known := errors.AsType[Fault](err); {
+	case !known:
+		return hindrance.Of(hindrance.Host)
+	case fault.Stopped:
+		return hindrance.Of(hindrance.UnitStopped, fault.Part)
+	default:
+		return hindrance.Of(hindrance.UnitFailed, fault.Part)
+	}
 }
 
 // failure describes a failed attempt to get the resource.

@@ -1,6 +1,7 @@
 package resource
 
 import (
+	"errors"
 	"iter"
 	"maps"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -52,7 +54,7 @@ type resource struct {
 	// starts here, so that the role does not move back and forth if it starts nowhere.
 	gaveUp bool
 	// failed is why this node could not get the resource when it last had to, and failedAt is when it stopped trying.
-	failed   string
+	failed   hindrance.Hindrance
 	failedAt time.Time
 }
 
@@ -86,7 +88,8 @@ func (s *Set) Configure(c *config.Config, now time.Time) {
 	s.blocks, s.retired = next, retired
 	kept := s.all()
 	for _, r := range old {
-		if r.failed = ""; !slices.Contains(kept, r) {
+		r.failed = hindrance.Hindrance{}
+		if !slices.Contains(kept, r) {
 			s.interrupt(r)
 		}
 	}
@@ -208,9 +211,11 @@ func (s *Set) wakeAt(at, now time.Time) {
 
 func (s *Set) setGoal(r *resource, goal Goal, now time.Time) {
 	if goal != Here && r.Failing() {
-		r.failed, r.failedAt = r.problem(), now
+		fault, _ := errors.AsType[Fault](r.Err)
+		r.failed = hindrance.Of(hindrance.FailedBefore, fault.Part).Described(r.failure(r.problem()))
+		r.failedAt = now
 	} else if r.Reached() && r.Err == nil {
-		r.failed = ""
+		r.failed = hindrance.Hindrance{}
 	}
 	if r.Set(goal, now) {
 		s.interrupt(r)

@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/track"
@@ -108,7 +109,7 @@ func TestPlannedLeaveLetsTheSuccessorActFirst(t *testing.T) {
 
 func TestIneligibleBackupIsNoSuccessor(t *testing.T) {
 	r := newRig(t)
-	r.view.Peers[0].Routers[0].Why = "maintenance"
+	r.view.Peers[0].Routers[0].Bar = hindrance.Of(hindrance.Maintenance)
 	r.Leave(r.view, []string{"edge"}, NewLeave(Shutdown, noon))
 	if asks := r.Moves()["edge"].Asks; asks != "" {
 		t.Errorf("the master asks %q to take the address", asks)
@@ -216,7 +217,7 @@ func TestUnitWaitsForTheFirstMessageOfAnotherNode(t *testing.T) {
 	r.view.Roles["edge"] = desired.Role{State: vrrp.Master}
 	r.run(nil)
 	const want = "unit, which has not stopped on the other node, cannot start"
-	if got := r.Lacks(r.view)["edge"]; got != want {
+	if got := r.Lacks(r.view)["edge"].String(); got != want {
 		t.Errorf("it reports %q, want %q", got, want)
 	}
 	r.view.Now = noon.Add(peer.Silence)

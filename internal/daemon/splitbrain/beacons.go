@@ -7,7 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
-	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -73,7 +73,7 @@ func (d *Detector) Beacon(v node.View, b peer.Beacon, from Location) {
 		return
 	}
 	for name, r := range d.edit() {
-		if r.seen(v.Now, from.Address.String(), status.ByBeacons) {
+		if r.seen(v.Now, from.Address.String(), pair.ByBeacons) {
 			d.began(name, r, v.Now)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
-	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -115,7 +115,7 @@ func (d *Detector) Adopt(router string, role desired.Role, interval time.Duratio
 func (d *Detector) Transition(t vrrp.Transition, role desired.Role, interval time.Duration, now time.Time) {
 	d.Adopt(t.Router, role, interval)
 	r := d.edit()[t.Router]
-	if t.Reason == vrrp.ReasonRival && r.seen(now, t.Master.String(), status.ByAdverts) {
+	if t.Reason == vrrp.ReasonRival && r.seen(now, t.Master.String(), pair.ByAdverts) {
 		d.began(t.Router, r, now)
 	}
 	d.endIfOver(t.Router, r, role, now)
@@ -134,8 +134,8 @@ func (d *Detector) Ongoing(router string) bool {
 }
 
 // Report returns the last second master of each router that has had one.
-func (d *Detector) Report() map[string]status.OtherMaster {
-	all := make(map[string]status.OtherMaster)
+func (d *Detector) Report() map[string]pair.OtherMaster {
+	all := make(map[string]pair.OtherMaster)
 	for name, r := range d.others {
 		if r.Episodes > 0 {
 			all[name] = r.OtherMaster

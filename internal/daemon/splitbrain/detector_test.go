@@ -12,7 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
-	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -70,14 +70,14 @@ func TestEvidenceOfASecondMaster(t *testing.T) {
 		happens  func(*rig)
 		evidence string // empty if there is no split brain
 	}{
-		{"its advert", (*rig).hearRival, status.ByAdverts},
+		{"its advert", (*rig).hearRival, pair.ByAdverts},
 		{"its advert just after the takeover", func(r *rig) {
 			r.v.Now = r.v.Roles["edge"].Since.Add(time.Second)
 			r.hearRival()
 		}, ""},
-		{"an answer", func(r *rig) { r.answerBy("02:00:00:00:00:02") }, status.ByARP},
+		{"an answer", func(r *rig) { r.answerBy("02:00:00:00:00:02") }, pair.ByARP},
 		{"no answer", func(r *rig) { r.answerBy("") }, ""},
-		{"the beacon of a master", beacon(1, lvs2), status.ByBeacons},
+		{"the beacon of a master", beacon(1, lvs2), pair.ByBeacons},
 		{"the beacon of a backup", beacon(0, lvs2), ""},
 		{"a beacon from another address", beacon(1, Location{"eth0", netip.MustParseAddr("192.0.2.66")}), ""},
 	} {

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -47,7 +47,7 @@ type otherMaster struct {
 	// report, and are zero after that comparison. They are also zero if this node already saw a second master.
 	ledFrom, ledUntil time.Time
 
-	status.OtherMaster
+	pair.OtherMaster
 	lastRelease time.Time // when the second master last seemed to have released the addresses
 	ended       time.Time // when it gave way, as it reports; zero if it has not reported that
 }
@@ -112,7 +112,7 @@ func (r *otherMaster) queryEnded(now time.Time, claimant string, routers int) (b
 	if r.role.State != vrrp.Master {
 		return false
 	}
-	begins = claimant != "" && r.seen(now, claimant, status.ByARP)
+	begins = claimant != "" && r.seen(now, claimant, pair.ByARP)
 	next := max(queryInterval, time.Duration(routers)*querySpacing)
 	if !r.Since.IsZero() {
 		next = urgentInterval
@@ -167,7 +167,7 @@ func (r *otherMaster) expiry() time.Time {
 
 // gone reports whether a second master that was found by queries has stopped answering for all addresses.
 func (r *otherMaster) gone() bool {
-	return r.Evidence == status.ByARP && r.unanswered >= r.addresses+spareQueries
+	return r.Evidence == pair.ByARP && r.unanswered >= r.addresses+spareQueries
 }
 
 // released reports whether the second master seems to have released the addresses at the given time, so that this node
@@ -191,7 +191,7 @@ func (r *otherMaster) stoppedAnswering(now time.Time, claimant string) bool {
 	if r.unanswered++; claimant != "" {
 		r.unanswered = 0
 	}
-	return claimant == "" && r.Evidence == status.ByARP && !r.lastRelease.After(r.Seen) && r.released(now, false)
+	return claimant == "" && r.Evidence == pair.ByARP && !r.lastRelease.After(r.Seen) && r.released(now, false)
 }
 
 // overlap returns how long this node and its successor were both master. The parameter since is when the successor became

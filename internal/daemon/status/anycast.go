@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/daemon/verdict"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
@@ -25,7 +26,7 @@ func (v *View) addAnycast(s *api.Status) {
 	if s.OnlyAnycast() {
 		judged := verdict.JudgeOffers(offers)
 		s.Pair = api.PairStatus{
-			State: string(judged.State), Text: judged.Text, Lines: judged.Lines, Remedy: judged.Remedy, Evidence: v.evidence(judged, verdict.Facts{}),
+			State: string(judged.State), Text: judged.Text, Lines: judged.Lines, Remedy: judged.Remedy, Evidence: v.evidence(judged, pair.Facts{}),
 			Served: judged.Served, By: append([]string{}, judged.By...), Nodes: []string{s.Node},
 		}
 	}

@@ -1,54 +1,12 @@
 package status
 
 import (
-	"fmt"
 	"net/netip"
-	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
-
-// Moved is the state of the addresses that a cloud moves to the master of a block.
-type Moved struct {
-	Here  bool // the cloud routes the addresses to this node, as far as is known
-	Since time.Time
-	// Problem is the reason why the last program failed, or empty. Again is the time of the next attempt; zero if a
-	// program is running.
-	Problem string
-	Again   time.Time
-	// Asks is the node that has to take the addresses before this node hands over, or empty.
-	Asks string
-}
-
-// Message returns the state for the other directors.
-func (m Moved) Message(now time.Time) peer.Move {
-	out := peer.Move{State: peer.Away, Asks: m.Asks}
-	if m.Here {
-		out.State = peer.Here
-	} else if out.Problem = m.Problem; m.Problem != "" && m.Again.After(now) {
-		out.Again = m.Again.Sub(now).Milliseconds()
-	}
-	return out
-}
-
-// untaken describes a master that does not have its addresses yet. The text is meant to follow the master's name in a
-// sentence. It is empty if the master has the addresses, or if that is unknown. The argument ago is the age of the
-// report.
-func untaken(m peer.Move, ago time.Duration) string {
-	again := time.Duration(m.Again)*time.Millisecond - ago
-	switch {
-	case m.State != peer.Away:
-		return ""
-	case m.Problem == "":
-		return "is taking it"
-	case again <= 0:
-		return fmt.Sprintf("could not take it (%s), and tries again", m.Problem)
-	}
-	return fmt.Sprintf("could not take it (%s), next try in %d s", m.Problem, (again+time.Second-1)/time.Second)
-}
 
 // moved returns the state of a router's moved addresses for the status. It is nil if there are none.
 func (v *View) moved(r config.VRRP) *api.MovedStatus {

@@ -7,13 +7,14 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // addNodes adds the role of each node to the virtual routers. It uses the facts of the verdict, so that both agree.
-func (v *View) addNodes(routers []api.RouterStatus, facts verdict.Facts) {
+func (v *View) addNodes(routers []api.RouterStatus, facts pair.Facts) {
 	believed := v.Believing()
 	blocks := make(map[string]int)
 	for i, block := range v.Config.VRRP {
@@ -28,10 +29,10 @@ func (v *View) addNodes(routers []api.RouterStatus, facts verdict.Facts) {
 			if on.Node == v.Config.Node {
 				n = v.ownRole(r)
 			} else {
-				n = believed.otherRole(on, r)
+				n = otherRole(&believed, on, r)
 			}
 			n.Node = on.Node
-			if p := believed.peer(on.Node); on.Node == v.Config.Node || p != nil && p.Config == v.Config.Digest() {
+			if p := believed.Latest(on.Node); on.Node == v.Config.Node || p != nil && p.Config == v.Config.Digest() {
 				n.Configured = priorities.For(on.Node)
 			}
 			n.AwaitsFailback = n.AwaitsFailback && n.State == vrrp.Backup.String() && desired.Favourite(priorities) == on.Node
@@ -42,9 +43,11 @@ func (v *View) addNodes(routers []api.RouterStatus, facts verdict.Facts) {
 
 // ownRole returns the role of this node, as its speaker reports it.
 func (v *View) ownRole(r *api.RouterStatus) api.NodeRole {
+	priority := v.Priorities[r.Name]
+	bar := desired.Bar(v.Config, r.Name, v.Roles, priority)
 	n := api.NodeRole{
 		State: r.State, Priority: r.Priority, Maintenance: v.Maintenance != nil, AwaitsFailback: r.Ceded,
-		Hindrance: cmp.Or(v.Lacking[config.Block(r.Name)].What, v.Priorities[r.Name].Unserved, desired.Hindrance(v.Config, r.Name, v.Roles, v.Priorities[r.Name])),
+		Hindrance: cmp.Or(v.Lacking[config.Block(r.Name)].Hindrance, priority.Servers, bar).String(),
 	}
 	if !r.Since.IsZero() {
 		n.For = api.Since(r.Since, v.Now)
@@ -54,20 +57,20 @@ func (v *View) ownRole(r *api.RouterStatus) api.NodeRole {
 
 // otherRole returns the role of another node according to its messages, or else its adverts. An outdated report counts
 // as unknown.
-func (v *Pair) otherRole(on verdict.On, r *api.RouterStatus) api.NodeRole {
+func otherRole(v *pair.Pair, on pair.On, r *api.RouterStatus) api.NodeRole {
 	n := api.NodeRole{State: "unknown"}
-	p := v.peer(on.Node)
+	p := v.Latest(on.Node)
 	var reported peer.Router
 	if p != nil {
-		reported, n.Maintenance = v.peerRouters(p)[r.Name], p.Maintenance
+		reported, n.Maintenance = v.RoutersOf(p)[r.Name], p.Maintenance
 	}
 	claims := reported.State == vrrp.Master.String() || reported.State == vrrp.Leaving.String()
 	current := reported.State != "" && !p.Silent(v.Now) && on.Silent.IsZero()
 	switch {
-	case on.Master && !(current && claims) && v.heard[r.Name].IsValid() && r.Peer != nil:
+	case on.Master && !(current && claims) && v.Heard[r.Name].IsValid() && r.Peer != nil:
 		n.State, n.Priority, n.Advert = vrrp.Master.String(), r.Peer.Priority, r.Peer.Address
 	case current && (on.Master || !claims):
-		n.State, n.Priority, n.Hindrance, n.AwaitsFailback = reported.State, reported.Priority, hindranceOf(reported), reported.Ceded
+		n.State, n.Priority, n.Hindrance, n.AwaitsFailback = reported.State, reported.Priority, cmp.Or(reported.Lack, reported.Bar).String(), reported.Ceded
 		if reported.For > 0 {
 			n.For = api.Of(time.Duration(reported.For)*time.Millisecond + v.Now.Sub(p.At))
 		}
@@ -78,19 +81,12 @@ func (v *Pair) otherRole(on verdict.On, r *api.RouterStatus) api.NodeRole {
 	case !on.Silent.IsZero():
 		n.Silent = api.Since(on.Silent, v.Now)
 	case p.Silent(v.Now):
-		if n.Silent = api.Since(p.Last, v.Now); reported.Why == desired.Stopped {
-			n.Hindrance = reported.Why
+		n.Silent = api.Since(p.Last, v.Now)
+		if reported.Bar.Is(hindrance.Stopped) {
+			n.Hindrance = reported.Bar.String()
 		}
 	default:
 		n.Hindrance = "not in its messages"
 	}
 	return n
-}
-
-// hindranceOf returns why another node cannot serve a virtual router, or an empty string.
-func hindranceOf(r peer.Router) string {
-	if r.Lacks == peer.Nothing {
-		return r.Why
-	}
-	return cmp.Or(r.Lacks, r.Why)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -37,10 +38,10 @@ func TestRoleOfAnotherNodeIsKnownFromTheWire(t *testing.T) {
 		"has just died as master": {tookOver, message(time.Second, peer.Router{State: "master", Priority: 150}), false,
 			api.NodeRole{State: "unknown", Configured: 150, Silent: 1000}},
 	} {
-		v := View{Pair: Pair{Now: now, Since: now.Add(-time.Hour), Config: c, Peers: test.peers, Roles: map[string]desired.Role{"edge": test.role}}}
+		v := View{Pair: pair.Pair{Now: now, Since: now.Add(-time.Hour), Config: c, Peers: test.peers, Roles: map[string]desired.Role{"edge": test.role}}}
 		routers := []api.RouterStatus{{Name: "edge", State: test.role.State.String()}}
 		if test.adverts {
-			v.heard, routers[0].Peer = map[string]netip.Addr{"edge": from}, &api.PeerStatus{Address: from.String(), Priority: 140}
+			v.Heard, routers[0].Peer = map[string]netip.Addr{"edge": from}, &api.PeerStatus{Address: from.String(), Priority: 140}
 		}
 		v.addNodes(routers, v.Facts())
 		if test.want.Node = "lvs1"; len(routers[0].Nodes) != 2 || routers[0].Nodes[0] != test.want {

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -11,8 +12,8 @@ import (
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
-	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -46,7 +47,7 @@ func (v *View) director(p peer.Peer) api.DirectorStatus {
 		out.Differences = v.Different[p.Node]
 	}
 	for _, r := range p.Routers {
-		router := api.PeerRouter{Name: r.Name, State: r.State, Priority: r.Priority, Hindrance: hindranceOf(r)}
+		router := api.PeerRouter{Name: r.Name, State: r.State, Priority: r.Priority, Hindrance: cmp.Or(r.Lack, r.Bar).String()}
 		if r.For > 0 {
 			router.For = api.Of(time.Duration(r.For)*time.Millisecond + p.Last.Sub(p.At))
 		}
@@ -115,11 +116,11 @@ func (v *View) otherOrders(p peer.Peer) []api.OtherOrder {
 // peerProblems adds the differences between the directors that matter at a takeover. If a sender merely uses the name
 // of another director, peerProblems reports only the sender's address.
 func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorStatus) {
-	trusted := Trusted(v.Config, v.Masters, v.Peers)
+	trusted := pair.Trusted(v.Config, v.Masters, v.Peers)
 	for i, d := range directors {
 		if d.Silent {
 			// Without a key this is no problem, because keepalived might have replaced haldir on that node.
-			if d.Sharing != nil && d.Age.Duration() > startTime && slices.ContainsFunc(slices.Collect(maps.Values(v.heard)), func(a netip.Addr) bool { return AddressText(a) == d.Address }) {
+			if d.Sharing != nil && d.Age.Duration() > startTime && slices.ContainsFunc(slices.Collect(maps.Values(v.Heard)), func(a netip.Addr) bool { return AddressText(a) == d.Address }) {
 				addf("the adverts of %s arrive, but its messages do not, so overrides are not shared (remedy: open UDP port %d; haldir check --director shows how)", d.Node, peer.Port)
 			}
 			continue
@@ -207,7 +208,7 @@ func (v *View) unheard(d api.DirectorStatus) []netip.Addr {
 			continue
 		}
 		for _, prefix := range r.Addresses {
-			if firstMissing([]netip.Addr{prefix.Addr()}, v.configured(d.Node)).IsValid() {
+			if v.Omits(d.Node, prefix.Addr()) {
 				continue // it is not configured there, so the peer does not listen for it
 			}
 			ifname := desired.InterfaceOf(r, prefix.Addr())
@@ -226,69 +227,6 @@ func (v *View) unheard(d api.DirectorStatus) []netip.Addr {
 				out = append(out, prefix.Addr())
 			}
 		}
-	}
-	return out
-}
-
-// Proven reports whether an address belongs to a director: it has sent adverts, or it is a
-// configured peer.
-func Proven(c *config.Config, masters []netip.Addr, from netip.Addr) bool {
-	from = from.Unmap().WithZone("")
-	return slices.Contains(masters, from) || slices.ContainsFunc(c.VRRP, func(v config.VRRP) bool { return slices.Contains(v.Peers, from) })
-}
-
-// Concerns reports whether a director belongs to the same cluster as this one. Independent pairs on the
-// same link receive each other's messages too.
-func Concerns(c *config.Config, masters []netip.Addr, p peer.Peer) bool {
-	return Proven(c, masters, p.From) || related(c, p)
-}
-
-// related reports whether a director belongs to the same cluster according to its message. If the configuration names
-// no nodes, the two directors must have a virtual address in common. Version 0.1.0 does not send its addresses, and
-// other directors might have too many to send them all. In these cases the names of the virtual routers decide.
-func related(c *config.Config, p peer.Peer) bool {
-	if named := c.Nodes(); len(named) > 0 {
-		return p.Node == c.Node || slices.Contains(named, p.Node)
-	}
-	switch {
-	case p.Config == c.Digest(), vrrp.HaveCommon(c.VIPs(), p.Addresses):
-		return true
-	case len(p.Addresses) > 0 && !p.Partial:
-		return false
-	}
-	ours := c.RouterNames()
-	return p.Node == c.Node || slices.ContainsFunc(p.Routers, func(r peer.Router) bool { return slices.Contains(ours, r.Name) })
-}
-
-// Trusted returns the directors whose messages may influence this node. Unless messages must be signed, any host on the
-// link can send one. A Proven sender is trusted. A backup sends no adverts, so it might not be proven. For each other
-// node without a proven sender, the first sender that used the node's name is therefore trusted. If the configuration
-// names no nodes, only the earliest related sender is trusted.
-func Trusted(c *config.Config, masters []netip.Addr, all []peer.Peer) []peer.Peer {
-	named := c.Nodes()
-	holders := map[string]netip.Addr{c.Node: {}} // by node name; no other sender may use the name of this node
-	nameOf := func(p peer.Peer) string {
-		if len(named) == 0 {
-			return ""
-		}
-		return p.Node
-	}
-	var out, rest []peer.Peer
-	for _, p := range all {
-		if Proven(c, masters, p.From) {
-			out, holders[nameOf(p)] = append(out, p), p.From
-		} else {
-			rest = append(rest, p)
-		}
-	}
-	slices.SortStableFunc(rest, func(a, b peer.Peer) int { return a.Since.Compare(b.Since) })
-	for _, p := range rest {
-		name := nameOf(p)
-		if holder, taken := holders[name]; taken && holder != p.From || !related(c, p) {
-			continue
-		}
-		holders[name] = p.From
-		out = append(out, p)
 	}
 	return out
 }

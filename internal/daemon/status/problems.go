@@ -175,7 +175,7 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 	}
 	if second := r.SplitBrain; second != nil {
 		what := "split brain: %s is also master"
-		if v.isForeign(v.OtherMasters[r.Name]) {
+		if v.IsForeign(v.OtherMasters[r.Name]) {
 			what = "the host %s has the virtual address too"
 		}
 		who := second.With

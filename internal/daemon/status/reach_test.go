@@ -8,6 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -45,7 +46,7 @@ func TestServerWithoutVirtualAddressLeavesPool(t *testing.T) {
 		if len(got.Table[0].Dests) != c.in || pool.State != c.state {
 			t.Errorf("%s: %d in the pool, which is %s, want %d and %s", name, len(got.Table[0].Dests), pool.State, c.in, c.state)
 		}
-		v := View{Pair: Pair{Now: time.Now(), Config: cfg, Pools: got.Pools, Roles: roles}, Health: health, Probes: desired.NewProbes(cfg)}
+		v := View{Pair: pair.Pair{Now: time.Now(), Config: cfg, Pools: got.Pools, Roles: roles}, Health: health, Probes: desired.NewProbes(cfg)}
 		service := v.service(cfg.Services[0], cfg.Services[0].Listen[0])
 		if r := service.Real[0]; r.Health+" "+map[bool]string{true: "true", false: "false"}[r.Warning] != c.health {
 			t.Errorf("%s: the status is %s, warning %v, want %s", name, r.Health, r.Warning, c.health)

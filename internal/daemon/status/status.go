@@ -17,6 +17,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/evidence"
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/daemon/verdict"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
@@ -38,7 +39,7 @@ func ResultOf[T any](value T, err error) Result[T] { return Result[T]{value, err
 
 // View holds everything that a status depends on.
 type View struct {
-	Pair
+	pair.Pair
 	Path    string // of the configuration, as shown to operators
 	Release string
 	Loaded  time.Time
@@ -64,7 +65,7 @@ type View struct {
 	Removed        []desired.RemovedDest
 	KeyProblem     string              // why the pair key is not used
 	Ignored        []string            // problems with senders whose messages do not count
-	CopyKey        string              // see verdict.Facts
+	CopyKey        string              // see pair.Facts
 	Partners       []api.Partnership   // empty without a pair key
 	Different      map[string][]string // how the configurations of partners differ, by node
 	OtherWaits     bool                // a change waits to be confirmed on a partner
@@ -90,7 +91,7 @@ type View struct {
 
 // Status builds the report.
 func (v *View) Status() api.Status {
-	v.Peers = slicesx.Filter(v.Peers, func(p peer.Peer) bool { return Concerns(v.Config, v.Masters, p) })
+	v.Peers = slicesx.Filter(v.Peers, func(p peer.Peer) bool { return pair.Concerns(v.Config, v.Masters, p) })
 	s := api.Status{
 		API: api.Version, Node: v.Config.Node, At: v.Now, Release: v.Release,
 		Config:      api.ConfigStatus{Path: v.Path, Digest: v.Config.Digest(), Loaded: v.Loaded, LastReload: v.Reload, Until: OptionalTime(v.UndoneAt), RolledBack: OptionalTime(v.RolledBack)},
@@ -161,7 +162,7 @@ func (v *View) router(r config.VRRP) api.RouterStatus {
 		out.Problem = live.Problem
 		out.Transitions = live.Entered
 		second := v.OtherMasters[r.Name]
-		out.SplitBrain, out.SplitBrains = second.status(v.Now), second.Episodes
+		out.SplitBrain, out.SplitBrains = splitBrain(second, v.Now), second.Episodes
 		if out.SplitBrain != nil {
 			out.Problem = cmp.Or(out.Problem, live.Rejected)
 		}

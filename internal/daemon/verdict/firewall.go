@@ -1,10 +1,13 @@
 package verdict
 
-import "github.com/haldir-lb/haldir/internal/util/slicesx"
+import (
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
 
 // withFirewalls changes the verdict on a virtual router so that it names the firewalls that drop adverts. Such a
 // firewall might be the reason for a second master. A backup still receives adverts that its own firewall drops.
-func (f Facts) withFirewalls(r Router, state State, text string) (State, string) {
+func (f facts) withFirewalls(r pair.Router, state State, text string) (State, string) {
 	drops := f.dropping()
 	switch {
 	case drops == "":
@@ -17,17 +20,17 @@ func (f Facts) withFirewalls(r Router, state State, text string) (State, string)
 }
 
 // dropping lists the firewalls that drop adverts.
-func (f Facts) dropping() string {
+func (f facts) dropping() string {
 	var all []string
-	add := func(what string, drops func(Node) bool) {
-		nodes := slicesx.Filter(f.Nodes, func(n Node) bool { return drops(n) && !f.silent(n) })
+	add := func(what string, drops func(pair.Node) bool) {
+		nodes := slicesx.Filter(f.Nodes, func(n pair.Node) bool { return drops(n) && !f.Silent(n) })
 		if len(nodes) == 1 {
 			all = append(all, "the firewall of "+nodes[0].Name+" drops "+what)
 		} else if len(nodes) > 1 {
-			all = append(all, "the firewalls of "+list(slicesx.Map(nodes, func(n Node) string { return n.Name }))+" drop "+what)
+			all = append(all, "the firewalls of "+list(slicesx.Map(nodes, func(n pair.Node) string { return n.Name }))+" drop "+what)
 		}
 	}
-	add("VRRP adverts (IP protocol 112)", func(n Node) bool { return n.DropsReceived })
-	add("sent VRRP adverts (IP protocol 112)", func(n Node) bool { return n.DropsSent })
+	add("VRRP adverts (IP protocol 112)", func(n pair.Node) bool { return n.DropsReceived })
+	add("sent VRRP adverts (IP protocol 112)", func(n pair.Node) bool { return n.DropsSent })
 	return join(all)
 }

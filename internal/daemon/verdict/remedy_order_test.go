@@ -4,12 +4,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
 )
 
 func TestEndingAMaintenanceComesBeforeStartingANode(t *testing.T) {
 	now := time.Now()
-	f := Facts{Now: now, Silence: time.Minute, Nodes: []Node{{Name: "a", Stopped: true, Heard: now}, {Name: "b", Maintenance: true, Heard: now}}}
-	if got := f.remedy(NotServed, Router{On: []On{{Node: "a"}, {Node: "b"}}}); !strings.HasPrefix(got, "run haldir maintenance off on b") {
+	f := pair.Facts{Now: now, Silence: time.Minute, Nodes: []pair.Node{{Name: "a", Stopped: true, Heard: now}, {Name: "b", Maintenance: true, Heard: now}}}
+	if got := (facts{f}).remedy(NotServed, pair.Router{On: []pair.On{{Node: "a"}, {Node: "b"}}}); !strings.HasPrefix(got, "run haldir maintenance off on b") {
 		t.Errorf("the remedy is %q", got)
 	}
 }

@@ -1,23 +1,42 @@
 package verdict
 
 import (
+	"net/netip"
 	"slices"
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/track"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/hindrance"
 )
 
 var now = time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 
+var trackers = []config.Tracker{
+	{Kind: config.TrackProcess, Subject: "haproxy"},
+	{Kind: config.TrackFile, Subject: "/etc/haldir/drain"},
+	{Kind: config.TrackCheck, Subject: "tcp 127.0.0.1:80", Check: &config.Check{Type: "tcp", Port: 80}},
+	{Kind: config.TrackCheck, Subject: "http [::1]:8080/health", Check: &config.Check{Type: "http", Port: 8080}},
+	{Kind: config.TrackCheck, Subject: "http 127.0.0.1:8008/primary", Check: &config.Check{Type: "http", Port: 8008}},
+}
+
+func barred(detail string) hindrance.Hindrance {
+	return hindrance.Of(hindrance.Tracker).Described(detail)
+}
+func host(detail string) hindrance.Hindrance { return hindrance.Of(hindrance.Host).Described(detail) }
+func down(servers ...string) hindrance.Hindrance {
+	return hindrance.Of(hindrance.ServerDown, servers...)
+}
+
 // healthy has the facts on lvs1, the master of a healthy pair.
-func healthy() Facts {
-	return Facts{
+func healthy() pair.Facts {
+	return pair.Facts{
 		Now: now, Since: now.Add(-time.Hour), Silence: 3 * time.Second,
-		Nodes: []Node{{Name: "lvs1", Here: true}, {Name: "lvs2", Heard: now.Add(-time.Second)}},
-		Routers: []Router{
-			{Name: "edge", Address: "192.0.2.100", On: []On{{Node: "lvs1", Master: true, Can: true}, {Node: "lvs2", Can: true}}},
-			{Name: "inside", Address: "192.0.2.101", On: []On{{Node: "lvs1", Master: true, Can: true}, {Node: "lvs2", Can: true}}},
+		Nodes: []pair.Node{{Name: "lvs1", Here: true}, {Name: "lvs2", Heard: now.Add(-time.Second)}},
+		Routers: []pair.Router{
+			{Name: "edge", Address: "192.0.2.100", Services: []string{"web"}, Trackers: trackers, On: []pair.On{{Node: "lvs1", Master: true, Can: true}, {Node: "lvs2", Can: true}}},
+			{Name: "inside", Address: "192.0.2.101", On: []pair.On{{Node: "lvs1", Master: true, Can: true}, {Node: "lvs2", Can: true}}},
 		},
 	}
 }
@@ -25,124 +44,130 @@ func healthy() Facts {
 func TestVerdict(t *testing.T) {
 	for _, test := range []struct {
 		name   string
-		change func(*Facts)
+		change func(*pair.Facts)
 		state  State
 		lines  []string
 	}{
-		{"all is well", func(*Facts) {}, OK, []string{"OK: lvs1 serves, lvs2 can take over."}},
-		{"a replica", func(f *Facts) { f.Routers = f.Routers[:1]; f.Routers[0].On[1] = On{Node: "lvs2", Why: track.NotLeader} }, OK,
+		{"all is well", func(*pair.Facts) {}, OK, []string{"OK: lvs1 serves, lvs2 can take over."}},
+		{"a replica", func(f *pair.Facts) {
+			f.Routers = f.Routers[:1]
+			f.Routers[0].On[1] = pair.On{Node: "lvs2", Bar: hindrance.Of(hindrance.NotLeader)}
+		}, OK,
 			[]string{"OK: lvs1 is the leader and serves; lvs2 follows if it becomes the leader."}},
-		{"two leaders", func(f *Facts) { f.Routers = f.Routers[:1]; f.Routers[0].On[1].Leader = true }, NotRedundant,
+		{"two leaders", func(f *pair.Facts) { f.Routers = f.Routers[:1]; f.Routers[0].On[1].Leader = true }, NotRedundant,
 			[]string{"Not redundant: lvs1 serves, but lvs2 also claims to be the leader."}},
-		{"no leader", func(f *Facts) {
-			f.Routers = []Router{{Address: "192.0.2.100", On: []On{{Node: "lvs1", Why: track.NotLeader}, {Node: "lvs2", Why: track.NotLeader}}}}
+		{"no leader", func(f *pair.Facts) {
+			f.Routers = []pair.Router{{Address: "192.0.2.100", On: []pair.On{{Node: "lvs1", Bar: hindrance.Of(hindrance.NotLeader)}, {Node: "lvs2", Bar: hindrance.Of(hindrance.NotLeader)}}}}
 		}, NotServed, []string{"Nobody has 192.0.2.100: lvs1 is not the leader, lvs2 is not the leader."}},
-		{"the standby is dead", func(f *Facts) { f.Nodes[1].Heard = now.Add(-40 * time.Second) }, NotRedundant,
+		{"the standby is dead", func(f *pair.Facts) { f.Nodes[1].Heard = now.Add(-40 * time.Second) }, NotRedundant,
 			[]string{"Not redundant: lvs1 serves, but lvs2 has been silent for 40 s."}},
-		{"the standby was never heard", func(f *Facts) { f.Nodes[1].Heard = time.Time{} }, Unknown,
+		{"the standby was never heard", func(f *pair.Facts) { f.Nodes[1].Heard = time.Time{} }, Unknown,
 			[]string{"Unknown whether another node can take over: lvs1 serves, but lvs2 has not been heard since this node started 1 h ago: it does not run haldir, or UDP port 9513 is filtered."}},
-		{"haldir has just begun", func(f *Facts) { f.Nodes[1].Heard, f.Since = time.Time{}, now.Add(-time.Second) }, Unknown,
+		{"haldir has just begun", func(f *pair.Facts) { f.Nodes[1].Heard, f.Since = time.Time{}, now.Add(-time.Second) }, Unknown,
 			[]string{"Unknown whether another node can take over: lvs1 serves, but lvs2 has not been heard yet."}},
-		{"the standby is in maintenance", func(f *Facts) { f.Nodes[1].Maintenance, f.Nodes[1].Reason = true, "new kernel" }, NotRedundant,
+		{"the standby is in maintenance", func(f *pair.Facts) { f.Nodes[1].Maintenance, f.Nodes[1].Reason = true, "new kernel" }, NotRedundant,
 			[]string{"Not redundant: lvs1 serves, but lvs2 is in maintenance (new kernel)."}},
-		{"another configuration", func(f *Facts) { f.Nodes[1].OtherConfig = true }, Differs,
+		{"another configuration", func(f *pair.Facts) { f.Nodes[1].OtherConfig = true }, Differs,
 			[]string{"Redundant with a difference: lvs1 serves, lvs2 can take over, but has a different configuration."}},
-		{"the master has a different configuration than this node", func(f *Facts) {
+		{"the master has a different configuration than this node", func(f *pair.Facts) {
 			f.Nodes[0].Here, f.Nodes[1].Here = false, true
 			f.Nodes[0].Heard, f.Nodes[0].OtherConfig = now, true
 		}, Differs, []string{"Redundant with a difference: lvs1 serves, lvs2 can take over, but lvs1 has a different configuration."}},
-		{"the standby would lack an address", func(f *Facts) {
+		{"the standby would lack an address", func(f *pair.Facts) {
 			f.Nodes[1].OtherConfig = true
-			f.Routers[1].On[1].Lacks, f.Routers[1].On[1].Why = "192.0.2.103", "is not configured"
+			f.Routers[1].On[1].Gap = hindrance.Of(hindrance.Address, "192.0.2.103").Described("is not configured")
 		}, NotRedundant, []string{"Not redundant (inside): lvs1 serves, but 192.0.2.103 is not configured on lvs2.", "Redundant with a difference (edge): lvs1 serves, lvs2 can take over, but has a different configuration."}},
-		{"the master lacks an address", func(f *Facts) {
-			f.Routers[1].On[0].Lacks, f.Routers[1].On[0].Why = "192.0.2.103", "is missing"
+		{"the master lacks an address", func(f *pair.Facts) {
+			f.Routers[1].On[0].Gap = hindrance.Of(hindrance.Address, "192.0.2.103").Described("is missing")
 		}, NotServed, []string{"Nobody has 192.0.2.103: it is missing on lvs1."}},
-		{"the master cannot have an address", func(f *Facts) {
-			f.Routers[1].On[0].Missing, f.Routers[1].On[0].Lacks = "eth1 does not exist", "192.0.2.103"
+		{"the master cannot have an address", func(f *pair.Facts) {
+			f.Routers[1].On[0].Lack, f.Routers[1].On[0].Without = host("eth1 does not exist"), netip.MustParseAddr("192.0.2.103")
 		}, NotServed, []string{"Nobody has 192.0.2.103: eth1 does not exist on lvs1."}},
-		{"the master cannot load a service", func(f *Facts) { f.Routers[1].On[0].Missing = "ip_vs_mh is missing" }, NotServed,
+		{"the master cannot load a service", func(f *pair.Facts) { f.Routers[1].On[0].Lack = host("ip_vs_mh is missing") }, NotServed,
 			[]string{"Not served: lvs1 has 192.0.2.101, but ip_vs_mh is missing there."}},
-		{"the standby could not have an address", func(f *Facts) {
-			f.Routers[1].On[1].Missing, f.Routers[1].On[1].Lacks = "eth1 does not exist", "192.0.2.103"
+		{"the standby could not have an address", func(f *pair.Facts) {
+			f.Routers[1].On[1].Lack, f.Routers[1].On[1].Without = host("eth1 does not exist"), netip.MustParseAddr("192.0.2.103")
 		}, NotRedundant, []string{"Not redundant (inside): lvs1 serves, but eth1 does not exist on lvs2.", "OK (edge): lvs1 serves, lvs2 can take over."}},
-		{"the server of the master is down", func(f *Facts) {
+		{"the server of the master is down", func(f *pair.Facts) {
 			for i := range f.Routers {
-				f.Routers[i].On[0].Missing = "process haproxy is down"
+				f.Routers[i].On[0].Lack = down("process haproxy")
 			}
 		}, NotServed, []string{"Not served: lvs1 has 192.0.2.100 and 192.0.2.101, but process haproxy is down there."}},
-		{"the server of the standby is down", func(f *Facts) { f.Routers[1].On[1].Missing = "process haproxy is down" }, NotRedundant,
+		{"the server of the standby is down", func(f *pair.Facts) { f.Routers[1].On[1].Lack = down("process haproxy") }, NotRedundant,
 			[]string{"Not redundant (inside): lvs1 serves, but process haproxy is down on lvs2.", "OK (edge): lvs1 serves, lvs2 can take over."}},
-		{"nothing shows whether the servers answer", func(f *Facts) { f.Routers = f.Routers[:1]; f.Routers[0].Unwatched = true }, OK,
+		{"nothing shows whether the servers answer", func(f *pair.Facts) { f.Routers = f.Routers[:1]; f.Routers[0].Unwatched = true }, OK,
 			[]string{"OK: lvs1 has the address, lvs2 can take over."}},
-		{"the standby has just started", func(f *Facts) { f.Routers = f.Routers[:1]; f.Routers[0].On[1].Passing = "is still starting" }, NotRedundant,
-			[]string{"Not redundant: lvs1 serves, but lvs2 is still starting."}},
-		{"haldir is stopped on the standby", func(f *Facts) { f.Nodes[1].Stopped = true }, NotRedundant,
-			[]string{"Not redundant: lvs1 serves, but haldir was stopped on lvs2 1 s ago."}},
-		{"the previous master is silent", func(f *Facts) {
+		{"the standby has just started", func(f *pair.Facts) {
 			f.Routers = f.Routers[:1]
-			f.Routers[0].On[1] = On{Node: "lvs2", Silent: now.Add(-400 * time.Millisecond)}
+			f.Routers[0].On[1].Bar = hindrance.Of(hindrance.Starting)
+		}, NotRedundant,
+			[]string{"Not redundant: lvs1 serves, but lvs2 is still starting."}},
+		{"haldir is stopped on the standby", func(f *pair.Facts) { f.Nodes[1].Stopped = true }, NotRedundant,
+			[]string{"Not redundant: lvs1 serves, but haldir was stopped on lvs2 1 s ago."}},
+		{"the previous master is silent", func(f *pair.Facts) {
+			f.Routers = f.Routers[:1]
+			f.Routers[0].On[1] = pair.On{Node: "lvs2", Silent: now.Add(-400 * time.Millisecond)}
 		}, NotRedundant,
 			[]string{"Not redundant: lvs1 serves, but lvs2 has been silent for 400 ms."}},
-		{"one router cannot move", func(f *Facts) { f.Routers[1].On[1].Why = "tracker uplink is down" }, NotRedundant,
+		{"one router cannot move", func(f *pair.Facts) { f.Routers[1].On[1].Bar = barred("tracker uplink is down") }, NotRedundant,
 			[]string{"Not redundant (inside): lvs1 serves, but tracker uplink is down on lvs2.", "OK (edge): lvs1 serves, lvs2 can take over."}},
-		{"each serves something", func(f *Facts) { f.Routers[1].On[0].Master, f.Routers[1].On[1].Master = false, true }, OK,
+		{"each serves something", func(f *pair.Facts) { f.Routers[1].On[0].Master, f.Routers[1].On[1].Master = false, true }, OK,
 			[]string{"OK (edge): lvs1 serves, lvs2 can take over.", "OK (inside): lvs2 serves, lvs1 can take over."}},
-		{"the firewall of the standby drops adverts", func(f *Facts) { f.Nodes[1].DropsReceived = true }, Differs,
+		{"the firewall of the standby drops adverts", func(f *pair.Facts) { f.Nodes[1].DropsReceived = true }, Differs,
 			[]string{"Redundant with a difference: lvs1 serves, lvs2 can take over, but the firewall of lvs2 drops VRRP adverts (IP protocol 112)."}},
-		{"both firewalls drop adverts", func(f *Facts) { f.Nodes[0].DropsReceived, f.Nodes[1].DropsReceived = true, true }, Differs,
+		{"both firewalls drop adverts", func(f *pair.Facts) { f.Nodes[0].DropsReceived, f.Nodes[1].DropsReceived = true, true }, Differs,
 			[]string{"Redundant with a difference: lvs1 serves, lvs2 can take over, but the firewalls of lvs1 and lvs2 drop VRRP adverts (IP protocol 112)."}},
-		{"the firewall of a silent standby", func(f *Facts) { f.Nodes[1].DropsReceived, f.Nodes[1].Heard = true, now.Add(-40*time.Second) }, NotRedundant,
+		{"the firewall of a silent standby", func(f *pair.Facts) { f.Nodes[1].DropsReceived, f.Nodes[1].Heard = true, now.Add(-40*time.Second) }, NotRedundant,
 			[]string{"Not redundant: lvs1 serves, but lvs2 has been silent for 40 s."}},
-		{"a silent standby in maintenance", func(f *Facts) {
+		{"a silent standby in maintenance", func(f *pair.Facts) {
 			f.Nodes[1].Maintenance, f.Nodes[1].Reason, f.Nodes[1].Heard = true, "patches", now.Add(-40*time.Second)
 		}, NotRedundant, []string{"Not redundant: lvs1 serves, but lvs2 is in maintenance (patches), and has been silent for 40 s."}},
-		{"a firewall has caused a second master", func(f *Facts) {
+		{"a firewall has caused a second master", func(f *pair.Facts) {
 			f.Nodes[0].DropsSent = true
 			f.Routers[0].On[1].Master, f.Routers[1].On[1].Master = true, true
 		}, TwoMasters, []string{"Two masters: lvs1 and lvs2 are master, and the firewall of lvs1 drops sent VRRP adverts (IP protocol 112)."}},
-		{"two masters", func(f *Facts) { f.Routers[0].On[1].Master = true }, TwoMasters,
+		{"two masters", func(f *pair.Facts) { f.Routers[0].On[1].Master = true }, TwoMasters,
 			[]string{"Two masters (edge): lvs1 and lvs2 are master.", "OK (inside): lvs1 serves, lvs2 can take over."}},
-		{"a printer has an address", func(f *Facts) { f.Routers[1].Station = "02:00:00:00:00:07" }, TwoMasters,
+		{"a printer has an address", func(f *pair.Facts) { f.Routers[1].Station = "02:00:00:00:00:07" }, TwoMasters,
 			[]string{"Another host has 192.0.2.101: clients may reach the MAC address 02:00:00:00:00:07 instead of lvs1.", "OK (edge): lvs1 serves, lvs2 can take over."}},
-		{"nobody", func(f *Facts) {
+		{"nobody", func(f *pair.Facts) {
 			f.Nodes[0].Maintenance = true
 			for i := range f.Routers {
 				f.Routers[i].On[0].Master = false
-				f.Routers[i].On[1].Why = "tracker uplink is down"
+				f.Routers[i].On[1].Bar = barred("tracker uplink is down")
 			}
 		}, NotServed, []string{"Nobody has 192.0.2.100 and 192.0.2.101: lvs1 is in maintenance, tracker uplink is down on lvs2."}},
-		{"this node hears no other node", func(f *Facts) {
+		{"this node hears no other node", func(f *pair.Facts) {
 			f.Nodes[1].Heard = now.Add(-time.Minute)
 			for i := range f.Routers {
-				f.Routers[i].On[0] = On{Node: "lvs1", Why: "link down", Deaf: true}
+				f.Routers[i].On[0] = pair.On{Node: "lvs1", Bar: barred("link down"), Deaf: true}
 			}
 		}, CutOff, []string{"Cut off: link down on lvs1, which cannot tell whether another node serves."}},
-		{"this node hears over another link that no node serves", func(f *Facts) {
+		{"this node hears over another link that no node serves", func(f *pair.Facts) {
 			for i := range f.Routers {
-				f.Routers[i].On[0] = On{Node: "lvs1", Why: "link down", Deaf: true}
-				f.Routers[i].On[1].Why = "tracker uplink is down"
+				f.Routers[i].On[0] = pair.On{Node: "lvs1", Bar: barred("link down"), Deaf: true}
+				f.Routers[i].On[1].Bar = barred("tracker uplink is down")
 			}
 		}, NotServed, []string{"Nobody has 192.0.2.100 and 192.0.2.101: link down on lvs1, tracker uplink is down on lvs2."}},
-		{"no real servers on either", func(f *Facts) { f.Nodes[0].Unserved, f.Nodes[1].Unserved = []string{"web"}, []string{"web"} }, NotServed,
+		{"no real servers on either", func(f *pair.Facts) { f.Nodes[0].Unserved, f.Nodes[1].Unserved = []string{"web"}, []string{"web"} }, NotServed,
 			[]string{"Not served: too few real servers of web answer clients."}},
-		{"no real servers on the standby", func(f *Facts) { f.Nodes[1].Unserved = []string{"web"} }, NotRedundant,
-			[]string{"Not redundant: lvs1 serves, but lvs2 reaches too few real servers of web."}},
-		{"clients fail", func(f *Facts) { f.Routers[0].On[0].Outage = "connections to web do not complete" }, NotServed,
+		{"no real servers on the standby", func(f *pair.Facts) { f.Nodes[1].Unserved = []string{"web"} }, NotRedundant,
+			[]string{"Not redundant (edge): lvs1 serves, but lvs2 reaches too few real servers of web.", "OK (inside): lvs1 serves, lvs2 can take over."}},
+		{"clients fail", func(f *pair.Facts) { f.Routers[0].On[0].Outage = "connections to web do not complete" }, NotServed,
 			[]string{"Not served: lvs1 has 192.0.2.100, but connections to web do not complete there."}},
-		{"one network is lost", func(f *Facts) {
+		{"one network is lost", func(f *pair.Facts) {
 			f.Routers = f.Routers[:1]
 			f.Routers[0].Lost, f.Routers[0].Apart = "eth1", "lvs1 and lvs2"
 		}, NotRedundant,
 			[]string{"Not redundant: lvs1 has the address, but lvs1 and lvs2 no longer hear each other on eth1."}},
-		{"a real server answers ARP", func(f *Facts) { f.Routers = f.Routers[:1]; f.Routers[0].Server = "192.0.2.11" }, TwoMasters,
+		{"a real server answers ARP", func(f *pair.Facts) { f.Routers = f.Routers[:1]; f.Routers[0].Server = "192.0.2.11" }, TwoMasters,
 			[]string{"Another host has 192.0.2.100: real server 192.0.2.11 answers for it, so clients may bypass lvs1."}},
-		{"a node alone", func(f *Facts) { f.Routers = f.Routers[:1]; f.Routers[0].On = f.Routers[0].On[:1] }, OK,
+		{"a node alone", func(f *pair.Facts) { f.Routers = f.Routers[:1]; f.Routers[0].On = f.Routers[0].On[:1] }, OK,
 			[]string{"OK: lvs1 serves; no other node is configured."}},
-		{"the best of several counts", func(f *Facts) {
-			f.Nodes = append(f.Nodes, Node{Name: "lvs3", Heard: now.Add(-time.Hour)})
+		{"the best of several counts", func(f *pair.Facts) {
+			f.Nodes = append(f.Nodes, pair.Node{Name: "lvs3", Heard: now.Add(-time.Hour)})
 			for i := range f.Routers {
-				f.Routers[i].On = append(f.Routers[i].On, On{Node: "lvs3", Can: true})
+				f.Routers[i].On = append(f.Routers[i].On, pair.On{Node: "lvs3", Can: true})
 			}
 		}, OK, []string{"OK: lvs1 serves, lvs2 can take over."}},
 	} {

@@ -46,7 +46,8 @@ func (s Systemd) Start(ctx context.Context, units []string) error {
 			return fmt.Errorf("starting %s: %w", unit, err)
 		}
 		if got.Exit != 0 {
-			return fmt.Errorf("%s did not start: %s", unit, cmp.Or(s.complaint(ctx, unit), script.FirstLine(got.Output), "systemctl does not say why"))
+			why := cmp.Or(s.complaint(ctx, unit), script.FirstLine(got.Output), "systemctl does not say why")
+			return UnitError{Unit: unit, What: "did not start: " + why}
 		}
 	}
 	return nil

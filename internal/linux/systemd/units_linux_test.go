@@ -3,7 +3,6 @@ package systemd
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"slices"
@@ -123,7 +122,7 @@ func watchUnits(t *testing.T, w *Watch) {
 		for err == nil { // the outer test limits the time
 			err = w.Check(ctx, units, true)
 		}
-		if failure, _ := errors.AsType[Failure](err); !strings.HasPrefix(string(failure), want) {
+		if failure, _ := errors.AsType[UnitError](err); failure.Stopped || !strings.HasPrefix(failure.Error(), want) {
 			t.Errorf("%s: %v, want the failure %q", unit, err, want)
 		}
 		testenv.Must(t, w.Stop(ctx, units))
@@ -133,7 +132,7 @@ func watchUnits(t *testing.T, w *Watch) {
 		t.Errorf("units that are well: %v", err)
 	}
 	testenv.Must(t, w.Stop(ctx, well))
-	if err := w.Check(ctx, well, false); fmt.Sprint(err) != "good.service was stopped" || errors.As(err, new(Failure)) {
+	if err := w.Check(ctx, well, false); err != (UnitError{Unit: "good.service", Stopped: true, What: "was stopped"}) {
 		t.Errorf("a unit that an operator has stopped: %v, want an error that is no failure", err)
 	}
 }

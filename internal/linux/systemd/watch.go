@@ -2,16 +2,20 @@ package systemd
 
 import (
 	"context"
-	"fmt"
 	"strconv"
 	"strings"
 	"sync"
 )
 
-// Failure is the error about a unit that has stopped running, and should be started again.
-type Failure string
+// UnitError is the error about a unit that does not run.
+type UnitError struct {
+	Unit string
+	// Stopped is true if an operator has probably stopped the unit. Otherwise it has failed, and should be started again.
+	Stopped bool
+	What    string // follows the name of the unit in a sentence
+}
 
-func (f Failure) Error() string { return string(f) }
+func (e UnitError) Error() string { return e.Unit + " " + e.What }
 
 // Watch finds out whether units keep running. A successful start proves little: a unit of the type simple counts as started once its
 // process exists, and one whose condition is not met counts as started without one. Watch is safe for concurrent use.
@@ -22,9 +26,8 @@ type Watch struct {
 	restarts map[string]int // how often systemd had restarted each unit at the last check
 }
 
-// Check returns a Failure if a unit has failed, or if systemd has restarted it since the last check or is about to. A unit that is
-// inactive is a Failure only if fresh says that it was started a moment ago. Later, an operator has probably stopped it, so the error is
-// of another type.
+// Check returns a UnitError if a unit does not run, or if systemd has restarted it since the last check or is about to. A unit
+// that is inactive has failed only if fresh says that it was started a moment ago. Later, it counts as stopped.
 func (w *Watch) Check(ctx context.Context, units []string, fresh bool) error {
 	states, err := w.States(ctx, units)
 	if err != nil {
@@ -46,14 +49,14 @@ func (w *Watch) Check(ctx context.Context, units []string, fresh bool) error {
 		case fresh:
 			return w.failure(ctx, unit, "ended at once, or has a condition that is not met")
 		default:
-			return fmt.Errorf("%s was stopped", unit)
+			return UnitError{Unit: unit, Stopped: true, What: "was stopped"}
 		}
 	}
 	return nil
 }
 
-func (w *Watch) failure(ctx context.Context, unit, what string) Failure {
-	return Failure(strings.TrimSuffix(fmt.Sprintf("%s %s: %s", unit, what, w.complaint(ctx, unit)), ": "))
+func (w *Watch) failure(ctx context.Context, unit, what string) UnitError {
+	return UnitError{Unit: unit, What: strings.TrimSuffix(what+": "+w.complaint(ctx, unit), ": ")}
 }
 
 // restarted records the counter of a unit's restarts, and reports whether it has grown. Only services have one.

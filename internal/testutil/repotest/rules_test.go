@@ -13,7 +13,7 @@ var domain = []string{"vrrp", "arp", "ipvsctl", "healthcheck", "internal/linux/n
 // groups lists the folders from the bottom to the top. A package may import packages of its own group and of lower groups.
 // A test may also import the helpers of tests, and compare its results with the desired state.
 var groups = []string{
-	"internal/util", "vrrp", "arp", "ipvsctl", "healthcheck", "internal/peer", "internal/supervisor", "internal/linux", "realserver", "internal/track",
+	"internal/util", "vrrp", "arp", "ipvsctl", "healthcheck", "internal/hindrance", "internal/peer", "internal/supervisor", "internal/linux", "realserver", "internal/track",
 	"internal/config", "internal/api", "internal/drill", "internal/doctor", "internal/daemon", "internal/testutil", "lab", "internal/cli", "cmd",
 }
 

@@ -47,7 +47,11 @@ func (d *Driver) Run(ctx context.Context, j resource.Job) error {
 	units := j.Block.Units
 	switch {
 	case j.Action == resource.Apply && j.Goal == resource.Here:
-		return d.Systemd.Start(ctx, units)
+		err := d.Systemd.Start(ctx, units)
+		if failure, ofUnit := errors.AsType[systemd.UnitError](err); ofUnit {
+			return resource.Fault{Err: err, Part: failure.Unit}
+		}
+		return err
 	case j.Action == resource.Apply:
 		return d.Systemd.Stop(ctx, units)
 	case j.Goal == resource.Away:
@@ -58,10 +62,14 @@ func (d *Driver) Run(ctx context.Context, j resource.Job) error {
 		return err
 	}
 	err := d.Systemd.Check(ctx, units, j.Fresh)
-	if failure, failed := errors.AsType[systemd.Failure](err); failed {
-		return resource.Lost(failure)
+	switch failure, ofUnit := errors.AsType[systemd.UnitError](err); {
+	case !ofUnit:
+		return err
+	case failure.Stopped:
+		return resource.Fault{Err: err, Part: failure.Unit, Stopped: true}
+	default:
+		return resource.Fault{Err: resource.Lost(failure.Error()), Part: failure.Unit}
 	}
-	return err
 }
 
 // Report implements resource.Driver.

@@ -1,4 +1,4 @@
-package status
+package verdict
 
 import (
 	"fmt"
@@ -10,35 +10,34 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
-	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
-	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // A station that answers ARP requests for the addresses of the master draws its clients away, even without VRRP.
 func TestVerdictIncludesSecondMasterWithoutAdverts(t *testing.T) {
 	now := time.Now()
-	pair := Pair{
+	known := pair.Pair{
 		Now: now, Since: now.Add(-time.Hour), Config: configtest.Pair("lvs1"),
 		Roles:        map[string]desired.Role{"edge": {State: vrrp.Master, Since: now.Add(-time.Hour)}},
-		OtherMasters: map[string]OtherMaster{"edge": {Since: now, Seen: now, With: "02:00:00:00:00:07", Evidence: "arp"}},
+		OtherMasters: map[string]pair.OtherMaster{"edge": {Since: now, Seen: now, With: "02:00:00:00:00:07", Evidence: "arp"}},
 	}
-	got := verdict.Judge(pair.Facts())
-	if got.State != verdict.TwoMasters || !strings.Contains(got.Text, "02:00:00:00:00:07") {
+	got := Judge(known.Facts())
+	if got.State != TwoMasters || !strings.Contains(got.Text, "02:00:00:00:00:07") {
 		t.Errorf("%s: %s", got.State, got.Text)
 	}
 	// If the MAC address belongs to a director, the verdict names that director.
 	director := netip.MustParseAddr("192.0.2.2")
-	pair.Peers = []peer.Peer{{Message: peer.Message{Node: "lvs2"}, From: director, Last: now.Add(-time.Minute)}}
-	pair.OtherMasters["edge"] = OtherMaster{Since: now, Seen: now, With: "02:00:00:00:00:07", Evidence: "arp", Director: director}
-	got = verdict.Judge(pair.Facts())
+	known.Peers = []peer.Peer{{Message: peer.Message{Node: "lvs2"}, From: director, Last: now.Add(-time.Minute)}}
+	known.OtherMasters["edge"] = pair.OtherMaster{Since: now, Seen: now, With: "02:00:00:00:00:07", Evidence: "arp", Director: director}
+	got = Judge(known.Facts())
 	if want := "Two masters: lvs1 and lvs2 are master."; got.Text != want || !strings.HasPrefix(got.Remedy, "start haldir on lvs2, or run haldir cleanup there") {
 		t.Errorf("%q, want %q; remedy %q", got.Text, want, got.Remedy)
 	}
-	delete(pair.OtherMasters, "edge")
-	if got := verdict.Judge(pair.Facts()); got.State == verdict.TwoMasters {
+	delete(known.OtherMasters, "edge")
+	if got := Judge(known.Facts()); got.State == TwoMasters {
 		t.Errorf("without a peer: %s", got.Text)
 	}
 }
@@ -66,16 +65,16 @@ func TestVerdictNamesAForeignDevice(t *testing.T) {
 		if test.priorities.All != 0 {
 			c.VRRP[0].Priorities = test.priorities
 		}
-		pair := Pair{
+		known := pair.Pair{
 			Now: now, Since: now.Add(-time.Hour), Config: c,
 			Roles:        map[string]desired.Role{"edge": {State: vrrp.Master, Since: now.Add(-time.Hour)}},
-			OtherMasters: map[string]OtherMaster{"edge": {Since: now.Add(-test.since), Seen: now, With: test.mac, Evidence: "arp", Address: second}},
+			OtherMasters: map[string]pair.OtherMaster{"edge": {Since: now.Add(-test.since), Seen: now, With: test.mac, Evidence: "arp", Address: second}},
 			Peers: []peer.Peer{{Last: now.Add(-test.silent), Message: peer.Message{
 				Node: "lvs2", Config: c.Digest(), Routers: []peer.Router{{Name: "edge", State: vrrp.Backup.String()}},
 			}}},
 		}
-		got := verdict.Judge(pair.Facts())
-		if got.State != verdict.TwoMasters || got.Text != test.want {
+		got := Judge(known.Facts())
+		if got.State != TwoMasters || got.Text != test.want {
 			t.Errorf("%s: %s, %q, want %q", test.name, got.State, got.Text, test.want)
 		}
 		if strings.HasPrefix(test.want, "Another") != strings.Contains(got.Remedy, "haldir arp 192.0.2.101") {
@@ -88,7 +87,7 @@ func TestVerdictNamesAForeignDevice(t *testing.T) {
 func TestVerdictNamesAMasterThatOnlyOthersConfigure(t *testing.T) {
 	now := time.Now()
 	from := netip.MustParseAddr("192.0.2.3")
-	pair := Pair{
+	known := pair.Pair{
 		Now: now, Since: now.Add(-time.Hour), Config: configtest.Pair("lvs2"), Masters: []netip.Addr{from},
 		Roles: map[string]desired.Role{"edge": {State: vrrp.Backup, Master: from, Since: now.Add(-time.Hour)}},
 		Peers: []peer.Peer{
@@ -96,7 +95,7 @@ func TestVerdictNamesAMasterThatOnlyOthersConfigure(t *testing.T) {
 			{Last: now, From: from, Message: peer.Message{Node: "lvs3", Run: "3", Routers: []peer.Router{{Name: "edge", State: vrrp.Master.String()}}}},
 		},
 	}
-	if got := verdict.Judge(pair.Facts()); !slices.Equal(got.By, []string{"lvs3"}) || got.Text != "OK: lvs3 has the address, lvs2 can take over." {
+	if got := Judge(known.Facts()); !slices.Equal(got.By, []string{"lvs3"}) || got.Text != "OK: lvs3 has the address, lvs2 can take over." {
 		t.Errorf("%q by %q, want lvs3", got.Text, got.By)
 	}
 }
@@ -104,59 +103,13 @@ func TestVerdictNamesAMasterThatOnlyOthersConfigure(t *testing.T) {
 // A missing interface is no broken cable.
 func TestVerdictNamesMissingInterface(t *testing.T) {
 	now := time.Now()
-	pair := Pair{
+	known := pair.Pair{
 		Now: now, Since: now.Add(-time.Hour), Config: configtest.Pair("lvs1"), Interfaces: []string{"ens18"},
 		Roles: map[string]desired.Role{"edge": {State: vrrp.Init, Reason: vrrp.ReasonLinkDown}},
 	}
-	got := verdict.Judge(pair.Facts())
-	if want := "Cut off: " + pair.Config.VRRP[0].Interface + " does not exist on lvs1,"; !strings.HasPrefix(got.Text, want) || !strings.Contains(got.Remedy, "it has ens18") {
+	got := Judge(known.Facts())
+	if want := "Cut off: " + known.Config.VRRP[0].Interface + " does not exist on lvs1,"; !strings.HasPrefix(got.Text, want) || !strings.Contains(got.Remedy, "it has ens18") {
 		t.Errorf("%q, want %q; remedy %q", got.Text, want, got.Remedy)
-	}
-}
-
-// Both nodes report the same verdict if a host lacks something. A message without the field Lacks leaves
-// that unknown.
-func TestVerdictIncludesWhatAHostLacks(t *testing.T) {
-	now := time.Now()
-	vip := netip.MustParseAddr("192.0.2.100")
-	lack := track.Lack{What: "eth1 does not exist", Address: vip}
-	for _, test := range []struct {
-		name         string
-		here         track.Lack  // lvs1, the master
-		there        peer.Router // lvs2
-		want         string
-		wantObstacle string
-	}{
-		{"nothing", track.Lack{}, peer.Router{Lacks: peer.Nothing}, "OK: lvs1 has the address, lvs2 can take over.", ""},
-		{"unknown", track.Lack{}, peer.Router{}, "OK: lvs1 has the address, lvs2 can take over.", ""},
-		{"the standby", track.Lack{}, peer.Router{Lacks: lack.What, Without: vip}, "Not redundant: lvs1 has the address, but eth1 does not exist on lvs2.", "eth1 does not exist there"},
-		{"the master", lack, peer.Router{Lacks: peer.Nothing}, "Nobody has 192.0.2.100: eth1 does not exist on lvs1.", ""},
-		{"both", lack, peer.Router{Lacks: lack.What, Without: vip}, "Nobody has 192.0.2.100: eth1 does not exist on lvs1.", ""},
-	} {
-		pair := func(node string, role desired.Role, lacking track.Lack, other string, there peer.Router) *Pair {
-			c := configtest.Pair(node)
-			return &Pair{
-				Now: now, Since: now.Add(-time.Hour), Config: c, Roles: map[string]desired.Role{"edge": role}, Lacking: map[string]track.Lack{"edge": lacking},
-				Peers: []peer.Peer{{Message: peer.Message{Node: other, Config: c.Digest(), Routers: []peer.Router{there}}, Last: now}},
-			}
-		}
-		test.there.Name, test.there.State = "edge", vrrp.Backup.String()
-		here := peer.Router{Name: "edge", State: vrrp.Master.String(), Lacks: test.here.What, Without: test.here.Address}
-		master := pair("lvs1", desired.Role{State: vrrp.Master, Since: now.Add(-time.Hour)}, test.here, "lvs2", test.there)
-		theirs := track.Lack{What: test.there.Lacks, Address: test.there.Without}
-		if theirs.What == peer.Nothing {
-			theirs.What = ""
-		}
-		standby := pair("lvs2", desired.Role{State: vrrp.Backup, Since: now.Add(-time.Hour)}, theirs, "lvs1", here)
-		for _, p := range []*Pair{master, standby} {
-			if got := verdict.Judge(p.Facts()).Text; got != test.want {
-				t.Errorf("%s: %s reports %q, want %q", test.name, p.Config.Node, got, test.want)
-			}
-		}
-		// If this node lacks something too, a handover loses nothing.
-		if got := master.Hindrance("lvs2", master.Config.VRRP[0]); got != test.wantObstacle {
-			t.Errorf("%s: lvs2 cannot take over: %q, want %q", test.name, got, test.wantObstacle)
-		}
 	}
 }
 
@@ -175,7 +128,7 @@ func TestTheVerdictOnManyRouters(t *testing.T) {
 		roles[block.Name] = desired.Role{State: vrrp.Master, Since: now.Add(-time.Hour)}
 		m.Routers = append(m.Routers, peer.Router{Name: block.Name, State: vrrp.Backup.String(), Priority: 100})
 	}
-	for digest, want := range map[string]verdict.State{c.Digest(): verdict.OK, "another": verdict.Unknown} {
+	for digest, want := range map[string]State{c.Digest(): OK, "another": Unknown} {
 		m.Config = digest
 		datagrams, err := peer.Encode(m)
 		if err != nil {
@@ -185,8 +138,8 @@ func TestTheVerdictOnManyRouters(t *testing.T) {
 		for _, d := range datagrams {
 			book.Hear(now, peer.Datagram{Payload: d})
 		}
-		pair := Pair{Now: now, Since: now.Add(-time.Hour), Config: c, Roles: roles, Peers: book.Peers(now)}
-		if got := verdict.Judge(pair.Facts()); got.State != want {
+		known := pair.Pair{Now: now, Since: now.Add(-time.Hour), Config: c, Roles: roles, Peers: book.Peers(now)}
+		if got := Judge(known.Facts()); got.State != want {
 			t.Errorf("%s: %s, want %s", got.State, got.Text, want)
 		}
 	}
@@ -201,20 +154,49 @@ func TestVerdictIncludesAnAddressBetweenTwoRouters(t *testing.T) {
 	back.Name, back.RouterID, back.Addresses = "back", 52, []netip.Prefix{netip.MustParsePrefix("192.0.2.110/24"), moved}
 	c.VRRP = append(c.VRRP, back)
 	from := netip.MustParseAddr("192.0.2.2")
-	pair := func(routers ...peer.Router) *Pair {
-		return &Pair{
+	known := func(routers ...peer.Router) *pair.Pair {
+		return &pair.Pair{
 			Now: now, Since: now.Add(-time.Hour), Config: c,
 			Roles: map[string]desired.Role{"edge": {State: vrrp.Master, Since: now.Add(-time.Hour)}, "back": {State: vrrp.Backup, Master: from, Since: now.Add(-time.Hour)}},
 			Peers: []peer.Peer{{Last: now, From: from, Message: peer.Message{Node: "lvs2", Config: "old", Routers: routers, Addresses: c.VIPs()}}},
-			heard: map[string]netip.Addr{"back": from}, advertised: map[string][]netip.Addr{"back": {netip.MustParseAddr("192.0.2.110")}},
+			Heard: map[string]netip.Addr{"back": from}, Advertised: map[string][]netip.Addr{"back": {netip.MustParseAddr("192.0.2.110")}},
 		}
 	}
 	edge, master := peer.Router{Name: "edge", State: "backup"}, peer.Router{Name: "back", State: "master"}
-	if got, want := verdict.Judge(pair(edge, master).Facts()).Text, `Nobody has 192.0.2.101: it is not in virtual router "back" on lvs2.`; got != want {
+	if got, want := Judge(known(edge, master).Facts()).Text, `Nobody has 192.0.2.101: it is not in virtual router "back" on lvs2.`; got != want {
 		t.Errorf("verdict %q, want %q", got, want)
 	}
 	// lvs2 is also master of a virtual router that this node does not know. That may have the address.
-	if got := verdict.Judge(pair(edge, master, peer.Router{Name: "third", State: "master"}).Facts()); got.State == verdict.NotServed {
+	if got := Judge(known(edge, master, peer.Router{Name: "third", State: "master"}).Facts()); got.State == NotServed {
 		t.Errorf("verdict %q, although another virtual router may have the address", got.Text)
+	}
+}
+
+// Both nodes report the same verdict if a host lacks something.
+func TestVerdictIncludesWhatAHostLacks(t *testing.T) {
+	lack := pair.Lack{Hindrance: host("eth1 does not exist"), Address: netip.MustParseAddr("192.0.2.100")}
+	nodes, states := []string{"lvs1", "lvs2"}, []vrrp.State{vrrp.Master, vrrp.Backup}
+	for _, test := range []struct {
+		lacks [2]pair.Lack
+		want  string
+	}{
+		{[2]pair.Lack{}, "OK: lvs1 has the address, lvs2 can take over."},
+		{[2]pair.Lack{1: lack}, "Not redundant: lvs1 has the address, but eth1 does not exist on lvs2."},
+		{[2]pair.Lack{0: lack}, "Nobody has 192.0.2.100: eth1 does not exist on lvs1."},
+		{[2]pair.Lack{lack, lack}, "Nobody has 192.0.2.100: eth1 does not exist on lvs1."},
+	} {
+		for here, there := range []int{1, 0} {
+			c, theirs := configtest.Pair(nodes[here]), test.lacks[there]
+			report := peer.Router{Name: "edge", State: states[there].String(), Lack: theirs.Hindrance, Without: theirs.Address}
+			message := peer.Message{Node: nodes[there], Config: c.Digest(), Routers: []peer.Router{report}}
+			known := pair.Pair{
+				Now: now, Since: now.Add(-time.Hour), Config: c, Peers: []peer.Peer{{Message: message, Last: now}},
+				Roles:   map[string]desired.Role{"edge": {State: states[here], Since: now.Add(-time.Hour)}},
+				Lacking: map[string]pair.Lack{"edge": test.lacks[here]},
+			}
+			if got := Judge(known.Facts()).Text; got != test.want {
+				t.Errorf("%s reports %q, want %q", c.Node, got, test.want)
+			}
+		}
 	}
 }

@@ -1,0 +1,38 @@
+package pair
+
+import (
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// addClients adds what the master of a block knows about its clients, and the loss of one of the block's networks.
+func (v *Pair) addClients(r *Router, block config.VRRP) {
+	r.Unwatched = true
+	for i := range r.On {
+		on, p := &r.On[i], v.alive(r.On[i].Node)
+		if on.Master && on.Node == v.Config.Node {
+			found := v.Clients[block.Name]
+			r.Unwatched, on.Outage, on.Remedy = !found.Serves(), found.Outage, found.Remedy
+		}
+		if p == nil || on.Node == v.Config.Node {
+			continue
+		}
+		if reported := v.RoutersOf(p)[config.RouterName(block.Name, block.Six())]; on.Master {
+			r.Unwatched, on.Outage, on.Remedy = !reported.Serves, reported.Outage, "run haldir status on "+on.Node+", which has the next step"
+		}
+		if name, lost := slicesx.Find(p.Lost, func(name string) bool { return v.needs(block, name) }); lost && p.Config == v.Config.Digest() {
+			r.Lost, r.Apart = name, min(on.Node, v.Config.Node)+" and "+max(on.Node, v.Config.Node)
+		}
+	}
+}
+
+// needs reports whether a block, or another member of its sync group, has adverts or addresses on an interface.
+func (v *Pair) needs(block config.VRRP, ifname string) bool {
+	group := v.Config.GroupOf(block.Name)
+	return slices.ContainsFunc(v.Config.VRRP, func(other config.VRRP) bool {
+		together := other.Name == block.Name || group != nil && slices.Contains(group.Members, other.Name)
+		return together && (other.Interface == ifname || slices.Contains(other.Interfaces(), ifname))
+	})
+}

@@ -1,0 +1,89 @@
+package pair
+
+import (
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/arp"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// OtherMaster is a second master of a virtual router of which this node is master.
+type OtherMaster struct {
+	Since, Seen    time.Time // Since is zero if there is no second master now
+	With, Evidence string
+	// Director is the IP address of the director whose MAC address is in the field With. It is zero if there is no such
+	// director, or if With already holds the IP address.
+	Director netip.Addr
+	// Server is the address of the real server whose MAC address is in the field With, or zero.
+	Server netip.Addr
+	// Address is the virtual address for which the second master answered. It is zero if the second master sends
+	// adverts.
+	Address  netip.Addr
+	Episodes uint64
+}
+
+// The kinds of evidence for a second master.
+const (
+	ByAdverts = "adverts" // it sends VRRP adverts
+	ByARP     = "arp"     // it answers for a virtual address
+	ByBeacons = "beacons" // only its beacons arrive, through the gateway
+)
+
+// unreportedMaster returns the name or address of a second master that sends no messages to this director.
+// Its adverts or beacons are proof enough: messages from other senders cannot refute them. A station that answers
+// ARP requests for the addresses of this master counts too, because it draws clients away.
+func (v *Pair) unreportedMaster(block config.VRRP, name string, role desired.Role) string {
+	r := v.OtherMasters[name]
+	if role.State != vrrp.Master || r.Since.IsZero() {
+		return ""
+	}
+	if r.Evidence == ByARP {
+		if r.Director.IsValid() {
+			return v.directorAt(block, r.Director.String())
+		}
+		if r.Server.IsValid() {
+			return "real server " + r.Server.String()
+		}
+		return "the host " + r.With
+	}
+	if slices.ContainsFunc(v.Peers, func(p peer.Peer) bool { return p.From.String() == r.With && !p.Silent(v.Now) }) {
+		return ""
+	}
+	return v.directorAt(block, r.With)
+}
+
+// IsForeign reports whether a second master is a device other than a director, such as a printer with the same address.
+// That is certain only if all other directors report their roles.
+func (v *Pair) IsForeign(second OtherMaster) bool {
+	if second.Since.IsZero() || second.Evidence != ByARP || second.Director.IsValid() || v.Now.Sub(second.Since) <= reportDelay {
+		return false
+	}
+	mac, _ := net.ParseMAC(second.With)
+	if _, director := arp.VirtualRouter(mac); director {
+		return false
+	}
+	named := v.Config.Nodes()
+	if len(named) == 0 {
+		return slices.ContainsFunc(v.Peers, func(p peer.Peer) bool { return !p.Silent(v.Now) })
+	}
+	return !slices.ContainsFunc(named, func(name string) bool { return name != v.Config.Node && v.alive(name) == nil })
+}
+
+// directorAt returns the name of the director with an address, or the address if the name is unknown. If a router has
+// only one other node, and that node has sent no message, the address is assumed to belong to that node.
+func (v *Pair) directorAt(block config.VRRP, address string) string {
+	if p, found := slicesx.Find(v.Peers, func(p peer.Peer) bool { return p.From.String() == address }); found {
+		return p.Node
+	}
+	if others := v.others(block); len(others) == 1 && v.Latest(others[0]) == nil {
+		return others[0]
+	}
+	return address
+}

@@ -1,0 +1,351 @@
+// Package pair is the model of the nodes that share virtual routers. It combines the state of this node with the
+// messages and adverts of the others, and says for a node and a router what hinders it. It is a pure function of values
+// that the director has gathered. Package verdict turns its answers into sentences.
+package pair
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/evidence"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/track"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/ipvsctl"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// SteadyIntervals is how many advertisement intervals a state has to last before it is reported. An election takes a
+// few intervals, so it is normal for a state to last less than that.
+const SteadyIntervals = 5
+
+// reportDelay is how outdated the role in a message from another director may be.
+const reportDelay = peer.Every + peer.Every/2
+
+// Pair holds what this director has observed and heard.
+type Pair struct {
+	Now, Since   time.Time
+	Config       *config.Config
+	Roles        map[string]desired.Role
+	Priorities   map[string]track.EffectivePriority
+	Maintenance  *api.Maintenance
+	Peers        []peer.Peer
+	Masters      []netip.Addr // senders of adverts
+	Pools        map[ipvsctl.ServiceKey]desired.Pool
+	OtherMasters map[string]OtherMaster
+	// Heard maps each router to the sender of its recent adverts. It is nil for the periodic verdict, which does not
+	// query the speaker.
+	Heard map[string]netip.Addr
+	// Advertised maps each router to the addresses in these adverts, if they differ from the addresses that the router
+	// has on this node.
+	Advertised map[string][]netip.Addr
+	// nodes are the directors that the configuration names. If it names none, the flag unnamed is set, and the list
+	// contains this node and the directors that were heard. The method Facts computes both fields once, not for each of
+	// a thousand routers.
+	nodes   []string
+	unnamed bool
+	// reported caches what the other directors report, by node and router.
+	reported map[string]map[string]peer.Router
+	// Lacks returns one of a router's addresses that is missing on this node, or the zero address if none is missing.
+	Lacks func(router config.VRRP) netip.Addr
+	// Firewall is what the firewall of this node drops.
+	Firewall vrrp.Blocked
+	// Moves maps block names to the state of the addresses that a cloud moves.
+	Moves map[string]Moved
+	// Interfaces lists the interfaces of this host. It is set only if a router's interface is missing.
+	Interfaces []string
+	// Lacking maps block names to what this node lacks to serve the block's routers.
+	Lacking map[string]Lack
+	// Clients maps block names to what this node knows about their clients, while it is master.
+	Clients map[string]evidence.Finding
+	// Offers has the states of the [[anycast]] blocks by their names.
+	Offers map[string]node.Offer
+}
+
+// Lack is what this node lacks to serve the routers of a block.
+type Lack struct {
+	hindrance.Hindrance
+	// Address is the first virtual address that the node cannot hold for that reason, or zero.
+	Address netip.Addr
+}
+
+// Believing returns the pair without the messages of directors that are not Trusted.
+func (v Pair) Believing() Pair {
+	v.Peers = Trusted(v.Config, v.Masters, v.Peers)
+	return v
+}
+
+// Facts combines the state of this node with the reports of the other nodes.
+func (v *Pair) Facts() Facts {
+	believing := v.Believing()
+	v = &believing
+	if v.nodes = v.Config.Nodes(); len(v.nodes) == 0 {
+		v.nodes, v.unnamed = []string{v.Config.Node}, true
+		for _, p := range v.Peers {
+			v.nodes = append(v.nodes, p.Node)
+		}
+		slices.Sort(v.nodes)
+		v.nodes = slices.Compact(v.nodes)
+	}
+	f := Facts{Now: v.Now, Since: v.Since, Silence: peer.Silence}
+	unserved := desired.Unserved(v.Config, v.Pools, v.Roles)
+	for _, name := range v.nodes {
+		n := Node{Name: name, Here: name == v.Config.Node}
+		if n.Here {
+			n.Unserved, n.DropsReceived, n.DropsSent = unserved, v.Firewall.In, v.Firewall.Out
+			if m := v.Maintenance; m != nil {
+				n.Maintenance, n.Reason = true, m.Reason
+			}
+		} else if p := v.Latest(name); p != nil {
+			n.Heard, n.OtherConfig, n.Unserved = p.Last, p.Config != v.Config.Digest(), p.Unserved
+			n.Maintenance, n.Reason = p.Maintenance, p.Reason
+			n.DropsReceived, n.DropsSent = p.DropsReceived, p.DropsSent
+			for _, r := range v.RoutersOf(p) {
+				n.Stopped = n.Stopped || r.Bar.Is(hindrance.Stopped)
+			}
+		}
+		f.Nodes = append(f.Nodes, n)
+	}
+	services := make(map[string][]string) // by block
+	for i := range v.Config.Services {
+		s := &v.Config.Services[i]
+		services[s.VRRP] = append(services[s.VRRP], s.Name)
+	}
+	for _, block := range v.Config.VRRP {
+		r := v.routerFacts(block)
+		r.Services = services[block.Name]
+		f.Routers = append(f.Routers, r)
+	}
+	return f
+}
+
+// alive returns the newest message of a node, or nil if the node is silent.
+func (v *Pair) alive(name string) *peer.Peer {
+	return v.newest(func(p *peer.Peer) bool { return p.Node == name && !p.Silent(v.Now) })
+}
+
+// Latest returns the newest message of a node, or nil.
+func (v *Pair) Latest(name string) *peer.Peer {
+	return v.newest(func(p *peer.Peer) bool { return p.Node == name })
+}
+
+// newest returns the newest message that matches, or nil.
+func (v *Pair) newest(matches func(*peer.Peer) bool) *peer.Peer {
+	var newest *peer.Peer
+	for i := range v.Peers {
+		if p := &v.Peers[i]; matches(p) && (newest == nil || p.Last.After(newest.Last)) {
+			newest = p
+		}
+	}
+	return newest
+}
+
+func (v *Pair) routerFacts(block config.VRRP) Router {
+	out := Router{Name: block.Name, Address: block.Name, Unnamed: v.unnamed, On: make([]On, 0, len(v.nodes))}
+	if moved := block.Moved(); len(moved) > 0 {
+		out.Address = moved[0].String()
+	} else if len(block.Addresses) > 0 {
+		out.Address = block.Addresses[0].Addr().String()
+	}
+	name := config.RouterName(block.Name, block.Six())
+	role := v.Roles[name]
+	master, remoteMaster := v.masterHeard(block, role, v.Heard[name]), false
+	for _, node := range v.nodes {
+		switch {
+		case block.Priorities.For(node) == 0:
+		case node == v.Config.Node:
+			out.On = append(out.On, v.localState(block, name, role))
+		default:
+			on := v.remoteState(node, name, role, master)
+			out.On, remoteMaster = append(out.On, on), remoteMaster || on.Master
+		}
+	}
+	// During a handover this node counts as master only until the successor is master.
+	if role.Holds() && role.State != vrrp.Master && remoteMaster {
+		for i := range out.On {
+			out.On[i].Master = out.On[i].Master && out.On[i].Node != v.Config.Node
+		}
+	}
+	if second := v.OtherMasters[name]; role.State == vrrp.Master && !remoteMaster && v.IsForeign(second) {
+		out.Station = second.With
+		if second.Server.IsValid() {
+			out.Server = second.Server.String()
+		}
+		if second.Address.IsValid() {
+			out.Address = second.Address.String()
+		}
+	} else if second := v.unreportedMaster(block, name, role); second != "" && len(out.On) > 0 && !remoteMaster {
+		if i := slices.IndexFunc(out.On, func(on On) bool { return on.Node == second }); i >= 0 {
+			out.On[i].Master, out.On[i].Quiet = true, v.OtherMasters[name].Evidence == ByARP
+		} else {
+			out.On = append(out.On, On{Node: second, Master: true})
+		}
+		out.Isolated = v.OtherMasters[name].Evidence == ByBeacons
+	}
+	if master != "" && !slices.ContainsFunc(out.On, func(on On) bool { return on.Node == master }) {
+		out.On = append(out.On, On{Node: master, Master: true}) // not a configured director
+	}
+	v.compareAddresses(block, out.On)
+	v.addClients(&out, block)
+	out.Trackers = v.Config.Trackers(block)
+	leader := slices.ContainsFunc(out.Trackers, func(t config.Tracker) bool { return t.Leader })
+	for i := range out.On {
+		out.On[i].Leader = leader
+	}
+	return out
+}
+
+// others returns the other nodes that take part in the election of a block.
+func (v *Pair) others(block config.VRRP) []string {
+	return slicesx.Filter(v.nodes, func(n string) bool { return n != v.Config.Node && block.Priorities.For(n) != 0 })
+}
+
+// masterHeard returns the name of the master that this backup hears, and an empty string if there is none. The argument
+// "from" is the sender of recent adverts, if any. If a backup has waited longer than its timer allows and has not taken
+// over, it must be hearing a master, even if the speaker has not reported which one.
+func (v *Pair) masterHeard(block config.VRRP, role desired.Role, from netip.Addr) string {
+	if from.IsValid() && !role.Holds() {
+		role.State, role.Master = vrrp.Backup, from // a router that is not eligible hears the master, too
+	}
+	steady := SteadyIntervals * max(block.Interval, role.Interval)
+	if role.State != vrrp.Backup || !role.Master.IsValid() && v.Now.Sub(role.Since) < steady {
+		return ""
+	}
+	if role.Master.IsValid() {
+		from := func(p *peer.Peer) bool {
+			return p.Node != v.Config.Node && p.From.Unmap().WithZone("") == role.Master.WithZone("")
+		}
+		if p := v.newest(from); p != nil {
+			return p.Node // perhaps a node that only other configurations name
+		}
+	}
+	others := v.others(block)
+	if len(others) == 1 {
+		return others[0]
+	}
+	for _, name := range others {
+		if p := v.Latest(name); p != nil && v.reportsMaster(p, block.Name) {
+			return name
+		}
+	}
+	if role.Master.IsValid() {
+		return role.Master.String()
+	}
+	return "another node"
+}
+
+// reportsMaster reports whether another director claims to be master of a block's router.
+func (v *Pair) reportsMaster(p *peer.Peer, block string) bool {
+	routers, master := v.RoutersOf(p), vrrp.Master.String()
+	return routers[config.RouterName(block, false)].State == master || routers[config.RouterName(block, true)].State == master
+}
+
+// localState returns the state of a router on this node.
+func (v *Pair) localState(block config.VRRP, name string, role desired.Role) On {
+	priority := v.Priorities[name]
+	on := On{
+		Node:       v.Config.Node,
+		Master:     role.Holds() && !role.Arriving && !role.AwaitsUnits(),
+		Can:        role.State == vrrp.Backup,
+		Bar:        orStarting(desired.Bar(v.Config, name, v.Roles, priority), role.State.String()),
+		LastResort: priority.LastResort,
+		Servers:    priority.Servers,
+		Deaf:       role.State == vrrp.Init && role.Reason == vrrp.ReasonLinkDown,
+	}
+	if on.Deaf && len(v.Interfaces) > 0 && !slices.Contains(v.Interfaces, block.Interface) {
+		on.Bar = hindrance.Of(hindrance.Absent, block.Interface).Described(block.Interface + " does not exist")
+		on.Interfaces = v.Interfaces
+	}
+	if lack := v.Lacking[block.Name]; lack.Exists() {
+		on.Lack, on.Without = lack.Hindrance, lack.Address
+		return on
+	}
+	if on.Master && v.Lacks != nil {
+		if address := v.Lacks(block); address.IsValid() {
+			on.Gap = gap(address, "is missing")
+			return on
+		}
+	}
+	on.Lack = priority.Servers
+	if move, any := v.Moves[block.Name]; any {
+		on.Untaken = untaken(move.Message(v.Now), 0)
+	}
+	return on
+}
+
+// remoteState returns the state of a router on another node, from its messages and its adverts.
+func (v *Pair) remoteState(node, name string, role desired.Role, master string) On {
+	on := On{Node: node, Master: node == master}
+	p := v.alive(node)
+	if p == nil {
+		return on
+	}
+	r, known := v.RoutersOf(p)[name]
+	if !known {
+		on.Untold = p.Partial
+		return on
+	}
+	on.Can = r.State == vrrp.Backup.String()
+	on.Bar = orStarting(r.Bar, r.State)
+	on.LastResort = r.Priority == vrrp.LastResort
+	on.Lack, on.Without = r.Lack, r.Without
+	on.Untaken, on.Leaving = untaken(r.Move, v.Now.Sub(p.At)), r.State == vrrp.Leaving.String()
+	switch {
+	case r.State != vrrp.Master.String() && r.State != vrrp.Leaving.String():
+		return on
+	case role.State == vrrp.Master:
+		// The peer may have sent this before it heard our adverts. Require separate evidence of a second master.
+		second := v.OtherMasters[name]
+		on.Master = !second.Since.IsZero() && p.Last.Sub(role.Since) > reportDelay
+	default:
+		on.Master = on.Master || master == ""
+	}
+	if !on.Master {
+		on.Silent = v.silentSince(p, role)
+		on.Bar = hindrance.Of(hindrance.Outdated).Described("last reported that it is " + r.State)
+	}
+	return on
+}
+
+// silentSince returns the time at which a node fell silent. It is for a node whose last message claims the master role,
+// although another node is master now. The time is zero if the silent node might still report its new state.
+func (v *Pair) silentSince(p *peer.Peer, role desired.Role) time.Time {
+	since := p.Last
+	if role.State == vrrp.Master && role.Reason == vrrp.ReasonMasterDown && !since.After(role.MasterSince) {
+		return desired.Later(since, role.MasterSince.Add(-3*role.Interval)) // the last advert came no later
+	}
+	if v.Now.Sub(since) <= reportDelay {
+		return time.Time{}
+	}
+	return since
+}
+
+// RoutersOf returns the routers that another director reports, by name.
+func (v *Pair) RoutersOf(p *peer.Peer) map[string]peer.Router {
+	if all, derived := v.reported[p.Node]; derived {
+		return all
+	}
+	if v.reported == nil {
+		v.reported = make(map[string]map[string]peer.Router)
+	}
+	var names []string
+	if p.Config == v.Config.Digest() {
+		names = v.Config.RouterNames()
+	}
+	v.reported[p.Node] = p.States(names)
+	return v.reported[p.Node]
+}
+
+// orStarting returns the value of On.Bar. A router that is outside the election for no reason has just been created.
+func orStarting(bar hindrance.Hindrance, state string) hindrance.Hindrance {
+	if !bar.Exists() && state == vrrp.Init.String() {
+		return hindrance.Of(hindrance.Starting)
+	}
+	return bar
+}

@@ -1,0 +1,73 @@
+package pair
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// Proven reports whether an address belongs to a director: it has sent adverts, or it is a
+// configured peer.
+func Proven(c *config.Config, masters []netip.Addr, from netip.Addr) bool {
+	from = from.Unmap().WithZone("")
+	return slices.Contains(masters, from) || slices.ContainsFunc(c.VRRP, func(v config.VRRP) bool { return slices.Contains(v.Peers, from) })
+}
+
+// Concerns reports whether a director belongs to the same cluster as this one. Independent pairs on the
+// same link receive each other's messages too.
+func Concerns(c *config.Config, masters []netip.Addr, p peer.Peer) bool {
+	return Proven(c, masters, p.From) || related(c, p)
+}
+
+// related reports whether a director belongs to the same cluster according to its message. If the configuration names
+// no nodes, the two directors must have a virtual address in common. Version 0.1.0 does not send its addresses, and
+// other directors might have too many to send them all. In these cases the names of the virtual routers decide.
+func related(c *config.Config, p peer.Peer) bool {
+	if named := c.Nodes(); len(named) > 0 {
+		return p.Node == c.Node || slices.Contains(named, p.Node)
+	}
+	switch {
+	case p.Config == c.Digest(), vrrp.HaveCommon(c.VIPs(), p.Addresses):
+		return true
+	case len(p.Addresses) > 0 && !p.Partial:
+		return false
+	}
+	ours := c.RouterNames()
+	return p.Node == c.Node || slices.ContainsFunc(p.Routers, func(r peer.Router) bool { return slices.Contains(ours, r.Name) })
+}
+
+// Trusted returns the directors whose messages may influence this node. Unless messages must be signed, any host on the
+// link can send one. A Proven sender is trusted. A backup sends no adverts, so it might not be proven. For each other
+// node without a proven sender, the first sender that used the node's name is therefore trusted. If the configuration
+// names no nodes, only the earliest related sender is trusted.
+func Trusted(c *config.Config, masters []netip.Addr, all []peer.Peer) []peer.Peer {
+	named := c.Nodes()
+	holders := map[string]netip.Addr{c.Node: {}} // by node name; no other sender may use the name of this node
+	nameOf := func(p peer.Peer) string {
+		if len(named) == 0 {
+			return ""
+		}
+		return p.Node
+	}
+	var out, rest []peer.Peer
+	for _, p := range all {
+		if Proven(c, masters, p.From) {
+			out, holders[nameOf(p)] = append(out, p), p.From
+		} else {
+			rest = append(rest, p)
+		}
+	}
+	slices.SortStableFunc(rest, func(a, b peer.Peer) int { return a.Since.Compare(b.Since) })
+	for _, p := range rest {
+		name := nameOf(p)
+		if holder, taken := holders[name]; taken && holder != p.From || !related(c, p) {
+			continue
+		}
+		holders[name] = p.From
+		out = append(out, p)
+	}
+	return out
+}

@@ -1,0 +1,79 @@
+package pair
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+)
+
+var noon = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
+
+func TestTrusted(t *testing.T) {
+	said := func(node, from string, age time.Duration) peer.Peer {
+		m := peer.Message{Node: node, Run: node + from, Routers: []peer.Router{{Name: "edge"}}}
+		return peer.Peer{Message: m, From: netip.MustParseAddr(from), Since: noon.Add(-age)}
+	}
+	second, forged := said("lvs2", "192.0.2.2", time.Minute), said("lvs2", "192.0.2.66", time.Hour)
+	invented := said("lvs9", "192.0.2.99", 2*time.Hour)
+	unrelated := said("web1", "192.0.2.7", 2*time.Hour)
+	unrelated.Addresses = []netip.Addr{netip.MustParseAddr("192.0.2.200")}
+	named, unnamed, unicast := configtest.Pair("lvs1"), configtest.Pair("lvs1"), configtest.Pair("lvs1")
+	unnamed.VRRP[0].Priorities = config.Priorities{All: 100}
+	unicast.VRRP[0].Peers = []netip.Addr{second.From}
+	adverts := []netip.Addr{second.From}
+	for _, tt := range []struct {
+		name    string
+		config  *config.Config
+		masters []netip.Addr
+		heard   []peer.Peer
+		want    []peer.Peer
+	}{
+		{"whose adverts were heard", named, adverts, []peer.Peer{forged, second, invented}, []peer.Peer{second}},
+		{"who is a peer", unicast, nil, []peer.Peer{forged, second, invented}, []peer.Peer{second}},
+		{"a backup, by its name", named, nil, []peer.Peer{second, invented}, []peer.Peer{second}},
+		{"the node that has had the name longer", named, nil, []peer.Peer{second, forged}, []peer.Peer{forged}},
+		{"no other node with the name of this one", named, nil, []peer.Peer{said("lvs1", "192.0.2.66", time.Hour), second}, []peer.Peer{second}},
+		{"one where there are no names", unnamed, nil, []peer.Peer{second, said("lvs3", "192.0.2.3", time.Second)}, []peer.Peer{second}},
+		{"none of another pair where there are no names", unnamed, nil, []peer.Peer{unrelated, second}, []peer.Peer{second}},
+		{"a master where there are no names", unnamed, adverts, []peer.Peer{second, invented}, []peer.Peer{second}},
+	} {
+		got := Trusted(tt.config, tt.masters, tt.heard)
+		if !slices.EqualFunc(got, tt.want, func(a, b peer.Peer) bool { return a.Run == b.Run }) {
+			t.Errorf("%s: believed %+v, want %+v", tt.name, got, tt.want)
+		}
+	}
+}
+
+// Without priorities by name, directors with a common virtual address belong together. Version 0.1.0 does not send its
+// addresses, so the names of its virtual routers decide.
+func TestDirectorsConcernEachOtherWithoutNames(t *testing.T) {
+	c := &config.Config{Node: "lvs1", VRRP: []config.VRRP{{Name: "edge", Priorities: config.Priorities{All: 100}, Addresses: []netip.Prefix{configtest.VIP.Prefix}}}}
+	ours, other := configtest.VIP.Prefix.Addr(), netip.MustParseAddr("192.0.2.200")
+	for _, test := range []struct {
+		router    string
+		addresses []netip.Addr
+		partial   bool
+		want      bool
+	}{
+		{"edge", nil, false, true},
+		{"other", nil, false, false},
+		{"edge", []netip.Addr{other}, false, false},
+		{"edge", []netip.Addr{other}, true, true},
+		{"other", []netip.Addr{other, ours}, false, true},
+	} {
+		p := peer.Peer{From: netip.MustParseAddr("192.0.2.2"), Message: peer.Message{
+			Node: "x", Config: "0123", Routers: []peer.Router{{Name: test.router}}, Addresses: test.addresses, Partial: test.partial,
+		}}
+		if got := Concerns(c, nil, p); got != test.want {
+			t.Errorf("%+v: it concerns this one: %v", test, got)
+		}
+		if got := len(Trusted(c, nil, []peer.Peer{p})) == 1; got != test.want {
+			t.Errorf("%+v: it is trusted: %v", test, got)
+		}
+	}
+}

@@ -1,0 +1,84 @@
+package status
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/daemon/verdict"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// pairStatus computes the verdict from what the kernel and the speaker report now, and adds the nodes to the routers.
+func (v *View) pairStatus(routers ...api.RouterStatus) api.PairStatus {
+	v.Heard, v.Advertised = make(map[string]netip.Addr), make(map[string][]netip.Addr)
+	for _, r := range v.Speaker.Value.Routers {
+		if h := r.Heard; h != nil && h.Priority > 0 && h.Age+v.Now.Sub(v.Speaker.Value.At) < 3*h.Interval {
+			v.Heard[r.Name], v.Advertised[r.Name] = h.From, r.HeardAddresses
+		}
+	}
+	if v.Addresses.Err == nil {
+		present := make(map[netif.Address]bool, len(v.Addresses.Value))
+		for _, p := range v.Addresses.Value {
+			present[p.Address] = true
+		}
+		v.Lacks = func(block config.VRRP) netip.Addr {
+			for _, r := range block.Routers() {
+				for _, held := range desired.HeldAddresses(r) {
+					if !present[held] {
+						return held.Prefix.Addr()
+					}
+				}
+			}
+			return netip.Addr{}
+		}
+	}
+	facts := v.Facts()
+	facts.Keyed, facts.Unconfirmed = len(v.Partners) > 0, v.OtherWaits || !v.UndoneAt.IsZero()
+	facts.CopyKey = v.CopyKey
+	v.addNodes(routers, facts)
+	judged := verdict.Judge(facts)
+	return api.PairStatus{
+		State: string(judged.State), Text: judged.Text, Lines: judged.Lines, Remedy: cmp.Or(v.openFirewall(judged.State), judged.Remedy),
+		Evidence: v.evidence(judged, facts),
+		Served:   judged.Served, By: append([]string{}, judged.By...), Nodes: slicesx.Map(facts.Nodes, func(n pair.Node) string { return n.Name }),
+	}
+}
+
+// FirewallMatters reports whether the status should explain how to open the firewall of this node. That is the case if
+// the firewall drops adverts. It is also the case if a director has not been heard, because the firewall might drop its
+// messages.
+func (v *View) FirewallMatters() bool {
+	return v.Firewall != (vrrp.Blocked{}) || slices.ContainsFunc(v.Config.Nodes(), func(name string) bool { return name != v.Config.Node && v.Latest(name) == nil })
+}
+
+// openFirewall returns how to open the firewall of this node, if that might improve the verdict.
+func (v *View) openFirewall(state verdict.State) string {
+	command := v.OpenFirewall.Value
+	switch {
+	case v.OpenFirewall.Err != nil && v.Firewall != (vrrp.Blocked{}):
+		return "unknown: " + v.OpenFirewall.Err.Error()
+	case v.Firewall != (vrrp.Blocked{}) && command != "":
+		return command
+	case v.Firewall.In:
+		return "no rule of nftables or iptables drops the adverts: see net.ipv4.conf.*.rp_filter"
+	case state == verdict.Unknown && command != "":
+		return "if the firewall of this node drops UDP port 9513: " + command
+	}
+	return ""
+}
+
+// splitBrain returns nil if there is no second master now.
+func splitBrain(r pair.OtherMaster, now time.Time) *api.SplitBrain {
+	if r.Since.IsZero() {
+		return nil
+	}
+	return &api.SplitBrain{Since: r.Since, With: r.With, Evidence: r.Evidence, Seen: api.Since(r.Seen, now)}
+}

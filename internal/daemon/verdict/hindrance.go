@@ -1,0 +1,134 @@
+package verdict
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/hindrance"
+)
+
+const takesNoPart = "does not take part in the election"
+
+// standby reports whether a node could take over, and if not, why. It tolerates the pools of the services in the list
+// unserved, because the master does not serve them either.
+func (f facts) standby(r pair.Router, on pair.On, unserved []string) (State, string) {
+	master := pair.Standing{hindrance.Of(hindrance.Pools, unserved...)}
+	standing := f.Standing(r, on)
+	for _, h := range standing {
+		if h.Is(hindrance.Pools) {
+			more := pair.Standing{h}.Beyond(master)
+			if len(more) == 0 {
+				continue
+			}
+			h = more[0]
+		}
+		return stateWith(h), f.describe(on, h)
+	}
+	return OK, on.Node + " waits to take over"
+}
+
+// stateWith returns the state of a router whose only backup has a hindrance.
+func stateWith(h hindrance.Hindrance) State {
+	switch h.Kind {
+	case hindrance.NotLeader:
+		return OK
+	case hindrance.OtherConfig:
+		return Differs
+	case hindrance.Unheard, hindrance.Untold:
+		return Unknown
+	}
+	return NotRedundant
+}
+
+// describe returns a clause about a hindrance of a node, with the name of that node.
+func (f facts) describe(on pair.On, h hindrance.Hindrance) string {
+	n, known := f.Node(on.Node)
+	silent := short(f.Now.Sub(n.Heard))
+	switch h.Kind {
+	case hindrance.Unheard:
+		return f.unheard(on.Node, known)
+	case hindrance.Maintenance:
+		if f.Silent(n) {
+			return fmt.Sprintf("%s, and has been silent for %s", inMaintenance(n), silent)
+		}
+		return inMaintenance(n)
+	case hindrance.Stopped:
+		if !n.Here {
+			return fmt.Sprintf("haldir was stopped on %s %s ago", n.Name, silent)
+		}
+	case hindrance.Silent:
+		return fmt.Sprintf("%s has been silent for %s", n.Name, silent)
+	case hindrance.Vanished:
+		return fmt.Sprintf("%s has been silent for %s", n.Name, short(f.Now.Sub(on.Silent)))
+	case hindrance.Untold:
+		return n.Name + " has too many virtual routers to report them all"
+	case hindrance.OtherConfig:
+		return n.Name + " can take over, but has a different configuration"
+	case hindrance.NotLeader:
+		return n.Name + " is not the leader"
+	case hindrance.ClaimsToLead:
+		return n.Name + " also claims to be the leader"
+	}
+	if predicate := predicateOf(h); predicate != "" {
+		return n.Name + " " + predicate
+	}
+	return fmt.Sprintf("%s on %s", phraseOf(h), n.Name)
+}
+
+func (f facts) unheard(name string, configured bool) string {
+	listened := f.Now.Sub(f.Since)
+	switch {
+	case !configured:
+		return fmt.Sprintf("the state of %s is unknown", name)
+	case listened < f.Silence:
+		return name + " has not been heard yet"
+	}
+	const causes = "it does not run haldir, or UDP port 9513 is filtered"
+	return fmt.Sprintf("%s has not been heard since this node started %s ago: %s", name, short(listened), causes)
+}
+
+func inMaintenance(n pair.Node) string {
+	if n.Reason == "" {
+		return n.Name + " is in maintenance"
+	}
+	return fmt.Sprintf("%s is in maintenance (%s)", n.Name, n.Reason)
+}
+
+// predicateOf describes a hindrance in words that follow the name of its node. It is empty if phraseOf reads better.
+func predicateOf(h hindrance.Hindrance) string {
+	switch {
+	case h == hindrance.Of(hindrance.Absent):
+		return takesNoPart
+	case h.Is(hindrance.Starting) && h.Subjects.First() == "":
+		return "is still starting"
+	case h.Is(hindrance.Starting):
+		return fmt.Sprintf("is still starting (%s)", h)
+	case h.Is(hindrance.Vanished):
+		return "is silent"
+	case h.Is(hindrance.Outdated):
+		return h.Detail
+	case h.Is(hindrance.Pools):
+		return "reaches too few real servers of " + list(h.Subjects.All())
+	}
+	return ""
+}
+
+// phraseOf describes a hindrance without its node.
+func phraseOf(h hindrance.Hindrance) string {
+	if h.Is(hindrance.Address) {
+		return h.Subjects.First() + " " + cmp.Or(h.Detail, "is missing")
+	}
+	return h.String()
+}
+
+// Objection describes a hindrance in words that follow "lvs2 cannot take it now:".
+func Objection(h hindrance.Hindrance) string {
+	if predicate := predicateOf(h); predicate != "" {
+		return "it " + predicate
+	}
+	if h.Harms() {
+		return phraseOf(h) + " there"
+	}
+	return phraseOf(h)
+}

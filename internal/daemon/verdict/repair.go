@@ -1,0 +1,99 @@
+package verdict
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/pair"
+	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// repairOf returns how to repair a node, and whether only a server has to be started there. The argument here is true
+// for the local node, whose status the user has just read.
+func repairOf(r pair.Router, on pair.On, here bool) (step string, server bool) {
+	details := "; haldir status there has the details"
+	if here {
+		details = ""
+	}
+	if len(on.Interfaces) > 0 {
+		const advice = "if the name is wrong, correct interface in the configuration of %s (it has %s) " +
+			"and run haldir reload there; otherwise set up %s"
+		return fmt.Sprintf(advice, on.Node, list(on.Interfaces), on.Bar.Subjects.First()), false
+	}
+	if step := repairResource(on); step != "" {
+		return step, false
+	}
+	if on.Lack.Is(hindrance.ServerDown, hindrance.ServerNeverUp) {
+		return startServers(r, on), true
+	}
+	if lacksNothing(on) && drained(r, on) {
+		return fmt.Sprintf("if %s is not kept out on purpose, correct this there: %s%s", on.Node, on.Bar, details), false
+	}
+	what := cmp.Or(phraseOf(cmp.Or(on.Lack, on.Gap, on.Bar)), "it takes no part in the election")
+	return fmt.Sprintf("repair %s: %s%s", on.Node, what, details), false
+}
+
+// trackerOf returns the tracker with a name. It is zero if only the configuration of another node has it.
+func trackerOf(r pair.Router, name string) config.Tracker {
+	t, _ := slicesx.Find(r.Trackers, func(t config.Tracker) bool { return hindrance.NamesOf(t.Name()).First() == name })
+	return t
+}
+
+// drained reports whether a node is kept out by a tracker of the kind that operators use for that purpose.
+func drained(r pair.Router, on pair.On) bool {
+	kind := trackerOf(r, on.Bar.Subjects.First()).Kind
+	return kind == config.TrackFile || kind == config.TrackNumber || kind == config.TrackScript
+}
+
+// leaderPaths are the last elements of the paths whose check a healthy replica fails.
+var leaderPaths = []string{"primary", "leader", "master", "read-write"}
+
+// startServers returns how to start the servers that are down on a node.
+func startServers(r pair.Router, on pair.On) string {
+	verb, replica := "start ", false
+	var servers []string
+	for _, name := range on.Lack.Subjects.All() {
+		t := trackerOf(r, name)
+		switch {
+		case t.Kind == config.TrackProcess:
+			servers = append(servers, t.Subject)
+			continue
+		case t.Check != nil && t.Check.Port != 0:
+			servers = append(servers, fmt.Sprintf("what listens on port %d", t.Check.Port))
+		default:
+			servers = append(servers, "the server that "+name+" checks")
+		}
+		if t.Check == nil || t.Check.Type != "tcp" {
+			verb = "start or repair " // the server might be running, but give wrong answers
+		}
+		replica = replica || slices.Contains(leaderPaths, path.Base(t.Subject))
+	}
+	step := verb + join(servers) + " on " + on.Node
+	switch {
+	case replica && !on.Master && !on.Leader:
+		return "if " + on.Node + " is a replica, add leader = true to the tracker; otherwise " + step
+	case on.Lack.Is(hindrance.ServerNeverUp):
+		return step + ", or correct the tracker"
+	}
+	return step
+}
+
+// repairResource returns how to repair a node whose units or cloud addresses have failed; empty if something else has.
+func repairResource(on pair.On) string {
+	unit := on.Lack.Subjects.First()
+	switch {
+	case on.Lack.Is(hindrance.UnitStopped):
+		return fmt.Sprintf("run systemctl start %s on %s", unit, on.Node)
+	case on.Lack.Is(hindrance.UnitFailed):
+		return fmt.Sprintf("systemctl status %s on %s shows the cause", unit, on.Node)
+	case on.Lack.Is(hindrance.FailedBefore) && unit != "":
+		return fmt.Sprintf("systemctl status %s on %s shows the cause; mend it, then run haldir reload there", unit, on.Node)
+	case on.Lack.Is(hindrance.FailedBefore):
+		return fmt.Sprintf("mend the cause on %s, then run haldir reload there", on.Node)
+	}
+	return ""
+}

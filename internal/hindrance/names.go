@@ -1,0 +1,72 @@
+package hindrance
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/util/safetext"
+)
+
+// maxName is the length in bytes after which a name is cut.
+const maxName = 150
+
+// Names is an immutable list of printable names. Unlike a slice, it can be compared with ==, and so can the states and
+// messages that contain it. In JSON it is an array.
+type Names struct {
+	lines string
+}
+
+// NamesOf returns a list of the names that are not empty.
+func NamesOf(names ...string) Names {
+	var lines []string
+	for _, name := range names {
+		if line := safetext.Fit(name, maxName); line != "" {
+			lines = append(lines, line)
+		}
+	}
+	return Names{strings.Join(lines, "\n")}
+}
+
+// All returns the names.
+func (n Names) All() []string {
+	if n.lines == "" {
+		return nil
+	}
+	return strings.Split(n.lines, "\n")
+}
+
+// First returns the first name, or an empty string.
+func (n Names) First() string {
+	first, _, _ := strings.Cut(n.lines, "\n")
+	return first
+}
+
+// Has reports whether the list contains a name.
+func (n Names) Has(name string) bool { return slices.Contains(n.All(), safetext.Fit(name, maxName)) }
+
+// Within returns as many of the first names as fit into a number of bytes, but at least one.
+func (n Names) Within(bytes int) Names {
+	for len(n.lines) > bytes {
+		last := strings.LastIndexByte(n.lines, '\n')
+		if last < 0 {
+			break
+		}
+		n.lines = n.lines[:last]
+	}
+	return n
+}
+
+// Equal reports whether two lists have the same names in the same order.
+func (n Names) Equal(other Names) bool { return n == other }
+
+// MarshalJSON implements json.Marshaler.
+func (n Names) MarshalJSON() ([]byte, error) { return json.Marshal(n.All()) }
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (n *Names) UnmarshalJSON(data []byte) error {
+	var names []string
+	err := json.Unmarshal(data, &names)
+	*n = NamesOf(names...)
+	return err
+}
