@@ -45,6 +45,7 @@ func (d *Director) handleDatagram(datagram peer.Datagram, now time.Time) {
 		v := d.view(now)
 		d.splitBrain.Message(v, before)
 		d.resources.Hear(v)
+		d.lingers.hear(now)
 		if !d.logbook.Next().IsZero() {
 			d.logbook.Advance(v) // the message may have the cause of a takeover
 		}

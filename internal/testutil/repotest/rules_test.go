@@ -104,6 +104,7 @@ func TestSystemCallsAreMadeByNamedPackagesOnly(t *testing.T) {
 	allowed := []string{
 		"vrrp/vrrpsock", "arp", "ipvsctl/ipvsnl", "internal/linux/netif", "internal/supervisor", "internal/testutil/testenv",
 		"internal/util/script", "internal/peer", "internal/doctor/facts", "internal/linux/firewall", "internal/linux/nftrace", "internal/linux/fwmark", "internal/linux/snat", "internal/util/nldump", "internal/linux/nft", "internal/util/rawip", "internal/util/alarm", "internal/doctor/trace", "internal/linux/vipprobe", "healthcheck", "internal/api", "internal/drill/probe", "internal/drill/wire", "internal/linux/privilege", "lab",
+		"internal/linux/relay", "internal/linux/tcpconn",
 	}
 	for _, f := range tree(t) {
 		if f.test || under(f.dir, allowed...) {
