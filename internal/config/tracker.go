@@ -105,6 +105,13 @@ func (t Tracker) OfServer() bool {
 	return t.Kind == TrackProcess || t.Kind == TrackCheck && t.Address.IsLoopback()
 }
 
+// DecidesService reports whether clients of a virtual router are not served while one of its trackers is down. Next to a
+// check of a server without a weight, a tracker with a weight only chooses the better node.
+func (c *Config) DecidesService(v VRRP, t Tracker) bool {
+	proves := func(other Tracker) bool { return other.Kind == TrackCheck && other.OfServer() && other.Weight == 0 }
+	return t.OfServer() && (t.Weight == 0 || !slices.ContainsFunc(c.Trackers(v), proves))
+}
+
 // OnlyFindsServer reports whether the tracker only looks for a server, by the name of its process or by an open TCP
 // port. That is expected to succeed on every node. Any other tracker may be down on purpose, such as on the replica of
 // a database, or on a node that a file drains.

@@ -129,7 +129,7 @@ type EffectivePriority struct {
 	Why string
 	// Bar is what makes the router ineligible or a last resort, if anything does.
 	Bar hindrance.Hindrance
-	// Servers names the servers of this host that do not answer, if trackers watch them. Their weights do not matter.
+	// Servers names the servers of this host that do not answer, if trackers watch them.
 	Servers hindrance.Hindrance
 }
 

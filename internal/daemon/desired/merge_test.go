@@ -3,6 +3,7 @@ package desired
 import (
 	"reflect"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -31,7 +32,7 @@ func TestNodesAgreeOnOrders(t *testing.T) {
 			to.all, _ = to.all.Merge(sent.Received(c, from.ahead-to.ahead)) // a repetition changes nothing
 		}
 		var late []func()
-		for range rapid.IntRange(1, 30).Draw(t, "steps") {
+		for step := range rapid.IntRange(1, 30).Draw(t, "steps") {
 			now = now.Add(time.Duration(rapid.IntRange(0, 2000).Draw(t, "ms")) * time.Millisecond)
 			n, other := &nodes[rapid.IntRange(0, 2).Draw(t, "node")], &nodes[rapid.IntRange(0, 2).Draw(t, "other")]
 			switch rapid.IntRange(0, 3).Draw(t, "step") {
@@ -47,7 +48,9 @@ func TestNodesAgreeOnOrders(t *testing.T) {
 					Weight: 7, Stamp: n.all.NextStamp(now.Add(n.ahead)),
 				}
 				active, revoked := n.all.Split()
-				next, changed, err := active.Obey(c, order, rapid.StringMatching("[a-c]").Draw(t, "by"), now.Add(n.ahead))
+				// Two orders that differ only in their time are the same order, of which each node may keep its own.
+				by := rapid.StringMatching("[a-c]").Draw(t, "by") + strconv.Itoa(step)
+				next, changed, err := active.Obey(c, order, by, now.Add(n.ahead))
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -66,6 +66,7 @@ func EffectivePriorities(c *config.Config, routers []config.VRRP, r TrackerState
 func (r TrackerStates) Factor(c *config.Config, v config.VRRP, t config.Tracker) track.Factor {
 	f := t.Factor()
 	f.Status, f.Number = r.status(c, t)
+	f.Server = c.DecidesService(v, t)
 	f.NeverUp = !r.Proven[t.ID()]
 	f.LastResort = f.NeverUp && t.OnlyFindsServer() && !c.IsAnycast(v.Name) || c.KeepsIfAllDown(v)
 	if t.Leader {

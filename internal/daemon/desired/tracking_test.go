@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -157,6 +158,25 @@ func TestLeaderTrackerThatIsDownBarsTheNode(t *testing.T) {
 		got := EffectivePriorities(c, c.VRRP, r, nil)["edge"]
 		if got.Ineligible() != test.want {
 			t.Errorf("%s: %+v, want not eligible because of %q", name, got, test.want)
+		}
+	}
+}
+
+// An address for readers prefers a replica, but any node that accepts queries serves it.
+func TestWeightedTrackerDoesNotDecideNextToOneWithoutAWeight(t *testing.T) {
+	check := func(subject string, weight int) config.Tracker {
+		loopback := netip.MustParseAddr("127.0.0.1")
+		return config.Tracker{Kind: config.TrackCheck, Subject: subject, Address: loopback, Weight: weight, Check: &config.Check{Type: "http"}}
+	}
+	readable, replica := check("read-only", 0), check("replica", -60)
+	r := TrackerStates{Health: map[string]healthcheck.Verdict{
+		readable.Target(): {Status: healthcheck.Up}, replica.Target(): {Status: healthcheck.Down},
+	}}
+	for served, trackers := range map[bool][]config.Tracker{true: {readable, replica}, false: {replica}} {
+		c := configtest.Pair("lvs1")
+		c.VRRP[0].Track = trackers
+		if got := EffectivePriorities(c, c.VRRP, r, nil)["edge"]; got.Servers.Exists() == served || got.Priority != 90 {
+			t.Errorf("with %v: %+v", trackers, got)
 		}
 	}
 }

@@ -384,3 +384,24 @@ func TestOrderOfTheOtherNodeSurvivesARestart(t *testing.T) {
 		}
 	})
 }
+
+// After a link has returned, the first connections fail although no firewall is closed.
+func TestOnlyALastingLackOfAnswersIsAProblem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startKeyed(t)
+		defer p.end()
+		settle(4 * partner.ExchangeInterval)
+		one := p.nodes["lvs1"]
+		complains := func() bool { return strings.Contains(one.problems(), "does not answer on TCP port 9513") }
+		p.lines.setCut(true)
+		one.director.pair.Wake()
+		settle(partner.ExchangeInterval)
+		if complains() {
+			t.Errorf("after one failure: %s", one.problems())
+		}
+		settle(2 * partner.ExchangeInterval)
+		if !complains() {
+			t.Errorf("after several failures: %q", one.problems())
+		}
+	})
+}

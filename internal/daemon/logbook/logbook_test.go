@@ -157,6 +157,31 @@ func TestVerdictIsAWarningOnceItHasNoExcuse(t *testing.T) {
 	b.want("INFO", "not redundant")
 }
 
+func TestNodeThatDoesNotReturnIsAWarning(t *testing.T) {
+	for _, maintenance := range []bool{false, true} {
+		b := newBook(t)
+		gone := pair.Node{Name: "lvs1", Heard: b.v.Now, Stopped: true, Maintenance: maintenance}
+		judge := func(after time.Duration) {
+			b.v.Now = gone.Heard.Add(after)
+			f := pair.Facts{
+				Now: b.v.Now, Silence: time.Second, Nodes: []pair.Node{gone, {Name: "lvs2", Here: true}},
+				Routers: []pair.Router{{Name: "edge", On: []pair.On{{Node: "lvs1"}, {Node: "lvs2", Master: true}}}},
+			}
+			b.Verdict(b.v, f, verdict.Judge(f), after == 0)
+		}
+		judge(0)
+		b.want("INFO", "not redundant")
+		judge(patience - time.Second)
+		b.want()
+		judge(patience + settleTime)
+		if maintenance {
+			b.want()
+		} else {
+			b.want("WARN", "haldir was stopped on lvs1 5 min ago")
+		}
+	}
+}
+
 func TestWithdrawalIsAWarningOnlyAfterAFailure(t *testing.T) {
 	b := newBook(t)
 	with := configtest.Pair("lvs2")

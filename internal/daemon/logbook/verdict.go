@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// patience is how long a verdict may last that is normal while an operator starts or reloads one node after the other.
+	// patience is how long a verdict may last that is normal while an operator starts, reboots or reloads one node after the other.
 	patience = 5 * time.Minute
 	// settleTime is how long a verdict must outlast its excuse before it is logged again. A node that returns needs a moment.
 	settleTime = 10 * time.Second
@@ -79,8 +79,12 @@ func excused(f pair.Facts, present verdict.Verdict, age time.Duration) bool {
 		return age < patience && len(present.By) == 0 && slices.ContainsFunc(f.Routers, starting)
 	case verdict.NotRedundant:
 		standby := slicesx.Filter(f.Nodes, func(n pair.Node) bool { return !slices.Contains(present.By, n.Name) })
-		planned := len(standby) > 0 && !slices.ContainsFunc(standby, func(n pair.Node) bool { return !n.Stopped && !n.Maintenance })
-		return planned || age < patience && slices.ContainsFunc(f.Routers, starting)
+		missed := func(n pair.Node) bool {
+			rebooting := n.Stopped && f.Now.Sub(n.Heard) < patience
+			return !rebooting && !n.Maintenance
+		}
+		planned := len(standby) > 0 && !slices.ContainsFunc(standby, missed)
+		return planned || (age < patience && slices.ContainsFunc(f.Routers, starting))
 	}
 	return false
 }

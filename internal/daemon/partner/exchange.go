@@ -68,7 +68,8 @@ func (p *Pair) exchangeOnce() []api.Partnership {
 	ctx, cancel := context.WithTimeout(p.env.Background, exchangeTimeout)
 	defer cancel()
 	if p.Keyed() {
-		next.results, next.reached = p.exchangeWithAll(ctx)
+		p.exchangeWithAll(ctx, &next)
+		next.excuse(p.last.Load())
 		p.Reloader.Install(p.configs.installed)
 	}
 	before := p.last.Swap(&next)
@@ -80,8 +81,28 @@ func (p *Pair) exchangeOnce() []api.Partnership {
 	return next.results
 }
 
-// exchangeWithAll exchanges records with every director that may have the same key.
-func (p *Pair) exchangeWithAll(ctx context.Context) (results []api.Partnership, reached []peer.Peer) {
+// excuse sets the results for the status. A node that could not be reached keeps its previous result, until an exchange
+// fails that begins an ExchangeInterval later. A link that has just returned loses the first packets.
+func (o *outcome) excuse(before *outcome) {
+	o.shown = slices.Clone(o.results)
+	for i, r := range o.results {
+		began, unreached := o.unreached[r.Node]
+		if !unreached {
+			continue
+		}
+		since := cmp.Or(before.unreached[r.Node], began)
+		o.unreached[r.Node] = since
+		previous, known := slicesx.Find(before.shown, func(old api.Partnership) bool { return old.Node == r.Node })
+		if known && began.Sub(since) < ExchangeInterval {
+			o.shown[i] = previous
+		}
+	}
+}
+
+// exchangeWithAll exchanges records with every director that may have the same key, and records the results.
+func (p *Pair) exchangeWithAll(ctx context.Context, o *outcome) {
+	began := time.Now()
+	o.unreached = make(map[string]time.Time)
 	var others []peer.Peer
 	problems := make(map[string]string) // by node
 	err := p.node.Visit(ctx, func(v node.View, _ *override.Book) error {
@@ -101,7 +122,7 @@ func (p *Pair) exchangeWithAll(ctx context.Context) (results []api.Partnership, 
 		return nil
 	})
 	if err != nil {
-		return nil, nil
+		return
 	}
 	errs := make([]error, len(others))
 	var exchanges sync.WaitGroup
@@ -111,19 +132,23 @@ func (p *Pair) exchangeWithAll(ctx context.Context) (results []api.Partnership, 
 	exchanges.Wait()
 	for i, other := range others {
 		switch {
-		case slices.ContainsFunc(reached, func(r peer.Peer) bool { return r.Node == other.Node }):
+		case slices.ContainsFunc(o.reached, func(r peer.Peer) bool { return r.Node == other.Node }):
 		// Other senders may have used the same name, such as a previous process.
 		case errs[i] != nil && pair.Stopped(other): // it counts as silent
 		case errs[i] != nil:
 			problems[other.Node] = reason(errs[i])
+			if lostOnTheWay(errs[i]) {
+				o.unreached[other.Node] = began
+			}
 		default:
-			problems[other.Node], reached = "", append(reached, other)
+			problems[other.Node] = ""
+			o.reached = append(o.reached, other)
+			delete(o.unreached, other.Node)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(problems)) {
-		results = append(results, api.Partnership{Node: name, Problem: problems[name]})
+		o.results = append(o.results, api.Partnership{Node: name, Problem: problems[name]})
 	}
-	return results, reached
 }
 
 // exchangeWith sends the records of this node to another director, and merges those in its answer.

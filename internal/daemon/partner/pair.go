@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
@@ -69,8 +70,11 @@ type Pair struct {
 // outcome is the result of an exchange with all other directors. It is replaced, never changed.
 type outcome struct {
 	results []api.Partnership
-	reached []peer.Peer // the directors that answered
-	keyErr  error       // why the keys are not used
+	reached []peer.Peer       // the directors that answered
+	shown   []api.Partnership // the results for the status; see excuse
+	// unreached is, by node, since when no packet of an exchange has arrived there.
+	unreached map[string]time.Time
+	keyErr    error // why the keys are not used
 }
 
 // New returns a Pair that does nothing until Run. It reads the state directory.
@@ -111,7 +115,7 @@ type Report struct {
 
 // Report returns the present state.
 func (p *Pair) Report() Report {
-	r := Report{Partners: p.last.Load().results, KeyProblem: p.whyNoKey(""), Different: make(map[string][]string)}
+	r := Report{Partners: p.last.Load().shown, KeyProblem: p.whyNoKey(""), Different: make(map[string][]string)}
 	for name, other := range p.configs.others() {
 		r.Different[name] = other.differences
 		r.OtherWaits = r.OtherWaits || p.configs.known.all()[name].Waits

@@ -116,8 +116,10 @@ func TestDirectorThatNoPriorityNamesGetsNoOrders(t *testing.T) {
 	from := netip.MustParseAddr("192.0.2.9")
 	n.view.Masters, n.view.Heard = []netip.Addr{from}, []peer.Peer{{Message: peer.Message{Node: "lvs9"}, From: from, Last: n.view.Now}}
 	p.node = n
-	if results, _ := p.exchangeWithAll(t.Context()); !slices.Equal(results, []api.Partnership{{Node: "lvs2", Problem: silent}}) {
-		t.Errorf("%+v, want only lvs2", results)
+	var o outcome
+	p.exchangeWithAll(t.Context(), &o)
+	if !slices.Equal(o.results, []api.Partnership{{Node: "lvs2", Problem: silent}}) {
+		t.Errorf("%+v, want only lvs2", o.results)
 	}
 }
 

@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"slices"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
@@ -119,10 +121,18 @@ func reason(err error) string {
 			err = errors.New("it has no usable pair key (remedy: copy pair.key there, with mode 600)")
 		}
 	}
-	if errors.Is(err, context.DeadlineExceeded) {
+	if lostOnTheWay(err) {
 		return fmt.Sprintf("it does not answer on TCP port %d (remedy: haldir check --director on both nodes tests their firewalls)", peer.Port)
 	}
 	return cmp.Or(errors.Unwrap(err), err).Error()
+}
+
+// lostOnTheWay reports whether a request has failed without an answer of the other node, as it does while a link is down.
+func lostOnTheWay(err error) bool {
+	causes := []error{
+		context.DeadlineExceeded, os.ErrDeadlineExceeded, syscall.EHOSTUNREACH, syscall.ENETUNREACH, syscall.ENETDOWN, syscall.EADDRNOTAVAIL,
+	}
+	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
 }
 
 func (l *tlsLink) Client(other peer.Peer, by string) api.Partner {
@@ -134,6 +144,9 @@ func (l *tlsLink) Client(other peer.Peer, by string) api.Partner {
 		ctx, cancel := context.WithTimeout(ctx, exchangeTimeout) // the node may have disappeared
 		defer cancel()
 		conn, err := l.streams.Dial(ctx, other.Interface, other.From)
+		if lostOnTheWay(err) {
+			return nil, err
+		}
 		if err != nil {
 			return nil, fmt.Errorf("it does not accept connections on TCP port %d (remedy: if it runs, copy the pair key there, and open the port in its firewall)", peer.Port)
 		}

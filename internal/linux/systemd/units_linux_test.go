@@ -35,6 +35,8 @@ printf '[Service]\nExecStart=/bin/false\nRestart=on-failure\nRestartSec=1h\n' >w
 printf '[Unit]\nStartLimitIntervalSec=0\n[Service]\nExecStart=/bin/sleep 0.3\nRestart=always\nRestartSec=0\n' >loops.service
 printf '[Unit]\nConditionPathExists=/missing\n[Service]\nExecStart=/bin/sleep 1000\n' >skipped.service
 printf '[Service]\nType=oneshot\nExecStart=/bin/true\n' >once.service
+printf '[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/true\n' >remains.service
+printf '[Service]\nType=forking\nGuessMainPID=no\nRemainAfterExit=yes\nExecStart=/bin/sh -c "sleep 1000 & echo $$! >/run/init.pid"\n' >init.service
 cd -
 /lib/systemd/systemd --user >/run/systemd.log 2>&1 & systemd=$!
 until [ -S /run/user/0/systemd/private ]; do kill -0 $systemd; done
@@ -101,6 +103,7 @@ func TestSystemd(t *testing.T) {
 		}
 	}
 	watchUnits(t, &Watch{Systemd: s})
+	watchInitScript(t, &Watch{Systemd: s})
 	s.env = []string{"XDG_RUNTIME_DIR=/run/none"}
 	if states, err := s.States(ctx, []string{"good.service"}); err == nil {
 		t.Errorf("without a service manager: %q, want an error", states)
@@ -127,13 +130,30 @@ func watchUnits(t *testing.T, w *Watch) {
 		}
 		testenv.Must(t, w.Stop(ctx, units))
 	}
-	well := []string{"good.service", "once.service", "good.timer", "all.target"}
+	well := []string{"good.service", "once.service", "remains.service", "good.timer", "all.target"}
 	if err := errors.Join(w.Start(ctx, well), w.Check(ctx, well, true), w.Check(ctx, well, false)); err != nil {
 		t.Errorf("units that are well: %v", err)
 	}
 	testenv.Must(t, w.Stop(ctx, well))
 	if err := w.Check(ctx, well, false); err != (UnitError{Unit: "good.service", Stopped: true, What: "was stopped"}) {
 		t.Errorf("a unit that an operator has stopped: %v, want an error that is no failure", err)
+	}
+}
+
+// watchInitScript kills the daemon of a unit like those that systemd makes of init scripts.
+func watchInitScript(t *testing.T, w *Watch) {
+	ctx, units := t.Context(), []string{"init.service"}
+	testenv.Must(t, errors.Join(w.Start(ctx, units), w.Check(ctx, units, true)))
+	testenv.Must(t, exec.Command("sh", "-c", "kill $(cat /run/init.pid)").Run())
+	var err error
+	for err == nil { // the outer test limits the time
+		err = w.Check(ctx, units, false)
+	}
+	if failure, _ := errors.AsType[UnitError](err); failure.Stopped || !strings.HasPrefix(failure.What, "ended, although") {
+		t.Errorf("a unit without a process: %v", err)
+	}
+	if err := errors.Join(w.Start(ctx, units), w.Check(ctx, units, true), w.Stop(ctx, units)); err != nil {
+		t.Errorf("after the next start: %v", err)
 	}
 }
 

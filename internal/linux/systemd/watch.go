@@ -2,9 +2,12 @@ package systemd
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // UnitError is the error about a unit that does not run.
@@ -24,6 +27,23 @@ type Watch struct {
 
 	mu       sync.Mutex
 	restarts map[string]int // how often systemd had restarted each unit at the last check
+	exited   []string       // the units that were found active without a process
+}
+
+// Start is like Systemd.Start, but first stops the units that Check has found active without a process. systemd would
+// not start them again.
+func (w *Watch) Start(ctx context.Context, units []string) error {
+	w.mu.Lock()
+	listed := func(unit string) bool { return slices.Contains(units, unit) }
+	exited := slicesx.Filter(w.exited, listed)
+	w.exited = slices.DeleteFunc(w.exited, listed)
+	w.mu.Unlock()
+	if len(exited) > 0 {
+		if err := w.Stop(ctx, exited); err != nil {
+			return err
+		}
+	}
+	return w.Systemd.Start(ctx, units)
 }
 
 // Check returns a UnitError if a unit does not run, or if systemd has restarted it since the last check or is about to. A unit
@@ -45,6 +65,11 @@ func (w *Watch) Check(ctx context.Context, units []string, fresh bool) error {
 			return w.failure(ctx, unit, "has failed")
 		case restarted, p["SubState"] == "auto-restart":
 			return w.failure(ctx, unit, "ended and was restarted by systemd")
+		case p["SubState"] == "exited" && p["Type"] != "oneshot": // the unit of an init script stays active
+			w.mu.Lock()
+			w.exited = slicesx.Include(w.exited, unit)
+			w.mu.Unlock()
+			return w.failure(ctx, unit, "ended, although systemd calls it active")
 		case states[i] != "inactive" || ends:
 		case fresh:
 			return w.failure(ctx, unit, "ended at once, or has a condition that is not met")
