@@ -129,7 +129,9 @@ func TestSilentPartnerIsNamedEvenIfNoPriorityNamesIt(t *testing.T) {
 	n.view.Nodes, n.view.Masters = nil, []netip.Addr{from}
 	n.view.Heard = []peer.Peer{{Message: peer.Message{Node: "lvs2"}, From: from, Last: long}, {Message: peer.Message{Node: "without a key"}, From: from, Last: long}}
 	p.node, p.configs = n, &configs{known: &acquaintances{byNode: map[string]acquaintance{"lvs2": {Address: from}}}}
-	if results, _ := p.exchangeWithAll(t.Context()); !slices.Equal(results, []api.Partnership{{Node: "lvs2", Problem: silent}}) {
-		t.Errorf("%+v, want only lvs2", results)
+	var o outcome
+	p.exchangeWithAll(t.Context(), &o)
+	if !slices.Equal(o.results, []api.Partnership{{Node: "lvs2", Problem: silent}}) {
+		t.Errorf("%+v, want only lvs2", o.results)
 	}
 }
