@@ -135,6 +135,12 @@ func TestWithdrawnNodeStillAnswers(t *testing.T) {
 			done.Go(func() { _, _ = h.api().Maintenance(h.Context(), api.MaintenanceRequest{On: true}) })
 			h.Cleanup(done.Wait)
 		},
+		"reboot": func(h *host) {
+			var done sync.WaitGroup
+			done.Go(func() { _, _ = h.api().Failover(h.Context(), api.FailoverRequest{Shutdown: true}) })
+			h.Cleanup(done.Wait)
+			h.awaitVerdict("Withdrawn: lvs1 does not offer 203.0.113.10 and 2001:db8:a::10, because the host is shutting down")
+		},
 		"stop": func(h *host) {
 			h.signal("haldir", syscall.SIGTERM)
 			h.awaitVerdict("Withdrawn: lvs1 does not offer 203.0.113.10 and 2001:db8:a::10, because haldir is stopping; it still accepts packets for")

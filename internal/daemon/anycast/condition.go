@@ -3,6 +3,7 @@ package anycast
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
@@ -18,6 +19,8 @@ type Inputs struct {
 	Probes   *desired.Probes
 	// Applied is true if the kernel has been given the present pools.
 	Applied bool
+	// ShutdownUntil is the end of the time in which the host counts as shutting down. It is zero if there is none.
+	ShutdownUntil time.Time
 	// Lack returns what the host lacks for a block, if anything. The result known is false if it is too early to tell.
 	Lack func(config.Anycast) (what string, known bool)
 }
@@ -43,6 +46,8 @@ func (in Inputs) judge(v node.View, block config.Anycast) condition {
 	switch {
 	case v.Stopping:
 		return condition{why: "haldir is stopping"}
+	case v.Now.Before(in.ShutdownUntil):
+		return condition{why: "the host is shutting down"}
 	case v.Maintenance != nil:
 		return condition{why: "it is in maintenance"}
 	case lack != "":

@@ -61,6 +61,9 @@ func (o Offers) Advance(v node.View, in Inputs) (s Step) {
 			s.Addresses, s.Next = append(s.Addresses, a), desired.Earlier(s.Next, a.Until)
 		}
 	}
+	if v.Now.Before(in.ShutdownUntil) {
+		s.Next = desired.Earlier(s.Next, in.ShutdownUntil)
+	}
 	s.Blocks = make(map[string]node.Offer)
 	for i, block := range v.Config.Anycast {
 		s.record(block, o.Blocks[block.Name], conditions[i], v.Now)
@@ -107,6 +110,14 @@ func (s *Step) report(name string, before, next node.Offer) {
 
 func (o Offers) find(address netip.Addr) (desired.AnycastAddress, bool) {
 	return slicesx.Find(o.Addresses, func(a desired.AnycastAddress) bool { return a.Address == address })
+}
+
+// LingerEnd returns when the last withdrawn address stops lingering, also if its block is gone. It is zero if none lingers.
+func (o Offers) LingerEnd() (end time.Time) {
+	for _, a := range o.Addresses {
+		end = desired.Later(end, a.Until)
+	}
+	return end
 }
 
 // Role returns the role of a block for the desired state. After the linger of a stop, its services go too.

@@ -158,6 +158,20 @@ func TestWithdrawnAddressLingers(t *testing.T) {
 	}
 }
 
+func TestShutdownWithdrawsForALimitedTime(t *testing.T) {
+	m := offering(t, block+web)
+	end := m.view.Now.Add(time.Minute)
+	m.in.ShutdownUntil = end
+	m.want(node.Withdrawn, "the host is shutting down", "route", "service")
+	m.view.Now = m.view.Now.Add(linger)
+	m.want(node.Withdrawn, "the host is shutting down", "service")
+	if !m.Next.Equal(end) {
+		t.Errorf("the next turn is at %v, want %v", m.Next, end)
+	}
+	m.view.Now = end
+	m.want(node.Offered, "", "address", "route", "service")
+}
+
 func TestRecoveryEndsTheLinger(t *testing.T) {
 	m := offering(t, block+web)
 	m.set(healthcheck.Down, rs1, rs2)

@@ -1,6 +1,7 @@
 package director
 
 import (
+	"context"
 	"reflect"
 	"time"
 
@@ -15,6 +16,17 @@ type offers struct {
 	anycast.Offers
 	due    time.Time // when they change even without an event; zero if they do not
 	ending bool      // the loop has ended, perhaps without a planned stop
+	// shutdownUntil is the value of anycast.Inputs.ShutdownUntil.
+	shutdownUntil time.Time
+}
+
+// Withdraw implements handover.Node.
+func (n handoverNode) Withdraw(ctx context.Context, until time.Time) error {
+	return n.d.doUnlessStopping(ctx, func() error {
+		n.d.offers.shutdownUntil = until
+		n.d.touch()
+		return nil
+	})
 }
 
 // deriveOffers advances the [[anycast]] blocks. It reports whether the desired state has to follow.
@@ -30,7 +42,8 @@ func (d *Director) deriveOffers(now time.Time) (changed bool) {
 	h := hostFacts{v, &d.links, d.host.applier.Outcome()}
 	step := before.Advance(v, anycast.Inputs{
 		Trackers: trackers, Probes: d.health.probes, Applied: h.outcome.Generation >= d.host.generation,
-		Lack: func(block config.Anycast) (string, bool) { return h.findAnycastLack(block, trackers.Late) },
+		ShutdownUntil: o.shutdownUntil,
+		Lack:          func(block config.Anycast) (string, bool) { return h.findAnycastLack(block, trackers.Late) },
 	})
 	for _, e := range step.Events {
 		d.record(e)

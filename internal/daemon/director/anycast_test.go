@@ -35,3 +35,18 @@ func TestLingerOfAnAnycastAddressEndsOnTime(t *testing.T) {
 		}
 	})
 }
+
+// The configuration no longer has the block, so it does not show how long the stop may take.
+func TestStopAllowsForTheLingerOfARemovedAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := stopped(t, configtest.Pair("lvs1"), Options{})
+		end := time.Now().Add(time.Minute)
+		d.offers.Addresses = []desired.AnycastAddress{{Address: netip.MustParseAddr("203.0.113.10"), Until: end}}
+		d.stop.resigns = true
+		d.touch()
+		d.reconcile(time.Now())
+		if !d.stop.giveUp.After(end) {
+			t.Errorf("the stop gives up at %v, but the linger ends at %v", d.stop.giveUp, end)
+		}
+	})
+}

@@ -117,7 +117,11 @@ func countAt(host apply.LingerHost, hidden []relay.Hidden) (map[netip.Addr]int, 
 
 // Failover implements api.Backend.
 func (b backend) Failover(ctx context.Context, request api.FailoverRequest) (api.FailoverResult, error) {
-	result, err := b.Procedures.Failover(ctx, request)
+	failover := b.Procedures.Failover
+	if request.Shutdown {
+		failover = b.Procedures.ShutDown
+	}
+	result, err := failover(ctx, request)
 	result.Lingers = b.countedLingers(ctx)
 	return result, err
 }

@@ -126,6 +126,7 @@ func (d *Director) syncSpeaker(v node.View) {
 	if d.stop.resigns && d.stop.giveUp.IsZero() {
 		send(d.Speaker, d.Log, speaker.KindShutdown, "", struct{}{})
 		d.stop.giveUp = v.Now.Add(resignTimeout(d.roles.effective()))
+		d.stop.giveUp = desired.Later(d.stop.giveUp, d.offers.LingerEnd().Add(stopSlack))
 	}
 }
 

@@ -42,6 +42,8 @@ type Node interface {
 	Insist(ctx context.Context, routers []string) (relent func(), err error)
 	// Exclude keeps this node out of all elections. A nil argument ends that.
 	Exclude(ctx context.Context, m *api.Maintenance) error
+	// Withdraw withdraws the anycast addresses until a time, because the host shuts down.
+	Withdraw(ctx context.Context, until time.Time) error
 	// AwaitHost waits until the host has followed the present roles.
 	AwaitHost(ctx context.Context) (apply.Outcome, error)
 	// SpeakerState reads the state of the routers from the speaker.

@@ -1,0 +1,51 @@
+package handover
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+)
+
+// fakeAnycast is a Node with only an anycast address.
+type fakeAnycast struct {
+	Node      // the methods that a shutdown does not call
+	linger    time.Duration
+	withdrawn time.Time
+}
+
+func (f *fakeAnycast) Withdraw(context.Context, time.Time) error {
+	f.withdrawn = time.Now()
+	return nil
+}
+
+func (f *fakeAnycast) Snapshot(context.Context) (Snapshot, error) {
+	end := f.withdrawn.Add(f.linger)
+	offer := node.Offer{State: node.Withdrawn}
+	changed := make(chan struct{})
+	switch {
+	case f.withdrawn.IsZero():
+		offer.State = node.Offered
+	case time.Now().Before(end):
+		offer.Until = end
+		time.AfterFunc(time.Until(end), func() { close(changed) })
+	}
+	index := &node.Index{Config: &config.Config{Anycast: []config.Anycast{{Name: "edge"}}}}
+	offers := map[string]node.Offer{"edge": offer}
+	return Snapshot{View: node.View{Index: index, Now: time.Now(), Offers: offers, Changed: changed}}, nil
+}
+
+func TestShutdownOfAnAnycastNodeWaitsForTheLinger(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fakeAnycast{linger: time.Minute}
+		began := time.Now()
+		result, err := New(f, nil, nil, node.Env{}).ShutDown(t.Context(), api.FailoverRequest{Shutdown: true})
+		if took := time.Since(began); err != nil || !result.Done || took != f.linger {
+			t.Errorf("after %v: %+v, %v; want success after %v", took, result, err, f.linger)
+		}
+	})
+}
