@@ -48,25 +48,50 @@ func isCARP(b []byte) bool {
 	return b[0]>>4 == 2 && b[3] == rest && len(b) == headerLen+4*rest
 }
 
-// problem describes the dropped adverts to an operator. cfg is the configuration of the router that received them.
-func (u *rejected) problem(cfg *RouterConfig) string {
-	others := ""
+// Incompatible describes the dropped adverts of a router that probably belongs to the same virtual router.
+type Incompatible struct {
+	From netip.Addr `json:"from"`
+	// Why names the check that the adverts failed. Remedy is what the routers need; empty if that is unknown.
+	Why    string `json:"why"`
+	Remedy string `json:"remedy,omitempty"`
+}
+
+// foreignUse returns what the sender uses the VRID for, if it belongs to a different virtual router. Otherwise the
+// result is empty. cfg is the configuration of the router that received the advert.
+func (u *rejected) foreignUse(cfg *RouterConfig) string {
 	if u.carp {
-		others = "CARP"
-	} else if len(u.addresses) > 0 && !HaveCommon(cfg.Addresses, u.addresses) && !slices.Contains(cfg.Peers, u.from) {
-		others = list(u.addresses)
+		return "CARP"
 	}
-	if others != "" {
-		return fmt.Sprintf("router_id %d is also used by %s for %s: ignored (remedy: a router_id that is free in this network)", cfg.VRID, u.from, others)
+	if HaveCommon(cfg.Addresses, u.addresses) || slices.Contains(cfg.Peers, u.from) {
+		return ""
 	}
-	why, remedy := u.reason.String(), dropRemedies[u.reason]
+	return list(u.addresses)
+}
+
+// incompatible describes the advert. It returns nil if the sender belongs to a different virtual router.
+func (u *rejected) incompatible(cfg *RouterConfig) *Incompatible {
+	if u.foreignUse(cfg) != "" {
+		return nil
+	}
+	i := &Incompatible{From: u.from, Why: u.reason.String(), Remedy: dropRemedies[u.reason]}
 	if u.reason == DropVersion {
-		why = fmt.Sprintf("version %d instead of %d", u.version, cfg.version())
+		i.Why = fmt.Sprintf("version %d instead of %d", u.version, cfg.version())
 	}
-	if remedy != "" {
-		remedy = " (remedy: " + remedy + ")"
+	return i
+}
+
+// problem describes the dropped adverts to an operator.
+func (u *rejected) problem(cfg *RouterConfig) string {
+	i := u.incompatible(cfg)
+	if i == nil {
+		const format = "router_id %d is also used by %s for %s: ignored (remedy: a router_id that is free in this network)"
+		return fmt.Sprintf(format, cfg.VRID, u.from, u.foreignUse(cfg))
 	}
-	return fmt.Sprintf("the adverts of %s are dropped: %s%s", u.from, why, remedy)
+	text := fmt.Sprintf("the adverts of %s are dropped: %s", i.From, i.Why)
+	if i.Remedy != "" {
+		text += " (remedy: " + i.Remedy + ")"
+	}
+	return text
 }
 
 // dropRemedies maps drop reasons to remedies. The remedies assume that the sender belongs to the same virtual router.
@@ -75,6 +100,7 @@ var dropRemedies = map[DropReason]string{
 	DropDestination:    "the same peers on all nodes, or none",
 	DropPeer:           "list it in peers on all nodes",
 	DropVersion:        "the same version on all nodes; keepalived calls it vrrp_version",
+	DropCount:          "the same program on all nodes, if keepalived has no virtual_ipaddress",
 	DropAuthentication: "the same authentication on all nodes",
 	DropOtherInterval:  "the same interval on all nodes",
 }

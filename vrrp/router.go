@@ -179,8 +179,13 @@ func (r *router) status(now time.Time) RouterStatus {
 		s.Displaced = r.machine.asMaster.displaced
 	}
 	u := &r.rejected
-	if mended := r.heard.From == u.from && r.heard.at.After(u.at); s.State == Master && u.lasts(s.Since, r.cfg) && !mended {
+	mended := r.heard.From == u.from && r.heard.at.After(u.at)
+	sinceTakeover := s.State == Master && u.lasts(s.Since, r.cfg)
+	if sinceTakeover && !mended {
 		s.Rejected = u.problem(r.cfg)
+	}
+	if (sinceTakeover || u.lasts(now, r.cfg)) && !mended {
+		s.Incompatible = u.incompatible(r.cfg)
 	}
 	if r.heard.From.IsValid() {
 		s.Heard = new(r.heard.Heard)

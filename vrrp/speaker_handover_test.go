@@ -205,11 +205,14 @@ func TestMasterRemembersWhyItDroppedAdverts(t *testing.T) {
 		if got := a.status(); got.Problem != "" || !strings.Contains(got.Rejected, "version 2 instead of 3") {
 			w.Errorf("the problem is %q, and the last rejection %q", got.Problem, got.Rejected)
 		}
+		if got := a.status().Incompatible; got == nil || got.Why != "version 2 instead of 3" {
+			w.Errorf("the incompatible router is %+v", got)
+		}
 		b.Set([]vrrp.RouterConfig{config(250)}, nil)
 		b.Link("eth0", true)
 		time.Sleep(10 * time.Second)
-		if got := a.status().Rejected; got != "" {
-			w.Errorf("after valid adverts the last rejection is %q", got)
+		if got := a.status(); got.Rejected != "" || got.Incompatible != nil {
+			w.Errorf("after valid adverts the last rejection is %q, of %+v", got.Rejected, got.Incompatible)
 		}
 	})
 }

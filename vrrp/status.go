@@ -86,6 +86,9 @@ type RouterStatus struct {
 	// is master and has dropped that router's adverts since it took over. A second master may be silent: keepalived
 	// postpones its own advert for each advert that it drops.
 	Rejected string `json:"rejected,omitempty"`
+	// Incompatible is set while this router drops the adverts of another router of the same virtual router. It stays
+	// set for as long as Rejected does.
+	Incompatible *Incompatible `json:"incompatible,omitempty"`
 	// Blocked tells which adverts the firewall of this host drops.
 	Blocked Blocked `json:"blocked,omitzero"`
 	// LatestLateness and MaxLateness are the delays with which timers were handled.

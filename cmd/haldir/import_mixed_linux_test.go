@@ -163,7 +163,14 @@ func (m *mixedPair) awaitElection(maySplit bool) (split bool) {
 	if !settled {
 		m.Fatalf("the states are %q\n%s\n%s", states, status.Pair.Text, m.toDo)
 	}
+	if split && strings.Contains(status.Pair.Text, "UDP port") && droppedAny(status) {
+		m.Errorf("haldir drops adverts, but blames a port: %s", status.Pair.Text)
+	}
 	return split
+}
+
+func droppedAny(status api.Status) bool {
+	return slices.ContainsFunc(status.Routers, func(r api.RouterStatus) bool { return len(r.Dropped) > 0 })
 }
 
 // entering matches a change of state in the log of keepalived.

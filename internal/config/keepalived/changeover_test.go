@@ -68,7 +68,7 @@ func TestReportAsksForActionOnlyIfNeeded(t *testing.T) {
 		{"old checksums", with("version 3\nold_unicast_checksum"), with("version 3"), "old_unicast_checksum: with it"},
 		{"no_track", with("virtual_ipaddress_excluded {\n10.0.0.1 no_track dev eth1\n}"), with(""), "a:8: no_track: haldir has no such"},
 		{"no_track of a route", with("virtual_routes {\n10.0.0.0/8 dev eth1 no_track\n}"), with(""), "a:8: no_track: haldir has no such"},
-		{"no_track on the own interface", with("virtual_ipaddress_excluded {\n10.0.0.1 dev eth0 no_track\n}"), with(""), ""},
+		{"no_track on the interface of the instance", with("virtual_ipaddress_excluded {\n10.0.0.1 dev eth0 no_track\n}"), with(""), ""},
 		{"a mail server without alerts", globals(mail) + with(""), with(""), ""},
 		{"alerts", globals(mail) + with("smtp_alert"), with(""), "a:2: smtp_server: haldir sends no mail"},
 		{"the default alerts of real servers", globals(mail) + with("") + service, with(""), "haldir sends no mail"},
