@@ -12,23 +12,44 @@ import (
 // minReplies is more than the ICMP errors that a host sends at once for a closed port. IPVS counts those as answers.
 const minReplies = 8
 
-// counters holds the counters of a real server that the evidence needs.
+// The lengths of some TCP packets without their IP header. Scanners send shorter SYNs. The SYN of Windows is missing,
+// because it is as long as an acknowledgement of other systems.
+const (
+	resetLength    = 20
+	synLength      = 40 // of Linux and BSD
+	appleSYNLength = 44
+)
+
+// counters holds the counters of a real server that the evidence needs, or their growth.
 type counters struct {
-	conns, inPackets, inBytes, outPackets uint64
-	active, inactive                      uint32
+	conns                uint64
+	inPackets, inBytes   uint64
+	outPackets, outBytes uint64
+	active, inactive     uint32 // always the present numbers
 }
 
 func countersOf(d ipvsctl.LiveDest) counters {
-	return counters{d.Stats.Conns, d.Stats.InPackets, d.Stats.InBytes, d.Stats.OutPackets, d.ActiveConns, d.InactiveConns}
+	s := d.Stats
+	return counters{s.Conns, s.InPackets, s.InBytes, s.OutPackets, s.OutBytes, d.ActiveConns, d.InactiveConns}
 }
 
-// count compares the counters of the servers with the last reading. The argument large is true if the connection table
-// is too large for a sample to show the connections of a small service.
-func (s *service) count(now time.Time, dests []ipvsctl.LiveDest, large bool) {
+// since returns the growth since an earlier reading.
+func (c counters) since(before counters) counters {
+	c.conns -= before.conns
+	c.inPackets -= before.inPackets
+	c.inBytes -= before.inBytes
+	c.outPackets -= before.outPackets
+	c.outBytes -= before.outBytes
+	return c
+}
+
+// count compares the counters of the servers with the last reading.
+func (s *service) count(now time.Time, dests []ipvsctl.LiveDest) {
 	if s.servers == nil {
 		s.servers = make(map[ipvsctl.DestKey]*server, len(dests))
 	}
 	s.readings++
+	s.countAll(now, dests)
 	for _, d := range dests {
 		if d.Weight == 0 {
 			continue
@@ -38,22 +59,46 @@ func (s *service) count(now time.Time, dests []ipvsctl.LiveDest, large bool) {
 			r = &server{counters: countersOf(d), cleared: now}
 			s.servers[d.Key] = r
 		}
-		if now.Sub(r.counted.last) > memory {
-			r.counted, r.repeated = failures{}, false
-		}
-		if d.Stats.OutPackets > r.counters.outPackets {
+		growth := countersOf(d).since(r.counters)
+		if growth.outPackets > 0 {
 			r.answered = now
 		}
 		switch {
 		case s.Protocol == ipvsctl.TCP:
-			r.countSegments(now, d, s.headerLength(), large)
+			if d.InactiveConns > r.counters.inactive {
+				r.closed = now
+			}
+			r.syns.add(now, growth, s.headerLength())
+			if s.Key.FWMark == 0 { // a mark may include ports that are meant to be closed
+				r.countRefusals(now, growth, s.headerLength())
+			}
 		case s.Protocol == ipvsctl.UDP && d.Forward == ipvsctl.NAT:
-			r.countDatagrams(now, d)
+			r.countDatagrams(now, growth)
 			s.replied = s.replied || d.Stats.OutPackets >= max(minReplies, d.Stats.InPackets/2)
 		}
-		r.counters, r.reading = countersOf(d), s.readings
+		r.full = atLimit(d, r.full && growth.conns == 0)
+		r.counters = countersOf(d)
+		r.reading = s.readings
 	}
 	maps.DeleteFunc(s.servers, func(_ ipvsctl.DestKey, r *server) bool { return r.reading != s.readings })
+}
+
+// countAll adds up all servers, because those that get no new connections may still have clients.
+func (s *service) countAll(now time.Time, dests []ipvsctl.LiveDest) {
+	var sum counters
+	for _, d := range dests {
+		sum.inPackets += d.Stats.InPackets
+		sum.outPackets += d.Stats.OutPackets
+		sum.active += d.ActiveConns
+		s.nat = d.Forward == ipvsctl.NAT
+	}
+	if sum.inPackets > s.sum.inPackets {
+		s.asked = now
+	}
+	if sum.outPackets > s.sum.outPackets {
+		s.answered = now
+	}
+	s.sum = sum
 }
 
 // headerLength returns the length of the IP header in the packets of clients.
@@ -64,32 +109,80 @@ func (l Listener) headerLength() uint64 {
 	return rawip.Header4
 }
 
-// countDatagrams looks for datagrams that get no answer through NAT.
-func (r *server) countDatagrams(now time.Time, d ipvsctl.LiveDest) {
-	if r.answered.Equal(now) {
-		r.clear(now)
+// atLimit reports whether the schedulers skip a server. The kernel does not show that. It skips a server from its upper
+// limit on, until the server is below its lower one.
+func atLimit(d ipvsctl.LiveDest, wasFull bool) bool {
+	total := uint64(d.ActiveConns) + uint64(d.InactiveConns)
+	switch {
+	case d.Upper == 0:
+		return false
+	case !wasFull:
+		return total >= uint64(d.Upper)
+	case d.Lower > 0:
+		return total >= uint64(d.Lower)
+	}
+	return 4*total >= 3*uint64(d.Upper)
+}
+
+// countDatagrams counts the datagrams that get no answer through NAT. It omits one for each known flow, which may be
+// a keepalive.
+func (r *server) countDatagrams(now time.Time, growth counters) {
+	if growth.outPackets > 0 {
+		r.unreplied = failures{}
 		r.completed = now
 		return
 	}
-	r.counted.add(failures{int(d.Stats.InPackets - r.counters.inPackets), now, now})
+	keepalives := int(r.counters.inactive)
+	count := max(int(growth.conns), int(growth.inPackets)-keepalives)
+	if count == 0 && now.Sub(r.unreplied.last) > lapse {
+		r.unreplied = failures{}
+	}
+	r.unreplied.add(failures{count, now, now})
 }
 
-// The lengths of a TCP header with the options that clients send in a SYN.
-const shortestSYN, longestSYN = 28, 44
+// countRefusals counts the new connections while nothing but resets returns through NAT.
+func (r *server) countRefusals(now time.Time, growth counters, header uint64) {
+	onlyResets := growth.outBytes == growth.outPackets*(header+resetLength)
+	if !onlyResets || now.Sub(r.refused.last) > lapse {
+		r.refused = failures{}
+	}
+	if onlyResets && growth.outPackets > 0 {
+		r.refused.add(failures{int(growth.conns), now, now})
+	}
+}
 
-// countSegments looks for a server that gets nothing but SYNs. A connection that completes has packets of several
-// lengths. The number of active connections proves nothing, because it includes half-open ones.
-func (r *server) countSegments(now time.Time, d ipvsctl.LiveDest, header uint64, large bool) {
-	before := r.counters
-	conns, packets, bytes := d.Stats.Conns-before.conns, d.Stats.InPackets-before.inPackets, d.Stats.InBytes-before.inBytes
-	if packets == 0 {
+// streak is a series of readings in which a server got nothing but SYNs of one length. A client that gets an answer
+// sends packets of other lengths, even if it only resets the connection.
+type streak struct {
+	length         uint64
+	conns, packets uint64
+	first, last    time.Time
+}
+
+// add continues, ends or begins a streak.
+func (s *streak) add(now time.Time, growth counters, header uint64) {
+	if now.Sub(s.last) > memory {
+		*s = streak{}
+	}
+	if growth.inPackets == 0 {
 		return // the kernel updates its counters every two seconds
 	}
-	length := bytes/packets - header
-	if !large || bytes%packets != 0 || length%4 != 0 || length < shortestSYN || length > longestSYN || d.InactiveConns > before.inactive {
-		r.counted, r.repeated = failures{}, false
+	length := growth.inBytes/growth.inPackets - header
+	likeSYN := length == synLength || length == appleSYNLength
+	if !likeSYN || growth.inBytes%growth.inPackets != 0 {
+		*s = streak{}
 		return
 	}
-	r.counted.add(failures{int(conns), now, now})
-	r.repeated = r.repeated || conns > 0 && packets >= conns+conns/2+1
+	if length != s.length {
+		*s = streak{length: length, first: now}
+	}
+	s.conns += growth.conns
+	s.packets += growth.inPackets
+	s.last = now
 }
+
+// includes reports whether an attempt that was first seen at some time belongs to the streak.
+func (s streak) includes(at time.Time) bool { return s.conns > 0 && !at.Before(s.first) }
+
+// repeats reports whether most clients have sent their SYN again.
+func (s streak) repeats() bool { return s.conns > 0 && 2*s.packets > 3*s.conns }

@@ -2,9 +2,7 @@ package evidence
 
 import (
 	"cmp"
-	"fmt"
 	"net/netip"
-	"slices"
 	"strings"
 	"time"
 
@@ -12,7 +10,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/doctor"
-	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -128,12 +125,16 @@ func (in Inputs) addListener(f Finding, s config.Service, listen netip.AddrPort)
 	case pool.State == desired.PoolUnreached:
 		servers := slicesx.Map(s.Real, func(r config.Real) netip.Addr { return r.Address })
 		return f.Add(Finding{Outage: "no real server of " + s.Name + " answers at " + listen.String(), Remedy: Remedy(s, Outcome{}, servers...)})
-	case traffic.Failed > 0 && s.Protocol == "udp":
-		return f.Add(Finding{Outage: "clients of " + name() + " get no answers", Remedy: Remedy(s, traffic.Outcome, traffic.Suspects...)})
-	case traffic.Failed > 0:
+	case traffic.Outage && traffic.Full:
+		return f.Add(Finding{Outage: "all real servers of " + name() + " have reached their upper limit", Remedy: FullRemedy})
+	case traffic.Outage:
 		return f.Add(Finding{Outage: "connections to " + name() + " do not complete", Remedy: Remedy(s, traffic.Outcome, traffic.Suspects...)})
+	case traffic.Full:
+		return f.Add(Finding{Doubt: "whether clients of " + name() + " get answers: only open connections can"})
+	case traffic.Failed > 0:
+		return f.Add(Finding{Doubt: "whether clients of " + name() + " get answers: some do not"})
 	}
-	recent := func(at time.Time) bool { return !at.IsZero() && in.Now.Sub(at) <= Lifetime }
+	recent := func(at time.Time) bool { return at.After(traffic.Questioned) && in.Now.Sub(at) <= Lifetime }
 	if recent(traffic.Completed) { // clients prove more than a test
 		if f.needsProofOf(traffic.Completed) {
 			f.Proof, f.At = "a client of "+name()+" got an answer", traffic.Completed
@@ -143,7 +144,7 @@ func (in Inputs) addListener(f Finding, s config.Service, listen netip.AddrPort)
 			f.Proof, f.At = "a real server of "+name()+" passed a test at that address", tested
 		}
 	} else if f.Doubt == "" {
-		f.Doubt = "whether clients of " + name() + " get answers: " + in.doubt(s)
+		f.Doubt = "whether clients of " + name() + " get answers: " + in.doubt(s, traffic)
 	}
 	return f
 }
@@ -176,11 +177,13 @@ func passed(v healthcheck.Verdict) bool {
 }
 
 // doubt returns why there is no evidence for a service.
-func (in Inputs) doubt(s config.Service) string {
+func (in Inputs) doubt(s config.Service, traffic Service) string {
 	direct := s.Forward == "dr" || s.Forward == "tun"
 	switch {
 	case in.Report.Unread != nil:
 		return in.Report.Unread.Error()
+	case !traffic.Questioned.IsZero():
+		return "the latest connections were reset or abandoned"
 	case s.Protocol == "udp" && direct:
 		return `they bypass the director (a check with via = "vip" would test them)`
 	case s.Protocol == "udp":
@@ -193,24 +196,6 @@ func (in Inputs) doubt(s config.Service) string {
 	return "none was seen to complete a connection lately, and only a client tests the way back"
 }
 
-// Remedy returns the likely cause of failed attempts at some servers, and the next step.
-func Remedy(s config.Service, o Outcome, servers ...netip.Addr) string {
-	where, cause := safetext.List(slicesx.Map(servers, netip.Addr.String)), "a firewall drops requests or answers"
-	switch {
-	case o.Answers:
-		return "answers return to this director, but probably do not reach the clients: check its routes, and run haldir doctor on it"
-	case slices.ContainsFunc(servers, netip.Addr.IsLoopback):
-		return "the server on this director probably does not listen on the virtual address: run haldir doctor on it"
-	case s.Forward == "nat":
-		cause = "the route back to clients bypasses this director"
-	case s.Forward == "tun":
-		cause = "the tunnel, the virtual address or the route to clients is missing there"
-	case s.Forward == "dr":
-		cause = "the virtual address or the route to clients is missing there"
-	}
-	return fmt.Sprintf("run haldir doctor on %s; probably %s", where, cause)
-}
-
 // Listeners returns the listeners whose traffic this node has to watch: those whose addresses it holds.
 func (in Inputs) Listeners() (all []Listener) {
 	for listen, s := range config.Listeners(in.Config.Services) {
@@ -218,6 +203,7 @@ func (in Inputs) Listeners() (all []Listener) {
 			protocol, _ := ipvsctl.ParseProtocol(s.Protocol) // the configuration has validated it
 			l := Listener{Key: desired.ServiceKey(*s, listen), Protocol: protocol, Marked: s.MarkedAt(listen)}
 			l.Replies = protocol == ipvsctl.UDP && in.replies(s.At(listen), listen)
+			l.Tested = protocol == ipvsctl.TCP && !in.tested(s, listen, in.Pools[l.Key]).IsZero()
 			if all == nil {
 				all = make([]Listener, 0, len(in.Config.Services))
 			}

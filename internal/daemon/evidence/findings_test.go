@@ -22,12 +22,15 @@ func TestServesNeedsEvidence(t *testing.T) {
 			in.Health[test] = healthcheck.Verdict{Status: healthcheck.Up, Reason: reason, Checked: epoch.Add(-ago)}
 		}
 	}
-	traffic := func(o Outcome) func(*Inputs) {
+	seen := func(s Service) func(*Inputs) {
 		return func(in *Inputs) {
-			key := desired.ServiceKey(in.Config.Services[0], vip)
-			in.Report.Services = map[ipvsctl.ServiceKey]Service{key: {Outcome: o, Suspects: []netip.Addr{servers[0].Address}}}
+			s.Suspects = []netip.Addr{servers[0].Address}
+			in.Report.Services = map[ipvsctl.ServiceKey]Service{desired.ServiceKey(in.Config.Services[0], vip): s}
 		}
 	}
+	traffic := func(o Outcome) func(*Inputs) { return seen(Service{Outcome: o}) }
+	certain := func(o Outcome) func(*Inputs) { return seen(Service{Outcome: o, Outage: true}) }
+	questioned := func(ago time.Duration) func(*Inputs) { return seen(Service{Questioned: epoch.Add(-ago)}) }
 	dropped := func(in *Inputs) {
 		closed := doctor.Entrance{Router: "edge", Service: "web", Listen: vip, State: doctor.Closed, What: "the firewall drops it", Remedy: "open it"}
 		in.Report.Entrances = confirmed(age(epoch, age(epoch.Add(-time.Minute), nil, []doctor.Entrance{closed}), []doctor.Entrance{closed}))
@@ -54,9 +57,14 @@ func TestServesNeedsEvidence(t *testing.T) {
 		"NAT without clients":   {changes{nat, passes}, "only a client tests the way back", false},
 		"NAT with a client":     {changes{nat, traffic(Outcome{Completed: epoch})}, "a client of web at 192.0.2.100:80 got an answer", true},
 		"NAT an hour ago":       {changes{nat, traffic(Outcome{Completed: epoch.Add(-time.Hour)})}, "none was seen to complete a connection lately", false},
-		"NAT without a route":   {changes{nat, traffic(Outcome{Failed: 5})}, "run haldir doctor on 192.0.2.11; probably the route back", false},
-		"NAT with answers":      {changes{nat, traffic(Outcome{Failed: 5, Answers: true})}, "answers return to this director", false},
-		"clients refute a test": {changes{passes, traffic(Outcome{Failed: 5})}, "connections to web at 192.0.2.100:80 do not complete", false},
+		"NAT without a route":   {changes{nat, certain(Outcome{Failed: 5})}, "run haldir doctor on 192.0.2.11; probably the route back", false},
+		"NAT with refusals":     {changes{nat, certain(Outcome{Failed: 5, Symptom: Refused})}, "start the program on 192.0.2.11", false},
+		"two readings":          {changes{passes, traffic(Outcome{Failed: 5, Symptom: OnlyNew})}, "get answers: some do not", false},
+		"full":                  {changes{passes, certain(Outcome{Full: true})}, "have reached their upper limit raise upper", false},
+		"full, but in use":      {changes{passes, traffic(Outcome{Full: true, Completed: epoch})}, "only open connections can", false},
+		"resets after the test": {changes{passes, questioned(0)}, "the latest connections were reset", false},
+		"a test after resets":   {changes{passes, questioned(time.Minute)}, "passed a test", true},
+		"clients refute a test": {changes{passes, certain(Outcome{Failed: 5})}, "connections to web at 192.0.2.100:80 do not complete", false},
 		"a firewall":            {changes{passes, dropped}, "the firewall drops it open it", false},
 		"clients pass it":       {changes{dropped, traffic(Outcome{Completed: epoch})}, "got an answer", true},
 	} {

@@ -15,12 +15,14 @@ import (
 const (
 	// minFailures is how many attempts must fail, with no success since the first of them.
 	minFailures = 3
+	// minDatagrams replaces minFailures for UDP, where any stray datagram may get no answer.
+	minDatagrams = 10
 	// patience is how long attempts must fail.
 	patience = 5 * time.Second
 	// memory is how long a failed attempt counts. The kernel keeps a half-open connection as long.
 	memory = time.Minute
-	// lapse replaces memory for a real server while other servers answer. A scheduler such as wlc avoids a server with
-	// half-open connections, so that server could not show in time that it was repaired.
+	// lapse replaces memory for datagrams and refusals, and for a real server while other servers answer. A scheduler
+	// such as wlc avoids a server with half-open connections, so it could not show in time that it was repaired.
 	lapse = 12 * time.Second
 )
 
@@ -31,32 +33,17 @@ type Listener struct {
 	Marked   []config.Range // the addresses and ports that get the mark of Key
 	// Replies is true if the real servers are known to answer datagrams. Some protocols, such as syslog, have no answers.
 	Replies bool
+	// Tested is true if a real server passes a test at the virtual address. Such a test finds refusals.
+	Tested bool
 }
 
 // Sample is the beginning of the connection table. The kernel lists it in the order of a hash, so each sample covers
 // the same random share of all connections.
 type Sample struct {
+	Began   time.Time // when the reading began
 	Entries []ipvsctl.Connection
 	Whole   bool         // the table has no further entries
 	Own     []netip.Addr // of this host, whose checks are no clients
-}
-
-// Outcome is what clients got from a real server, or from all servers of a listener.
-type Outcome struct {
-	// Completed is when a TCP connection was last seen to complete, or an answer to return through NAT. Zero means never.
-	Completed time.Time
-	// Failed counts the attempts that have failed since then. It is zero until they are enough for an alarm.
-	Failed int
-	// Answers is true if answers return through this director although the attempts fail.
-	Answers bool
-}
-
-// Service is what the clients of a listener got.
-type Service struct {
-	Outcome
-	Servers map[ipvsctl.DestKey]Outcome // those that get new connections, unless nothing is known about them
-	// Suspects are the servers at which attempts fail, if the field Failed is not zero.
-	Suspects []netip.Addr
 }
 
 // Traffic derives outcomes from successive readings of the kernel. The zero value is ready to use.
@@ -68,22 +55,31 @@ type Traffic struct {
 
 type service struct {
 	Listener
-	servers map[ipvsctl.DestKey]*server
+	servers  map[ipvsctl.DestKey]*server // those that get new connections
+	readings uint32                      // how often the servers were counted
+	sum      counters                    // of all servers, at the last reading
+	nat      bool                        // the answers return through this director
+	asked    time.Time                   // when packets last arrived
+	answered time.Time                   // when packets last returned through NAT
+	replied  bool                        // a server has answered most datagrams
+	resets   failures                    // the new connections through NAT that were reset since one completed
+	// inUseUntil is when the next packet of the open connections is overdue.
+	inUseUntil time.Time
 	// deaf holds the clients that failed at a server which then served another client.
-	deaf     map[netip.Addr]bool
-	readings uint32 // how often the servers were counted
-	replied  bool   // a server has answered most datagrams
+	deaf map[netip.Addr]bool
 }
 
 type server struct {
 	counters  counters // at the last reading
+	reading   uint32   // the last one that had this server; see service.readings
 	completed time.Time
+	closed    time.Time // when the counters last showed more closed connections
 	answered  time.Time // when packets last returned through NAT
 	cleared   time.Time // earlier attempts do not count
-	sampled   failures  // according to the sample
-	counted   failures  // according to the counters
-	reading   uint32    // the last one that had this server; see service.readings
-	repeated  bool      // counted includes repeated SYNs
+	full      bool      // it has reached its upper limit
+	syns      streak
+	// The failed attempts by their symptoms. The first two come from the sample, the others from the counters.
+	waiting, abandoned, refused, unreplied failures
 }
 
 // failures are failed attempts.
@@ -99,11 +95,8 @@ func (f *failures) add(other failures) {
 	if f.count == 0 || other.first.Before(f.first) {
 		f.first = other.first
 	}
-	f.count, f.last = f.count+other.count, later(f.last, other.last)
-}
-
-func (f failures) alarming(now time.Time) bool {
-	return f.count >= minFailures && now.Sub(f.first) >= patience
+	f.count += other.count
+	f.last = later(f.last, other.last)
 }
 
 func later(a, b time.Time) time.Time {
@@ -120,7 +113,8 @@ func (t *Traffic) NeedsSample(listeners []Listener, table ipvsctl.LiveTable) boo
 		return l.Protocol == ipvsctl.TCP && slices.ContainsFunc(live.Dests, func(d ipvsctl.LiveDest) bool {
 			if s := t.services[l.Key]; s != nil && s.servers[d.Key] != nil {
 				before := s.servers[d.Key].counters
-				return d.Stats.Conns != before.conns || d.ActiveConns != before.active || d.InactiveConns > before.inactive
+				packets := d.Stats.InPackets != before.inPackets
+				return packets || d.ActiveConns != before.active || d.InactiveConns > before.inactive
 			}
 			return d.Weight > 0
 		})
@@ -129,18 +123,16 @@ func (t *Traffic) NeedsSample(listeners []Listener, table ipvsctl.LiveTable) boo
 
 // Record adds a reading of the kernel, and returns the outcomes. The sample is nil if NeedsSample returned false.
 func (t *Traffic) Record(now time.Time, listeners []Listener, table ipvsctl.LiveTable, sample *Sample) map[ipvsctl.ServiceKey]Service {
-	services, large := make(map[ipvsctl.ServiceKey]*service, len(listeners)), !t.flows.whole
-	if sample != nil {
-		large = !sample.Whole
-	}
+	services := make(map[ipvsctl.ServiceKey]*service, len(listeners))
 	for _, l := range listeners {
 		s := t.services[l.Key]
 		if s == nil {
 			s = new(service)
 		}
 		live, _ := table.Find(l.Key)
-		s.Listener, services[l.Key] = l, s
-		s.count(now, live.Dests, large)
+		s.Listener = l
+		s.count(now, live.Dests)
+		services[l.Key] = s
 	}
 	t.services = services
 	if sample != nil {
@@ -148,57 +140,7 @@ func (t *Traffic) Record(now time.Time, listeners []Listener, table ipvsctl.Live
 	}
 	outcomes := make(map[ipvsctl.ServiceKey]Service, len(services))
 	for key, s := range services {
-		outcomes[key] = s.outcome(now)
+		outcomes[key] = s.outcome(now, t.flows.whole)
 	}
 	return outcomes
-}
-
-// outcome judges a listener. It fails if enough attempts fail, and no server is known to work.
-func (s *service) outcome(now time.Time) Service {
-	var out Service
-	var all failures
-	works := false
-	for _, r := range s.servers {
-		f := s.failuresOf(r)
-		all.add(f)
-		out.Completed = later(out.Completed, r.completed)
-		works = works || f.count == 0 && now.Sub(r.completed) < memory
-	}
-	if all.alarming(now) && !works {
-		out.Failed = all.count
-	}
-	for key, r := range s.servers {
-		f, o := s.failuresOf(r), Outcome{Completed: r.completed}
-		o.Answers = f.count > 0 && r.answered.After(f.last.Add(-patience)) && r.answered.After(f.first.Add(patience/2))
-		if f.alarming(now) && (!works || now.Sub(f.last) < lapse) {
-			o.Failed = f.count
-		}
-		if out.Failed > 0 && f.count > 0 {
-			out.Suspects, out.Answers = append(out.Suspects, key.Address), out.Answers || o.Answers
-		}
-		if o == (Outcome{}) {
-			continue
-		}
-		if out.Servers == nil {
-			out.Servers = make(map[ipvsctl.DestKey]Outcome, len(s.servers))
-		}
-		out.Servers[key] = o
-	}
-	slices.SortFunc(out.Suspects, netip.Addr.Compare)
-	out.Suspects = slices.Compact(out.Suspects)
-	return out
-}
-
-// failuresOf returns the failed attempts at a server.
-func (s *service) failuresOf(r *server) failures {
-	counts := r.repeated && s.Protocol == ipvsctl.TCP || s.Protocol == ipvsctl.UDP && (s.Replies || s.replied)
-	if counts && r.counted.count > r.sampled.count && r.counted.last.After(r.counted.first) {
-		return r.counted
-	}
-	return r.sampled
-}
-
-// clear forgets the failed attempts at a server.
-func (r *server) clear(now time.Time) {
-	r.cleared, r.sampled, r.counted, r.repeated = now, failures{}, failures{}, false
 }

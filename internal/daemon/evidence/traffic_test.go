@@ -1,7 +1,6 @@
 package evidence
 
 import (
-	"maps"
 	"net/netip"
 	"slices"
 	"testing"
@@ -11,227 +10,264 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-var (
-	epoch   = time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
-	vip     = netip.MustParseAddrPort("192.0.2.100:80")
-	servers = []ipvsctl.DestKey{{Address: netip.MustParseAddr("192.0.2.11"), Port: 80}, {Address: netip.MustParseAddr("192.0.2.12"), Port: 80}}
-	alice   = netip.MustParseAddr("198.51.100.7")
-	bob     = netip.MustParseAddr("198.51.100.8")
-	self    = netip.MustParseAddr("192.0.2.2")
-	remote  = netip.MustParseAddr("198.51.100.9") // a client of another director, which synchronises its connections
+const (
+	second = time.Second
+	often  = second / 2
+	seeds  = 4
 )
 
-// kernel imitates IPVS with one service. TestVerdictAgreesWithClients in package lab uses the real one.
-type kernel struct {
-	Traffic
-	now      time.Time
-	listener Listener
-	dests    []ipvsctl.LiveDest
-	entries  map[netip.AddrPort]entry // by client
-	port     uint16
-	large    bool // the sample has no entry of the service
-	samples  int
-	last     Service
-}
+var (
+	direct     = []ipvsctl.Forward{ipvsctl.DR}
+	translated = []ipvsctl.Forward{ipvsctl.NAT}
+	both       = []ipvsctl.Forward{ipvsctl.DR, ipvsctl.NAT}
+)
 
-type entry struct {
-	server int
-	state  string
-	until  time.Time
-}
-
-func newKernel(protocol ipvsctl.Protocol, forward ipvsctl.Forward) *kernel {
-	k := &kernel{now: epoch, entries: map[netip.AddrPort]entry{}}
-	k.listener = Listener{Key: ipvsctl.ServiceKey{Protocol: protocol, Address: vip.Addr(), Port: vip.Port()}, Protocol: protocol}
-	for _, key := range servers {
-		k.dests = append(k.dests, ipvsctl.LiveDest{Dest: ipvsctl.Dest{Key: key, Weight: 1, Forward: forward}})
-	}
-	return k
-}
-
-// connect adds a connection, whose client has sent packets of these lengths.
-func (k *kernel) connect(client netip.Addr, server int, state string, lengths ...uint64) {
-	k.port++
-	k.entries[netip.AddrPortFrom(client, k.port)] = entry{server, state, k.now.Add(time.Minute)}
-	stats := &k.dests[server].Stats
-	stats.Conns++
-	for _, length := range lengths {
-		stats.InPackets, stats.InBytes = stats.InPackets+1, stats.InBytes+length
-	}
-}
-
-func (k *kernel) succeed(client netip.Addr, at ...int) {
-	for _, server := range at {
-		k.connect(client, server, "FIN_WAIT", 60, 52, 131, 52)
-	}
-}
-
-func (k *kernel) fail(client netip.Addr, at ...int) {
-	for _, server := range at {
-		k.connect(client, server, "SYN_RECV", 60, 60)
-	}
-}
-
-// run lets clients act once a second, and reads the kernel as a Watcher does. It returns whether a reading had an alarm.
-func (k *kernel) run(seconds int, clients func()) (alarm bool) {
-	for range seconds {
-		if k.now.Sub(epoch)%readEvery == 0 {
-			k.read()
-			alarm = alarm || k.failing() != [3]bool{}
-		}
-		clients()
-		k.now = k.now.Add(time.Second)
-	}
-	return alarm
-}
-
-func (k *kernel) read() {
-	maps.DeleteFunc(k.entries, func(_ netip.AddrPort, e entry) bool { return !k.now.Before(e.until) })
-	sample := &Sample{Whole: !k.large, Own: []netip.Addr{self}}
-	for i := range k.dests {
-		k.dests[i].ActiveConns, k.dests[i].InactiveConns = 0, 0
-	}
-	for _, client := range slices.SortedFunc(maps.Keys(k.entries), netip.AddrPort.Compare) {
-		e := k.entries[client]
-		if e.state == "FIN_WAIT" {
-			k.dests[e.server].InactiveConns++
-		} else {
-			k.dests[e.server].ActiveConns++
-		}
-		if !k.large {
-			sample.Entries = append(sample.Entries, ipvsctl.Connection{
-				Protocol: k.listener.Protocol, Client: client, Virtual: vip, Dest: netip.AddrPortFrom(servers[e.server].Address, 80), State: e.state, Expires: e.until.Sub(k.now),
-				Learned: client.Addr() == remote,
-			})
-		}
-	}
-	listeners, table := []Listener{k.listener}, ipvsctl.LiveTable{{Service: ipvsctl.Service{Key: k.listener.Key}, Dests: k.dests}}
-	if k.samples++; !k.NeedsSample(listeners, table) {
-		k.samples, sample = k.samples-1, nil
-	}
-	k.last = k.Record(k.now, listeners, table, sample)[k.listener.Key]
-}
-
-// failing returns whether the service and each of its servers fail.
-func (k *kernel) failing() [3]bool {
-	return [3]bool{k.last.Failed > 0, k.last.Servers[k.dests[0].Key].Failed > 0, k.last.Servers[k.dests[1].Key].Failed > 0}
-}
-
-func idle() {}
-
-func TestFailureIsFoundWithin15Seconds(t *testing.T) {
-	all, second := [3]bool{true, true, true}, [3]bool{false, false, true}
-	for name, c := range map[string]struct {
-		prepare func(*kernel)
-		clients func(*kernel)
-		want    [3]bool
-	}{
-		"from the start": {nil, func(k *kernel) { k.fail(alice, 0, 1) }, all},
-		"after good connections": {
-			func(k *kernel) {
-				k.run(30, func() { k.succeed(alice, 0, 1); k.connect(bob, 0, "ESTABLISHED", 60, 52) })
-			},
-			func(k *kernel) { k.fail(alice, 0, 1) }, all,
-		},
-		"of one server":        {nil, func(k *kernel) { k.succeed(alice, 0); k.fail(alice, 1) }, second},
-		"of the only one used": {nil, func(k *kernel) { k.fail(alice, 0) }, [3]bool{true, true, false}},
-		"beside our checks":    {nil, func(k *kernel) { k.succeed(self, 0, 1); k.fail(alice, 0, 1) }, all},
-		"beside a deaf client": {
-			func(k *kernel) { k.run(30, func() { k.succeed(alice, 0, 1); k.fail(bob, 0, 1) }) },
-			func(k *kernel) { k.fail(alice, 0, 1); k.fail(bob, 0, 1) }, all,
-		},
-		"of clients that each repeat one SYN": {nil, func(k *kernel) {
-			for client, e := range k.entries {
-				k.entries[client] = entry{e.server, e.state, k.now.Add(time.Minute)}
+// play runs a scene with TCP in some modes, and with several phases between clients, counters and readings.
+func play(t *testing.T, name string, modes []ipvsctl.Forward, scene func(*testing.T, *kernel)) {
+	for _, forward := range modes {
+		t.Run(name+" with "+forward.String(), func(t *testing.T) {
+			for seed := uint64(0); seed < seeds && !t.Failed(); seed++ {
+				k := newKernel(ipvsctl.TCP, forward, seed)
+				k.run(3)
+				scene(t, k)
 			}
-			k.fail(netip.AddrFrom4([4]byte{203, 0, 113, byte(k.port)}), int(k.port%2))
-		}, all},
-		"with a mark": {func(k *kernel) {
+		})
+	}
+}
+
+func requests(k *kernel) { k.every(often, func() { k.open(alice).request() }) }
+func givingUp(k *kernel) { k.every(often, func() { k.open(alice).giveUp() }) }
+func ignoring(k *kernel) { k.every(often, func() { k.open(bob).ignore() }) }
+func checks(k *kernel)   { k.every(2*second, func() { k.open(alice).check(0.05) }) }
+func refusals(k *kernel) { k.every(often, func() { k.open(alice).refuse() }) }
+
+func kept(k *kernel) {
+	for server := range servers {
+		k.every(second/5, k.open(alice, server).connect().talk)
+	}
+}
+
+// earlier lets clients act for half a minute.
+func earlier(k *kernel, clients ...func(*kernel)) {
+	for _, begin := range clients {
+		begin(k)
+	}
+	k.run(30)
+	k.stop()
+}
+
+func TestOutageIsFoundWithin20Seconds(t *testing.T) {
+	for name, c := range map[string]struct {
+		modes []ipvsctl.Forward
+		begin func(*kernel)
+	}{
+		"from the start":         {both, givingUp},
+		"after good connections": {both, func(k *kernel) { earlier(k, requests, kept); givingUp(k) }},
+		"after checks of a proxy": {both, func(k *kernel) {
+			earlier(k, checks)
+			k.every(3*second, func() { k.open(alice).giveUp() })
+			givingUp(k)
+		}},
+		"of the only server in use": {both, func(k *kernel) { k.every(often, func() { k.open(alice, 0).giveUp() }) }},
+		"of various clients":        {both, func(k *kernel) { k.every(second, func() { k.open(k.stranger()).wait() }) }},
+		"beside our checks": {direct, func(k *kernel) {
+			k.every(often, func() { k.open(self).request() })
+			k.every(second, func() { k.open(alice).wait() })
+		}},
+		"beside a deaf client": {direct, func(k *kernel) { earlier(k, requests, ignoring); ignoring(k); givingUp(k) }},
+		"while an open connection repeats its data": {both, func(k *kernel) {
+			e := k.open(alice).connect()
+			earlier(k, func(k *kernel) { k.every(second/5, e.talk) })
+			e.repeat(func() { e.in(131, "ESTABLISHED") }, 0.2, 0.6, 1.4, 3, 6.2, 12.6, 25.4, 51, 102)
+			givingUp(k)
+			k.run(8) // the first repetitions look like requests
+		}},
+		"with a mark": {both, func(k *kernel) {
 			k.listener.Key = ipvsctl.ServiceKey{FWMark: 7, Family: ipvsctl.FamilyOf(vip.Addr())}
 			k.listener.Marked = []config.Range{{From: vip.Addr(), To: vip.Addr(), FromPort: 80, ToPort: 90}}
-			k.dests[0].Key.Port, k.dests[1].Key.Port = 0, 0
-		}, func(k *kernel) { k.fail(alice, 0, 1) }, all},
-		"in a large table": {
-			func(k *kernel) { k.large = true; k.run(30, func() { k.succeed(alice, 0, 1) }) },
-			func(k *kernel) { k.fail(alice, 0, 1) }, all,
-		},
+			k.dests[0].Key.Port = 0
+			k.dests[1].Key.Port = 0
+			givingUp(k)
+		}},
+		"in a large table": {both, func(k *kernel) { k.large = true; earlier(k, requests); givingUp(k) }},
+		"by refusals":      {translated, func(k *kernel) { earlier(k, requests); refusals(k) }},
 	} {
-		k := newKernel(ipvsctl.TCP, ipvsctl.DR)
-		if c.prepare != nil {
-			c.prepare(k)
-		}
-		if k.run(15, func() { c.clients(k) }); k.failing() != c.want {
-			t.Errorf("%s: service and servers fail: %v, want %v", name, k.failing(), c.want)
-		}
-		if k.run(200, func() { c.clients(k) }); k.failing() != c.want {
-			t.Errorf("%s: after some minutes: %v, want %v", name, k.failing(), c.want)
-		}
-		if k.run(4, func() { k.succeed(alice, 0, 1) }); k.failing() != [3]bool{} {
-			t.Errorf("%s: after the repair: %v", name, k.failing())
-		}
+		play(t, name, c.modes, func(t *testing.T, k *kernel) {
+			c.begin(k)
+			k.run(19)
+			for seconds := 20; seconds < 130; seconds++ {
+				if k.run(1); !k.last.Outage {
+					t.Fatalf("no outage after %d s: %+v", seconds, k.last)
+				}
+			}
+			k.stop()
+			requests(k)
+			if k.run(8); k.level() != calm {
+				t.Errorf("after the repair: %+v", k.last)
+			}
+		})
 	}
 }
 
-func TestHalfOpenConnectionsRaiseNoFalseAlarm(t *testing.T) {
-	forged := func(k *kernel) {
-		for i := range 20 {
-			k.connect(netip.AddrFrom4([4]byte{10, 0, byte(k.port >> 8), byte(k.port)}), i%2, "SYN_RECV", 60)
-		}
-	}
-	for name, clients := range map[string]func(*kernel){
-		"a flood and no client": forged,
-		"a single attempt":      func(k *kernel) { k.every(100, func() { k.fail(alice, 0) }) },
-		"a deaf client":         func(k *kernel) { k.fail(bob, 0, 1, 0, 1); k.succeed(alice, 0, 1) },
+func TestOrdinaryTrafficRaisesNoAlarm(t *testing.T) {
+	flood := func(k *kernel) { k.every(second/5, func() { k.open(k.stranger()).scan(60) }) }
+	for name, begin := range map[string]func(*kernel){
+		"checks of a proxy":           checks,
+		"checks and kept connections": func(k *kernel) { checks(k); kept(k) },
+		"checks from far away":        func(k *kernel) { k.every(often, func() { k.open(alice).check(0.4) }) },
+		"rare checks from far away":   func(k *kernel) { k.every(7*second, func() { k.open(alice).check(0.4) }) },
+		"checks on a busy machine":    func(k *kernel) { k.stall = 3 * second; checks(k) },
+		"a slow scan":                 func(k *kernel) { k.every(4*second, func() { k.open(k.stranger()).scan(60) }) },
+		"a slow scan and kept connections": func(k *kernel) {
+			kept(k)
+			k.every(5*second, func() { k.open(bob).scan(60) })
+		},
+		"scans from one address": func(k *kernel) { k.every(second, func() { k.open(bob).scan(44) }) },
+		"a monitor that ignores answers": func(k *kernel) {
+			k.listener.Tested = k.dests[0].Forward == ipvsctl.DR
+			k.every(2*second, func() { k.open(bob).scan(60) })
+		},
+		"a flood":          flood,
+		"a single attempt": func(k *kernel) { k.every(100*second, func() { k.open(alice).wait() }) },
+		"a deaf client":    func(k *kernel) { ignoring(k); requests(k) },
 		"a deaf client and a rare good one": func(k *kernel) {
-			k.fail(bob, 0, 1)
-			k.every(40, func() { k.succeed(alice, 0) })
+			ignoring(k)
+			k.run(4)
+			k.every(40*second, func() { k.open(alice).request() })
 		},
-		"clients that reset":                  func(k *kernel) { k.fail(bob, 0, 1); k.connect(alice, 0, "CLOSE", 60, 52, 40) },
-		"a flood in a large table":            func(k *kernel) { k.large = true; forged(k) },
-		"a deaf client in a large table":      func(k *kernel) { k.large = true; k.fail(bob, 0, 1, 0, 1); k.succeed(alice, 0, 1) },
-		"silent connections in a large table": func(k *kernel) { k.large = true; k.connect(alice, 0, "ESTABLISHED", 60, 52, 52) },
+		"clients that reset": func(k *kernel) {
+			ignoring(k)
+			k.every(often, func() { k.open(alice).connect().in(40, "CLOSE") })
+		},
+		"a restart of the servers": func(k *kernel) {
+			for range 5 {
+				k.open(k.stranger()).refuse()
+			}
+		},
+		"clients of another director":    func(k *kernel) { k.every(second, func() { k.open(remote).wait() }) },
+		"a flood in a large table":       func(k *kernel) { k.large = true; flood(k) },
+		"checks in a large table":        func(k *kernel) { k.large = true; checks(k) },
+		"a deaf client in a large table": func(k *kernel) { k.large = true; ignoring(k); requests(k) },
 	} {
-		k := newKernel(ipvsctl.TCP, ipvsctl.DR)
-		if k.run(200, func() { clients(k) }) {
-			t.Errorf("%s: there was an alarm", name)
-		}
+		play(t, name, both, func(t *testing.T, k *kernel) {
+			begin(k)
+			if got := k.run(130); got != calm {
+				t.Errorf("there was %v", got)
+			}
+		})
 	}
 }
 
-// every calls a function in the fourth second, and then after each period.
-func (k *kernel) every(seconds int, do func()) {
-	if int(k.now.Sub(epoch).Seconds())%seconds == 3 {
-		do()
+func TestTwoReadingsAreAWarning(t *testing.T) {
+	for name, c := range map[string]struct {
+		modes []ipvsctl.Forward
+		begin func(*kernel)
+		want  Symptom
+	}{
+		"a connection in use": {both, func(k *kernel) { kept(k); k.run(4); givingUp(k) }, OnlyNew},
+		"a connection in rare use": {both, func(k *kernel) {
+			k.every(20*second, k.open(alice).connect().talk)
+			k.run(50)
+			givingUp(k)
+		}, OnlyNew},
+		"a connection to a drained server": {both, func(k *kernel) {
+			k.dests[0].Weight = 0
+			k.every(second, k.open(alice, 0).connect().talk)
+			k.every(often, func() { k.open(alice, 1).giveUp() })
+		}, OnlyNew},
+		"refusals beside a connection in use": {translated, func(k *kernel) {
+			k.dests[0].Weight = 0
+			k.every(second, k.open(alice, 0).connect().talk)
+			k.every(often, func() { k.open(alice, 1).refuse() })
+		}, Refused},
+		"a deaf client with a server of its own": {direct, func(k *kernel) {
+			k.large = true
+			k.every(often, func() { k.open(alice, 0).request(); k.open(bob, 1).ignore() })
+		}, Unanswered},
+		"answers that pass":       {translated, ignoring, Undelivered},
+		"refusals that bypass us": {direct, refusals, Abandoned},
+	} {
+		play(t, name, c.modes, func(t *testing.T, k *kernel) {
+			c.begin(k)
+			if got := k.run(130); got != warning || k.last.Servers[servers[1]].Symptom != c.want {
+				t.Errorf("there was %v: %+v, want a warning with symptom %v", got, k.last, c.want)
+			}
+		})
 	}
+}
+
+func TestOneFailingServerIsAWarning(t *testing.T) {
+	play(t, "no route", both, func(t *testing.T, k *kernel) {
+		k.every(second, func() { k.open(alice, 0).request(); k.open(alice, 1).giveUp() })
+		if got := k.run(20); got != warning || k.failing() != [2]bool{false, true} || k.last.Failed > 0 {
+			t.Errorf("there was %v: %+v", got, k.last)
+		}
+	})
+}
+
+func TestResetsQuestionEarlierEvidence(t *testing.T) {
+	scene := func(clients func(*kernel)) func(*testing.T, *kernel) {
+		return func(t *testing.T, k *kernel) {
+			k.listener.Tested = k.dests[0].Forward == ipvsctl.DR
+			earlier(k, requests)
+			clients(k)
+			if got := k.run(20); got != calm || k.last.Completed.After(k.last.Questioned) {
+				t.Errorf("there was %v: %+v", got, k.last)
+			}
+			requests(k)
+			if k.run(6); !k.last.Completed.After(k.last.Questioned) {
+				t.Errorf("after good connections: %+v", k.last)
+			}
+		}
+	}
+	play(t, "refusals", direct, scene(refusals))
+	play(t, "resets after the handshake", translated, scene(func(k *kernel) {
+		k.every(second, func() { k.open(alice).connect().out(40, "CLOSE") })
+	}))
+}
+
+func TestFullServers(t *testing.T) {
+	k := newKernel(ipvsctl.TCP, ipvsctl.NAT, 0)
+	expect := func(when string, seconds int, want level) {
+		t.Helper()
+		if k.run(seconds); k.level() != want {
+			t.Fatalf("%s: got %v, want %v: %+v", when, k.level(), want, k.last)
+		}
+	}
+	k.dests[0].Upper = 8
+	k.dests[1].Upper = 1
+	for range 8 {
+		k.open(alice, 0).request()
+		expect("while one server has room", 10, calm)
+	}
+	open := k.open(alice, 1).connect()
+	expect("with an open connection", 12, warning)
+	open.in(52, "FIN_WAIT")
+	expect("with only closed connections", 12, outage)
+	expect("between the limits", 31, outage)
+	expect("below the lower limit", 10, calm)
 }
 
 func TestOnlyNewCompleteConnectionsAreEvidence(t *testing.T) {
-	k := newKernel(ipvsctl.TCP, ipvsctl.DR)
-	k.connect(alice, 0, "ESTABLISHED", 60, 52)
-	k.fail(alice, 0, 1, 0, 1)
-	if alarm := k.run(20, idle); alarm || !k.last.Completed.IsZero() {
-		t.Errorf("connections of unknown age: alarm %v, %+v", alarm, k.last)
+	k := newKernel(ipvsctl.TCP, ipvsctl.DR, 0)
+	k.open(alice, 0).connect()
+	for range 4 {
+		k.open(alice).wait()
 	}
-	k.succeed(alice, 1)
+	k.every(second, func() { k.open(remote).request() })
+	if got := k.run(20); got != calm || !k.last.Completed.IsZero() {
+		t.Errorf("connections of unknown age, or of another director: %v, %+v", got, k.last)
+	}
+	k.stop()
+	k.open(alice, 1).request()
 	at := k.now
-	if k.run(100, idle); !k.last.Completed.Equal(at) || !k.last.Servers[servers[0]].Completed.IsZero() {
+	k.run(100)
+	if k.last.Completed.Sub(at).Abs() > 2*readEvery || !k.last.Servers[servers[0]].Completed.IsZero() {
 		t.Errorf("%+v, want a connection to the second server at %v", k.last, at)
 	}
 	before := k.samples
-	if k.run(100, idle); k.samples != before {
+	if k.run(100); k.samples != before {
 		t.Errorf("%d samples without traffic", k.samples-before)
-	}
-}
-
-func TestSynchronisedConnectionsAreNoEvidence(t *testing.T) {
-	k := newKernel(ipvsctl.TCP, ipvsctl.DR)
-	k.run(16, func() { k.succeed(remote, 0, 1) })
-	if !k.last.Completed.IsZero() {
-		t.Errorf("a connection of another director counts as completed: %+v", k.last)
-	}
-	alarm := k.run(16, func() { k.fail(remote, 0, 1) })
-	if alarm {
-		t.Errorf("the attempts at another director count as failed: %+v", k.last)
 	}
 }
 
@@ -240,63 +276,72 @@ func TestAlarmEnds(t *testing.T) {
 		after   func(*kernel)
 		seconds int
 	}{
-		"the clients give up":             {func(*kernel) {}, 62},
-		"the scheduler avoids one server": {func(k *kernel) { k.succeed(alice, 0) }, 16},
-		"the servers leave the pool":      {func(k *kernel) { k.dests[0].Weight, k.dests[1].Weight = 0, 0 }, 4},
+		"the clients give up":             {func(*kernel) {}, 64},
+		"the scheduler avoids one server": {func(k *kernel) { k.every(second, func() { k.open(alice, 0).request() }) }, 18},
+		"the servers leave the pool":      {func(k *kernel) { k.dests[0].Weight = 0; k.dests[1].Weight = 0 }, 4},
 	} {
-		k := newKernel(ipvsctl.TCP, ipvsctl.DR)
-		if !k.run(16, func() { k.fail(alice, 0, 1) }) || !slices.Equal(k.last.Suspects, []netip.Addr{servers[0].Address, servers[1].Address}) {
-			t.Fatalf("no alarm for both servers: %+v", k.last)
-		}
-		if k.run(c.seconds, func() { c.after(k) }); k.failing() != [3]bool{} {
-			t.Errorf("%s: service and servers fail: %v", name, k.failing())
-		}
-	}
-}
-
-func TestDatagramsFailOnlyIfAnswersAreDue(t *testing.T) {
-	for name, c := range map[string]struct {
-		forward  ipvsctl.Forward
-		checked  bool // a check gets answers
-		answered int  // for so many seconds
-		want     bool
-	}{
-		"syslog":                     {forward: ipvsctl.NAT},
-		"syslog after an ICMP error": {forward: ipvsctl.NAT, answered: 2},
-		"answers to checks":          {forward: ipvsctl.NAT, checked: true, want: true},
-		"answers before":             {forward: ipvsctl.NAT, answered: 20, want: true},
-		"answers that bypass us":     {forward: ipvsctl.DR, checked: true},
-	} {
-		k := newKernel(ipvsctl.UDP, c.forward)
-		k.listener.Replies = c.checked
-		alarm := k.run(c.answered, func() { k.connect(alice, 0, "UDP", 70); k.dests[0].Stats.OutPackets++ })
-		if k.run(15, func() { k.connect(alice, 0, "UDP", 70) }); alarm || k.failing()[0] != c.want || k.last.Completed.IsZero() != (c.answered == 0) {
-			t.Errorf("%s: %+v, want a failure: %v", name, k.last, c.want)
-		}
-	}
-}
-
-func TestResetOfTheCountersHidesNoFailure(t *testing.T) {
-	k := newKernel(ipvsctl.UDP, ipvsctl.NAT)
-	k.run(100, func() {
-		k.connect(alice, 0, "UDP", 70)
-		k.dests[0].Stats.OutPackets++
-	})
-	k.dests[0].Stats = ipvsctl.Stats{}
-	k.run(15, func() { k.connect(alice, 0, "UDP", 70) })
-	if !slices.Equal(k.last.Suspects, []netip.Addr{servers[0].Address}) {
-		t.Errorf("%+v, want a failure of the first server", k.last)
+		play(t, name, direct, func(t *testing.T, k *kernel) {
+			earlier(k, givingUp)
+			if !slices.Equal(k.last.Suspects, []netip.Addr{servers[0].Address, servers[1].Address}) {
+				t.Fatalf("no alarm for both servers: %+v", k.last)
+			}
+			c.after(k)
+			if k.run(c.seconds); k.level() != calm {
+				t.Errorf("the alarm stays: %+v", k.last)
+			}
+		})
 	}
 }
 
 func TestSampleThatEndsEarlyKeepsTheAlarm(t *testing.T) {
-	k := newKernel(ipvsctl.TCP, ipvsctl.DR)
-	k.run(16, func() { k.fail(alice, 0, 1) })
+	k := newKernel(ipvsctl.TCP, ipvsctl.DR, 0)
+	earlier(k, func(k *kernel) { k.every(second, func() { k.open(k.stranger()).wait() }) })
 	k.large = true
-	if k.run(4, idle); k.last.Failed == 0 {
+	if k.run(4); !k.last.Outage {
 		t.Error("the alarm has ended")
 	}
-	if k.run(62, idle); k.last.Failed != 0 {
+	if k.run(80); k.level() != calm {
 		t.Error("the alarm does not end")
+	}
+}
+
+func TestDatagramsWarnOnlyIfAnswersAreDue(t *testing.T) {
+	answered := func(k *kernel) { k.every(second, func() { k.open(alice).in(70, "UDP").out(70, "UDP") }) }
+	lost := func(k *kernel) { k.every(often, func() { k.open(alice).in(70, "UDP") }) }
+	fromOnePort := func(period time.Duration) func(*kernel) {
+		return func(k *kernel) {
+			k.listener.Replies = true
+			e := k.open(alice).in(70, "UDP").out(70, "UDP")
+			k.every(period, func() { e.in(29, "UDP") })
+		}
+	}
+	for name, c := range map[string]struct {
+		forward ipvsctl.Forward
+		begin   func(*kernel)
+		want    level
+	}{
+		"syslog":                     {ipvsctl.NAT, lost, calm},
+		"syslog after an ICMP error": {ipvsctl.NAT, func(k *kernel) { k.open(alice).in(70, "UDP").out(98, "UDP"); lost(k) }, calm},
+		"keepalives":                 {ipvsctl.NAT, fromOnePort(3 * second), calm},
+		"stray datagrams": {ipvsctl.NAT, func(k *kernel) {
+			earlier(k, answered)
+			k.every(40*second, func() { k.open(bob).in(70, "UDP"); k.open(bob).in(70, "UDP"); k.open(bob).in(70, "UDP") })
+		}, calm},
+		"answers that bypass us": {ipvsctl.DR, func(k *kernel) { k.listener.Replies = true; lost(k) }, calm},
+		"answers to checks":      {ipvsctl.NAT, func(k *kernel) { k.listener.Replies = true; lost(k) }, warning},
+		"answers before":         {ipvsctl.NAT, func(k *kernel) { earlier(k, answered); lost(k) }, warning},
+		"requests from one port": {ipvsctl.NAT, fromOnePort(often), warning},
+		"after a reset of the counters": {ipvsctl.NAT, func(k *kernel) {
+			earlier(k, answered)
+			k.stats = [2]ipvsctl.Stats{}
+			lost(k)
+		}, warning},
+	} {
+		k := newKernel(ipvsctl.UDP, c.forward, 0)
+		c.begin(k)
+		soon := k.run(20)
+		if later := k.run(300); soon != c.want || later != c.want {
+			t.Errorf("%s: there was %v and later %v, want %v: %+v", name, soon, later, c.want, k.last)
+		}
 	}
 }

@@ -16,8 +16,9 @@ import (
 )
 
 const (
-	// readEvery is the pause between two readings of the traffic. The kernel updates its counters as often.
-	readEvery = 2 * time.Second
+	// readEvery is the pause between two readings of the traffic. The kernel updates its counters every two seconds,
+	// and shows timers in whole seconds. The fraction reveals a packet that comes a round trip after a reading.
+	readEvery = 2*time.Second + roundTrip
 	// readShare lengthens that pause for a huge table, to so many times the duration of reading its counters.
 	readShare = 10
 	// inspectEvery is the pause between two inspections of this host.
@@ -122,6 +123,7 @@ func (k Kernel) sample(ctx context.Context) (*Sample, error) {
 		return nil, err
 	}
 	s := &Sample{Own: slicesx.Map(own, func(a netif.PresentAddress) netip.Addr { return a.Prefix.Addr() })}
+	s.Began = time.Now()
 	bounded, cancel := context.WithTimeout(ctx, sampleBound)
 	defer cancel()
 	err = k.Connections(bounded, func(c ipvsctl.Connection) bool {

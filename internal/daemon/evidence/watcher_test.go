@@ -14,7 +14,7 @@ import (
 )
 
 func TestWatcherPausesLongerAfterTwoSlowReadings(t *testing.T) {
-	for took, want := range map[time.Duration]time.Duration{100 * time.Millisecond: 2 * time.Second, time.Second: 10 * time.Second} {
+	for took, want := range map[time.Duration]time.Duration{100 * time.Millisecond: readEvery, time.Second: 10 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
@@ -31,7 +31,7 @@ func TestWatcherPausesLongerAfterTwoSlowReadings(t *testing.T) {
 				Sink:  func(Report) {},
 				Timer: alarm.Runtime,
 			}.Run(ctx)
-			for i, want := range []time.Duration{2 * time.Second, want} {
+			for i, want := range []time.Duration{readEvery, want} {
 				if pause := began[i+1].Sub(began[i]) - took; pause != want {
 					t.Errorf("the pause after %d readings of %v is %v, want %v", i+1, took, pause, want)
 				}

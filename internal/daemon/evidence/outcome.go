@@ -1,0 +1,152 @@
+package evidence
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/ipvsctl"
+)
+
+// Symptom is how the attempts of clients fail.
+type Symptom int
+
+// The first two symptoms prove a fault. Each of the others also has a harmless explanation.
+const (
+	Unanswered  Symptom = iota // clients repeat their SYN
+	Refused                    // the server answers each SYN with a reset
+	OnlyNew                    // clients repeat their SYN, but open connections are in use
+	Undelivered                // clients repeat their SYN, but answers return through this director
+	Abandoned                  // clients send one SYN from each port, and nothing else
+	Unreplied                  // datagrams get no answer
+)
+
+func (s Symptom) certain() bool { return s == Unanswered || s == Refused }
+
+// Outcome is what clients got from a real server, or from all servers of a listener.
+type Outcome struct {
+	// Completed is when a TCP connection was last seen to complete, or an answer to return through NAT. Zero means never.
+	Completed time.Time
+	// Failed counts the attempts that have failed since then. It is zero until they are enough for an alarm.
+	Failed  int
+	Symptom Symptom // of these attempts
+	// Full is true for a listener whose servers have all reached their upper limit.
+	Full bool
+}
+
+// Service is what the clients of a listener got.
+type Service struct {
+	Outcome
+	// Outage is true if the listener is full or its attempts fail, and it is certain that no client gets answers.
+	Outage bool
+	// Questioned is when new connections gave a reason to doubt all earlier evidence. Zero means never.
+	Questioned time.Time
+	Servers    map[ipvsctl.DestKey]Outcome // those that get new connections, unless nothing is known about them
+	// Suspects are the servers at which attempts fail, if the field Failed is not zero.
+	Suspects []netip.Addr
+}
+
+// outcome judges a listener. It fails if enough attempts fail, and no server is known to work.
+func (s *service) outcome(now time.Time, whole bool) Service {
+	out := Service{Outcome: Outcome{Full: len(s.servers) > 0}}
+	var all, certain, abandoned failures
+	works := false
+	for _, r := range s.servers {
+		f, symptom := s.failuresOf(r, now, whole)
+		all.add(f)
+		if symptom.certain() {
+			certain.add(f)
+		}
+		if f.count > 0 {
+			out.Symptom = max(out.Symptom, symptom)
+		}
+		abandoned.add(r.abandoned)
+		out.Completed = later(out.Completed, r.completed)
+		out.Full = out.Full && r.full
+		works = works || (f.count == 0 && now.Sub(later(r.completed, r.closed)) < memory)
+	}
+	if s.alarming(all, now) && !works {
+		out.Failed = all.count
+		out.Outage = s.alarming(certain, now) && out.Symptom != Undelivered && !s.inUse(now)
+	}
+	if out.Failed == 0 || (out.Outage && !out.Symptom.certain()) {
+		out.Symptom = Unanswered
+	}
+	if out.Full && s.Protocol == ipvsctl.TCP { // the kernel drops new connections without counting them
+		out.Outage = s.sum.active == 0 && now.Sub(s.asked) >= patience
+	}
+	if s.alarming(abandoned, now) {
+		out.Questioned = abandoned.first
+	}
+	if s.resets.count >= minFailures {
+		out.Questioned = s.resets.last
+	}
+	s.addServers(&out, now, whole, works)
+	return out
+}
+
+// addServers adds the outcomes of the servers, and the suspects.
+func (s *service) addServers(out *Service, now time.Time, whole, works bool) {
+	for key, r := range s.servers {
+		f, symptom := s.failuresOf(r, now, whole)
+		suspect := out.Failed > 0 && f.count > 0
+		if suspect {
+			out.Suspects = append(out.Suspects, key.Address)
+		}
+		o := Outcome{Completed: r.completed}
+		current := !works || now.Sub(f.last) < lapse
+		if suspect || (s.alarming(f, now) && current) {
+			o.Failed = f.count
+			o.Symptom = symptom
+		}
+		if o == (Outcome{}) {
+			continue
+		}
+		if out.Servers == nil {
+			out.Servers = make(map[ipvsctl.DestKey]Outcome, len(s.servers))
+		}
+		out.Servers[key] = o
+	}
+	slices.SortFunc(out.Suspects, netip.Addr.Compare)
+	out.Suspects = slices.Compact(out.Suspects)
+}
+
+// alarming reports whether failed attempts are enough for an alarm.
+func (s *service) alarming(f failures, now time.Time) bool {
+	enough := minFailures
+	if s.Protocol == ipvsctl.UDP {
+		enough = minDatagrams
+	}
+	return f.count >= enough && now.Sub(f.first) >= patience
+}
+
+// inUse reports whether clients may get answers on open connections.
+func (s *service) inUse(now time.Time) bool {
+	mute := s.nat && now.Sub(s.answered) > longestPause+patience
+	return now.Before(s.inUseUntil) && !mute
+}
+
+// failuresOf returns the failed attempts at a server. The argument whole is false if the connection table is too large
+// for a sample to show the connections of a small service.
+func (s *service) failuresOf(r *server, now time.Time, whole bool) (failures, Symptom) {
+	waiting := r.waiting
+	counted := failures{int(r.syns.conns), r.syns.first, r.syns.last}
+	if !whole && r.syns.repeats() && counted.count > waiting.count && counted.last.After(counted.first) {
+		waiting = counted
+	}
+	// The counters lag, so they may show the answers to earlier clients at the first attempt.
+	answers := r.answered.After(waiting.last.Add(-patience)) && r.answered.After(waiting.first.Add(patience/2))
+	switch {
+	case s.Protocol == ipvsctl.UDP && (s.Replies || s.replied):
+		return r.unreplied, Unreplied
+	case r.refused.count > waiting.count && r.refused.last.After(r.refused.first): // a restart takes only a moment
+		return r.refused, Refused
+	case waiting.count == 0 && !s.Tested:
+		return r.abandoned, Abandoned
+	case s.inUse(now):
+		return waiting, OnlyNew
+	case answers:
+		return waiting, Undelivered
+	}
+	return waiting, Unanswered
+}
