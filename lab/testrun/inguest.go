@@ -29,7 +29,7 @@ var (
 )
 
 // machinePrograms are also copied for the long tests, which follow the manual on machines with a shell.
-var machinePrograms = []string{"bash", "nsenter", "mount", "mkdir", "cp", "ln", "cat", "tail", "sleep", "sysctl", "curl", "nginx"}
+var machinePrograms = []string{"bash", "nsenter", "mount", "mkdir", "cp", "ln", "cat", "tail", "sleep", "sysctl", "curl", "nginx", "haproxy"}
 
 // inGuest runs tests in a guest with a kernel of this series.
 type inGuest struct {

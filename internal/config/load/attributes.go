@@ -47,6 +47,13 @@ func (b *serviceBlock) checkAttributes() {
 	if b.Attributes.OnePacket && b.sound("protocol") && b.Protocol != "udp" {
 		b.found.add(b.at("one_packet"), problem{message: "only UDP datagrams can be balanced one by one", legal: `only with protocol = "udp"`})
 	}
+	// Syslog needs no answers. The engine for SIP translates them without an entry.
+	if b.Attributes.OnePacket && b.Protocol == "udp" && b.Forward == "nat" && b.Attributes.PersistenceEngine == "" {
+		b.found.warn(b.at("one_packet"), problem{
+			message: "with nat no client gets an answer, because the director needs the state of a flow to translate it",
+			legal:   `forward = "dr" or "tun", or a protocol without answers, such as syslog`,
+		})
+	}
 	if b.child("receive") != nil && b.sound("forward") && b.Forward != "dr" {
 		b.found.add(b.at("receive"), problem{message: fmt.Sprintf("no effect with forward = %q", b.Forward), legal: `only with forward = "dr"`})
 	}

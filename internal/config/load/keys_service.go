@@ -90,7 +90,8 @@ var serviceKeys = newSection("[[service]]",
 	key{
 		name: "one_packet", kind: boolean{}, preset: "false", traits: brief, in: in(func(s *config.Service) *bool { return &s.Attributes.OnePacket }),
 		with: `protocol = "udp"`,
-		help: `Whether each datagram is balanced separately, for protocols with one request and one response. Only with protocol = "udp".`,
+		help: `Whether each datagram is balanced separately, for protocols with one request and one response. Only with protocol = "udp". ` +
+			`With forward = "nat", no answer reaches a client.`,
 	},
 	key{
 		name: "tunnel", kind: group{tunnelKeys}, traits: brief, in: in(func(s *config.Service) *config.Tunnel { return &s.Attributes.Tunnel }),
@@ -190,7 +191,8 @@ var realKeys = newSection("[[service.real]]",
 	},
 	key{
 		name: "upper", kind: integer{1, 1<<32 - 1}, traits: brief, sample: "1000", in: in(func(r *config.Real) *uint32 { return &r.Upper }),
-		help: "At this number of connections the server gets no new ones until it has fewer than `lower`. Default: no limit.",
+		help: "At this number of connections the server gets no new ones until it has fewer than `lower`. " +
+			"Closed connections count for two minutes, and UDP flows for five. Default: no limit.",
 	},
 	key{
 		name: "lower", kind: integer{1, 1<<32 - 1}, traits: brief, sample: "800", in: in(func(r *config.Real) *uint32 { return &r.Lower }),

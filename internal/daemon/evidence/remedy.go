@@ -22,6 +22,8 @@ func Remedy(s config.Service, o Outcome, servers ...netip.Addr) string {
 	case slices.ContainsFunc(servers, netip.Addr.IsLoopback):
 		where = "this director"
 		cause = "its server does not listen on the virtual address"
+	case s.Forward == "nat" && s.Attributes.OnePacket:
+		cause = "one_packet keeps the director from translating the answers"
 	case s.Forward == "nat":
 		cause = "the route back to clients bypasses this director"
 	case s.Forward == "tun":

@@ -1,0 +1,35 @@
+package load
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/config"
+)
+
+func TestOnePacketWithNATIsWarnedOf(t *testing.T) {
+	for keys, warned := range map[string]bool{
+		`forward = "nat"`: true,
+		`forward = "dr"`:  false,
+		"forward = \"nat\"\npersistence = \"1m\"\npersistence_engine = \"sip\"": false,
+	} {
+		c, err := Texts([]config.Text{{Name: "a.toml", Text: `[[vrrp]]
+name = "edge"
+interface = "eth0"
+router_id = 100
+addresses = ["192.0.2.100/24"]
+[[service]]
+name = "dns"
+listen = ["192.0.2.100:53"]
+protocol = "udp"
+one_packet = true
+real = [{ address = "192.0.2.11" }]
+` + keys}}, testHost())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := c.Warnings.Error(); strings.Contains(got, "no client gets an answer") != warned {
+			t.Errorf("with %s: %s", keys, got)
+		}
+	}
+}

@@ -1,0 +1,393 @@
+package lab
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/rawip"
+	"github.com/haldir-lb/haldir/internal/util/syncx"
+)
+
+// habit is awkward but ordinary traffic of a healthy service.
+type habit struct {
+	name, protocol string
+	// client runs until ctx ends, and returns an error if a request gets no answer.
+	client func(y *yard, ctx context.Context, to netip.AddrPort) error
+	// connections is how many the director must have seen at least. It only shows that the client works.
+	connections uint64
+}
+
+var habits = []habit{
+	{"checks", "tcp", func(*yard, context.Context, netip.AddrPort) error { return nil }, 6},
+	{"proxy", "tcp", (*yard).keepThroughProxy, 6},
+	{"kept", "tcp", (*yard).keep, 1},
+	{"resets", "tcp", (*yard).reset, 6},
+	{"scan", "tcp", (*yard).scan, 6},
+	{"keepalives", "udp", (*yard).keepalives, 1},
+}
+
+// yardModes are the forwarding modes of a yard. Each has its own real server, in this order.
+var yardModes = []string{ForwardDR, ForwardNAT, ForwardSNAT}
+
+// yard is a lab with one director, and a service for each mode and habit.
+type yard struct {
+	*site
+	config  strings.Builder
+	listens map[string]netip.AddrPort // by the name of the service
+	clients sync.WaitGroup
+}
+
+// TestVerdictIgnoresOrdinaryTraffic watches healthy services with awkward clients for a minute. Then it causes faults
+// that no check finds.
+func TestVerdictIgnoresOrdinaryTraffic(t *testing.T) {
+	y := newYard(t)
+	ctx, stop := context.WithCancel(t.Context())
+	defer y.clients.Wait()
+	defer stop()
+	y.startProxy()
+	for _, mode := range yardModes {
+		for _, h := range habits {
+			y.clients.Go(func() {
+				if err := h.client(y, ctx, y.listens[mode+"-"+h.name]); err != nil {
+					t.Errorf("the client of %s-%s: %v", mode, h.name, err)
+				}
+			})
+		}
+	}
+	y.watch(time.Minute)
+
+	for i, mode := range yardModes {
+		to := y.listens[mode+"-kept"]
+		y.drop(y.Node(realName(i)), fmt.Sprintf("tcp dport %d tcp flags syn", to.Port()))
+		y.try(ctx, to)
+	}
+	y.expect("only open connections work", func(status api.Status) error {
+		if !status.Pair.Served {
+			t.Fatalf("open connections are answered, but the status is %q", status.Pair.Lines)
+		}
+		if n := strings.Count(strings.Join(status.Problems, "\n"), "ignore the answers"); n != len(yardModes) {
+			return fmt.Errorf("%d problems name both readings", n)
+		}
+		return nil
+	})
+	outage := func(what, want string) {
+		y.expect(what, func(status api.Status) error {
+			if status.Pair.Served || !strings.Contains(status.Pair.Text+status.Pair.Remedy, want) {
+				return fmt.Errorf("want an outage with %q", want)
+			}
+			return nil
+		})
+	}
+	y.try(ctx, y.listens["refusing"])
+	outage("a server refuses", "it refuses all connections")
+	y.try(ctx, y.listens["full"])
+	outage("the only server is full", "have reached their upper limit")
+}
+
+func newYard(t *testing.T) *yard {
+	spec := DefaultSpec(ForwardDR)
+	spec.Lab.Directors = 1
+	spec.Lab.RealServers = len(yardModes)
+	spec.Lab.Interval = 500 * time.Millisecond
+	testenv.Long(t)
+	testenv.IPVS(t)
+	testenv.Program(t, "haproxy", "haproxy")
+	c := newCluster(t, spec, Options{Haldir: haldirBinary(t)})
+	y := &yard{site: &site{pair: &pair{Cluster: c, t: t, d1: c.Node("d1")}}, listens: map[string]netip.AddrPort{}}
+
+	spec.Lab.Forward = ForwardNAT // for the second virtual address
+	spec.Services = nil
+	y.config.WriteString(spec.Configuration())
+	// The verdict names the first service with an outage.
+	y.serve(ForwardNAT, "tcp", y.add("full", ForwardNAT, "tcp", "", ", upper = 3"))
+	y.add("refusing", ForwardNAT, "tcp", "", "")
+	y.ran(y.Node("rs2"), "ip", "route", "add", ipv4.clientSide.String(), "via", host(ipv4.segment, hostInside).String())
+	for _, mode := range yardModes {
+		for _, h := range habits {
+			keys := ""
+			if h.protocol == "tcp" {
+				keys = "check = { type = \"tcp\", every = \"20s\", timeout = \"20s\" }\n"
+			}
+			y.serve(mode, h.protocol, y.add(mode+"-"+h.name, mode, h.protocol, keys, ""))
+		}
+	}
+	y.must(os.WriteFile(c.ConfigPath, []byte(y.config.String()), 0o644))
+	y.must(y.Node("rs1").ApplyRealServer(bound(t, patience)))
+	y.must(y.d1.StartDirector())
+	y.expect("the start", func(status api.Status) error {
+		if !status.Pair.Served || len(status.Problems) > 0 {
+			return fmt.Errorf("the state is %s", status.Pair.State)
+		}
+		return nil
+	})
+	return y
+}
+
+// add adds a service with a port of its own to the configuration.
+func (y *yard) add(name, mode, protocol, keys, serverKeys string) netip.AddrPort {
+	listen := netip.AddrPortFrom(y.Spec.VIP(), servicePort+uint16(len(y.listens)))
+	y.listens[name] = listen
+	if mode == ForwardSNAT {
+		keys += fmt.Sprintf("snat_source = [%q]\n", host(ipv4.segment, hostInside))
+	}
+	server := host(ipv4.segment, hostReal+slices.Index(yardModes, mode))
+	fmt.Fprintf(&y.config, "\n[[service]]\nname = %q\nlisten = [%q]\nforward = %q\nprotocol = %q\n", name, listen, mode, protocol)
+	fmt.Fprintf(&y.config, "%sreal = [{ address = %q%s }]\n", keys, server, serverKeys)
+	return listen
+}
+
+// question is what the servers of a yard send back.
+const question = "anybody there?"
+
+// serve starts the server of a service. Over UDP it ignores everything but the question.
+func (y *yard) serve(mode, protocol string, listen netip.AddrPort) {
+	y.must(y.Node(realName(slices.Index(yardModes, mode))).Do(func() error {
+		if protocol == "tcp" {
+			listener, err := net.Listen("tcp4", fmt.Sprint(":", listen.Port()))
+			if err == nil {
+				y.t.Cleanup(func() { _ = listener.Close() })
+				go echoStreams(listener)
+			}
+			return err
+		}
+		at := &net.UDPAddr{Port: int(listen.Port())}
+		if mode == ForwardDR {
+			at.IP = listen.Addr().AsSlice()
+		}
+		conn, err := y.listenFreely(at)
+		if err == nil {
+			y.t.Cleanup(func() { _ = conn.Close() })
+			go echoQuestions(conn)
+		}
+		return err
+	}))
+}
+
+// listenFreely binds an address that the host does not have yet.
+func (y *yard) listenFreely(at *net.UDPAddr) (*net.UDPConn, error) {
+	if err := os.WriteFile("/proc/sys/net/ipv4/ip_nonlocal_bind", []byte("1"), 0); err != nil {
+		return nil, err
+	}
+	return net.ListenUDP("udp4", at)
+}
+
+func echoStreams(listener net.Listener) {
+	for {
+		conn, err := listener.Accept()
+		if err != nil {
+			return
+		}
+		go func() {
+			_, _ = io.Copy(conn, conn)
+			_ = conn.Close()
+		}()
+	}
+}
+
+func echoQuestions(conn *net.UDPConn) {
+	buffer := make([]byte, 64)
+	for {
+		n, from, err := conn.ReadFrom(buffer)
+		if err != nil {
+			return
+		}
+		if string(buffer[:n]) == question {
+			_, _ = conn.WriteTo(buffer[:n], from)
+		}
+	}
+}
+
+// watch fails the test at the first alarm within some time, or if a client has not reached the director.
+func (y *yard) watch(d time.Duration) {
+	for end := time.Now().Add(d); time.Now().Before(end); {
+		y.must(syncx.Sleep(y.t.Context(), 2*time.Second))
+		status, err := y.d1.Status(bound(y.t, patience))
+		if err == nil && (!status.Pair.Served || len(status.Problems) > 0) {
+			y.t.Fatalf("a false alarm: %q, %q", status.Pair.Lines, status.Problems)
+		}
+	}
+	y.expect("the traffic of all clients", func(status api.Status) error {
+		for _, s := range status.Services {
+			i := slices.IndexFunc(habits, func(h habit) bool { return strings.HasSuffix(s.Name, "-"+h.name) })
+			if i >= 0 && (s.Stats == nil || s.Stats.Connections < habits[i].connections) {
+				return fmt.Errorf("%s has %+v", s.Name, s.Stats)
+			}
+		}
+		return nil
+	})
+}
+
+// drop makes a node drop the packets that match an expression of nft.
+func (y *yard) drop(n *Node, match string) {
+	y.ran(n, "nft", "add table ip test; add chain ip test input { type filter hook input priority 0; };",
+		"add rule ip test input", match, "ip saddr != "+host(ipv4.segment, hostDirector).String(), "drop")
+}
+
+// startProxy starts an HAProxy on the client, with its default check. It listens at the ports of the services.
+func (y *yard) startProxy() {
+	text := "defaults\n maxconn 20\n timeout connect 1m\n timeout client 1h\n timeout server 1h\n"
+	for _, mode := range yardModes {
+		for _, name := range []string{mode + "-checks", mode + "-proxy"} {
+			to := y.listens[name]
+			text += fmt.Sprintf("listen %s\n bind 127.0.0.1:%d\n server vip %s check\n", name, to.Port(), to)
+		}
+		y.drop(y.Node(Client), fmt.Sprint("tcp sport ", y.listens[mode+"-scan"].Port()))
+	}
+	client := y.Node(Client)
+	path := filepath.Join(y.t.TempDir(), "haproxy.cfg")
+	y.must(os.WriteFile(path, []byte(text), 0o644))
+	argv := []string{testenv.Program(y.t, "haproxy", "haproxy"), "-db", "-f", path}
+	proxy, err := start(client.ns, "haproxy", path+".log", argv, nil, y.t.Output())
+	y.must(err)
+	y.t.Cleanup(func() {
+		_ = proxy.cmd.Process.Kill()
+		<-proxy.ended
+	})
+	y.await("HAProxy to listen", func(context.Context) error {
+		conn, err := y.dial("tcp", throughProxy(y.listens[ForwardSNAT+"-proxy"]), patience)
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	})
+}
+
+func throughProxy(to netip.AddrPort) netip.AddrPort {
+	return netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), to.Port())
+}
+
+func (y *yard) dial(protocol string, to netip.AddrPort, timeout time.Duration) (conn net.Conn, err error) {
+	err = y.Node(Client).Do(func() (err error) {
+		conn, err = net.DialTimeout(protocol, to.String(), timeout)
+		return err
+	})
+	return conn, err
+}
+
+// inquire returns nil if the question gets its answer.
+func inquire(conn net.Conn) error {
+	if err := conn.SetDeadline(time.Now().Add(patience)); err != nil {
+		return err
+	}
+	if _, err := io.WriteString(conn, question); err != nil {
+		return err
+	}
+	_, err := io.ReadFull(conn, make([]byte, len(question)))
+	return err
+}
+
+// regularly calls a function after each pause, until it fails or ctx ends.
+func regularly(ctx context.Context, pause time.Duration, do func() error) error {
+	for syncx.Sleep(ctx, pause) == nil {
+		if err := do(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// keep asks on one connection, as a pool of a database client does.
+func (y *yard) keep(ctx context.Context, to netip.AddrPort) error {
+	conn, err := y.dial("tcp", to, patience)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close() }()
+	return regularly(ctx, time.Second, func() error { return inquire(conn) })
+}
+
+func (y *yard) keepThroughProxy(ctx context.Context, to netip.AddrPort) error {
+	return y.keep(ctx, throughProxy(to))
+}
+
+// reset ends each connection with a reset.
+func (y *yard) reset(ctx context.Context, to netip.AddrPort) error {
+	return regularly(ctx, 3*time.Second, func() error {
+		conn, err := y.dial("tcp", to, patience)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = conn.Close() }()
+		if err := conn.(*net.TCPConn).SetLinger(0); err != nil {
+			return err
+		}
+		return inquire(conn)
+	})
+}
+
+// scan sends single SYNs that are as long as those of Linux, from changing addresses. It ignores the answers.
+func (y *yard) scan(ctx context.Context, to netip.AddrPort) error {
+	const words, syn, noOption = 10, 2, 1
+	sent := 0
+	return regularly(ctx, 4*time.Second, func() error {
+		sent++
+		from := host(ipv4.clientSide, hostClient+sent%clientAddresses)
+		segment := append(make([]byte, 20), bytes.Repeat([]byte{noOption}, 4*words-20)...)
+		binary.BigEndian.PutUint16(segment, uint16(20000+sent))
+		binary.BigEndian.PutUint16(segment[2:], to.Port())
+		binary.BigEndian.PutUint16(segment[12:], words<<12|syn)
+		packet := rawip.Packet{Source: from, Destination: to.Addr(), Protocol: rawip.TCP, Payload: segment}
+		binary.BigEndian.PutUint16(segment[16:], packet.Checksum())
+		return y.Node(Client).Do(func() error {
+			conn, err := net.DialIP("ip4:tcp", &net.IPAddr{IP: from.AsSlice()}, &net.IPAddr{IP: to.Addr().AsSlice()})
+			if err != nil {
+				return err
+			}
+			defer func() { _ = conn.Close() }()
+			_, err = conn.Write(segment)
+			return err
+		})
+	})
+}
+
+// keepalives asks a dozen times, sends datagrams that need no answer, and asks again at the end.
+func (y *yard) keepalives(ctx context.Context, to netip.AddrPort) error {
+	conn, err := y.dial("udp", to, patience)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close() }()
+	for range 12 {
+		if err := inquire(conn); err != nil {
+			return err
+		}
+	}
+	err = regularly(ctx, 5*time.Second, func() error {
+		if err := conn.SetDeadline(time.Time{}); err != nil {
+			return err
+		}
+		_, err := conn.Write([]byte{0xff})
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return inquire(conn)
+}
+
+// try begins a connection twice a second until ctx ends. Each one repeats its SYN twice.
+func (y *yard) try(ctx context.Context, to netip.AddrPort) {
+	y.clients.Go(func() {
+		for syncx.Sleep(ctx, 500*time.Millisecond) == nil {
+			y.clients.Go(func() {
+				if conn, err := y.dial("tcp", to, 3500*time.Millisecond); err == nil {
+					_ = conn.Close()
+				}
+			})
+		}
+	})
+}
