@@ -296,6 +296,8 @@ type TrafficStatus struct {
 	// Failed counts the attempts of clients that have failed since then. It is absent until they are enough for an alarm.
 	Failed int    `json:"failed,omitempty"`
 	Remedy string `json:"remedy,omitempty"` // the next step and the likely cause, if attempts fail
+	// Full is set for a service whose real servers have all reached their upper limit.
+	Full bool `json:"full,omitempty"`
 }
 
 // Fails reports whether the attempts of clients fail. The receiver may be nil.

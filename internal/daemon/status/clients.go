@@ -44,7 +44,7 @@ func (v *View) traffic(s config.Service, o evidence.Outcome, servers ...netip.Ad
 	if o == (evidence.Outcome{}) {
 		return nil
 	}
-	out := &api.TrafficStatus{Failed: o.Failed}
+	out := &api.TrafficStatus{Failed: o.Failed, Full: o.Full}
 	if !o.Completed.IsZero() {
 		out.Completed = new(api.Since(o.Completed, v.Now))
 	}
@@ -54,8 +54,11 @@ func (v *View) traffic(s config.Service, o evidence.Outcome, servers ...netip.Ad
 	return out
 }
 
-// trafficProblems adds the real servers at which the attempts of clients fail.
+// trafficProblems adds the real servers at which the attempts of clients fail, and a service without room for them.
 func trafficProblems(addf func(string, ...any), what string, s api.ServiceStatus) {
+	if s.Traffic != nil && s.Traffic.Full {
+		addf("%s: all real servers have reached their upper limit (remedy: %s)", what, evidence.FullRemedy)
+	}
 	servers, failure := s.Real, "connections of clients did not complete"
 	if s.Sorry != nil {
 		servers = append(slices.Clip(servers), *s.Sorry)
