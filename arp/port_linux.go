@@ -60,7 +60,7 @@ func forwards(ifname string) bool {
 }
 
 func listen(ifname string, etherType int, filter []bpf.Instruction) (*packet.Conn, *net.Interface, error) {
-	ifi, err := net.InterfaceByName(ifname)
+	ifi, err := rawip.Interface(ifname)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -143,7 +143,7 @@ func awaitRoom(conn *packet.Conn) error {
 }
 
 func (p *packetPort) Current() bool {
-	now, err := net.InterfaceByName(p.ifi.Name)
+	now, err := rawip.Interface(p.ifi.Name)
 	return err == nil && now.Index == p.ifi.Index && bytes.Equal(now.HardwareAddr, p.ifi.HardwareAddr) && forwards(p.ifi.Name) == p.router
 }
 

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/haldir-lb/haldir/internal/util/nldump"
 	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
 
@@ -105,10 +106,10 @@ func (q Question) validate(addrs []netip.Addr) error {
 
 // linkLocal returns the interface's link-local IPv6 address, or the zero Addr without one.
 func linkLocal(ifi *net.Interface) netip.Addr {
-	addrs, _ := ifi.Addrs()
-	for _, a := range addrs {
-		if prefix, err := netip.ParsePrefix(a.String()); err == nil && prefix.Addr().Is6() && prefix.Addr().IsLinkLocalUnicast() {
-			return prefix.Addr()
+	addresses, _ := nldump.Addresses(ifi.Index)
+	for _, a := range addresses {
+		if address := a.Prefix.Addr(); address.Is6() && address.IsLinkLocalUnicast() {
+			return address
 		}
 	}
 	return netip.Addr{}

@@ -13,6 +13,8 @@ import (
 	"net"
 	"net/netip"
 	"strings"
+
+	"github.com/haldir-lb/haldir/internal/util/nldump"
 )
 
 // ErrNoService means that no service lists an address of the host. Desired returns it wrapped.
@@ -51,19 +53,19 @@ func ReadHost() (Host, error) {
 	if err != nil {
 		return Host{}, fmt.Errorf("listing interfaces: %w", err)
 	}
+	addresses, err := nldump.Addresses(nldump.AllInterfaces)
+	if err != nil {
+		return Host{}, fmt.Errorf("listing addresses: %w", err)
+	}
 	host := Host{MTU: map[string]int{}}
+	names := make(map[int]string, len(interfaces))
 	for _, ifi := range interfaces {
 		host.MTU[ifi.Name] = ifi.MTU
-		addrs, err := ifi.Addrs()
-		if err != nil {
-			return Host{}, fmt.Errorf("listing addresses of %s: %w", ifi.Name, err)
-		}
-		for _, a := range addrs {
-			prefix, err := netip.ParsePrefix(a.String())
-			if err != nil {
-				continue // no IP address
-			}
-			host.Addresses = append(host.Addresses, HostAddress{Interface: ifi.Name, Address: prefix.Addr().Unmap()})
+		names[ifi.Index] = ifi.Name
+	}
+	for _, a := range addresses {
+		if name, known := names[a.Index]; known {
+			host.Addresses = append(host.Addresses, HostAddress{Interface: name, Address: a.Prefix.Addr().Unmap()})
 		}
 	}
 	return host, nil

@@ -1,14 +1,16 @@
 package peer
 
 import (
+	"context"
 	"encoding/binary"
 	"net"
 	"net/netip"
-	"slices"
 
 	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
+	"github.com/haldir-lb/haldir/internal/util/nldump"
 	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
 
@@ -43,6 +45,21 @@ func cutOff(r netlink.Route) bool {
 	if link, err := netlink.LinkByIndex(r.LinkIndex); err == nil && link.Attrs().RawFlags&unix.IFF_RUNNING == 0 {
 		return true
 	}
-	neighbours, _ := netlink.NeighList(r.LinkIndex, netlink.FAMILY_V4) // if in doubt, send
-	return slices.ContainsFunc(neighbours, func(n netlink.Neigh) bool { return n.IP.Equal(r.Gw) && n.State == netlink.NUD_FAILED })
+	request := []byte{0: unix.AF_INET, unix.SizeofNdMsg - 1: 0}
+	request = append(request, nl.NewRtAttr(unix.NDA_IFINDEX, nl.Uint32Attr(uint32(r.LinkIndex))).Serialize()...)
+	failed, _ := nldump.List(context.Background(), unix.RTM_GETNEIGH, request, func(body []byte) (struct{}, bool) {
+		return struct{}{}, failedGateway(body, r)
+	})
+	return len(failed) > 0 // if in doubt, send
+}
+
+// failedGateway reports whether the body of an RTM_NEWNEIGH shows that the gateway of a route does not answer.
+func failedGateway(body []byte, r netlink.Route) bool {
+	if len(body) < unix.SizeofNdMsg {
+		return false
+	}
+	index := int(nldump.Uint32(body[4:]))
+	state := binary.NativeEndian.Uint16(body[8:])
+	address := nldump.Attribute(body[unix.SizeofNdMsg:], unix.NDA_DST)
+	return index == r.LinkIndex && state == unix.NUD_FAILED && r.Gw.Equal(address)
 }

@@ -13,6 +13,8 @@ import (
 
 	"golang.org/x/net/ipv4"
 	"golang.org/x/net/ipv6"
+
+	"github.com/haldir-lb/haldir/internal/util/nldump"
 )
 
 // The multicast groups of VRRP, which the speaker joins on the same interfaces.
@@ -79,10 +81,9 @@ func (s *socket) sendWatched(p Path, datagrams [][]byte) error {
 	if p.IPv6 {
 		group = netip.IPv6LinkLocalAllNodes() // no speaker joins the group of VRRP on this interface
 	}
-	all, err := s.ifi.Addrs()
+	all, err := nldump.Addresses(s.ifi.Index)
 	for _, a := range all {
-		own, _ := netip.ParsePrefix(a.String())
-		if source := own.Addr(); source.IsValid() && source.Is6() == p.IPv6 && !slices.Contains(p.Virtual, source) {
+		if source := a.Prefix.Addr(); source.Is6() == p.IPv6 && !slices.Contains(p.Virtual, source) {
 			return s.writeAll(datagrams, source, s.ifi.Index, group)
 		}
 	}
@@ -108,13 +109,13 @@ func (s *socket) sendToPeers(p Path, datagrams [][]byte) error {
 
 // listed returns the interface's own address from the list of peers, or the zero Addr if the list contains none.
 func listed(ifi *net.Interface, peers []netip.Addr) (netip.Addr, error) {
-	all, err := ifi.Addrs()
+	all, err := nldump.Addresses(ifi.Index)
 	if err != nil {
 		return netip.Addr{}, fmt.Errorf("reading the addresses of %s: %w", ifi.Name, err)
 	}
 	for _, a := range all {
-		if own, err := netip.ParsePrefix(a.String()); err == nil && slices.Contains(peers, own.Addr()) {
-			return own.Addr(), nil
+		if slices.Contains(peers, a.Prefix.Addr()) {
+			return a.Prefix.Addr(), nil
 		}
 	}
 	return netip.Addr{}, nil

@@ -8,7 +8,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
@@ -46,10 +48,28 @@ func (s Process) checker() (healthcheck.Checker, error) {
 		return nil, fmt.Errorf("process %q: not the name of a program", s.Name)
 	}
 	s.Root, s.AtLeast = cmp.Or(s.Root, "/proc"), max(s.AtLeast, 1)
-	return s.check, nil
+	return (&processCheck{Process: s}).check, nil
 }
 
-func (s Process) check(ctx context.Context, _ time.Time, _ healthcheck.Target) healthcheck.Result {
+// processCheck searches all processes only if one of those that it has found does not match any more.
+type processCheck struct {
+	Process
+	found atomic.Pointer[[]string] // the IDs of AtLeast processes; nil before the first pass
+}
+
+func (s *processCheck) check(ctx context.Context, _ time.Time, _ healthcheck.Target) healthcheck.Result {
+	differs := func(pid string) bool { return !s.matches(filepath.Join(s.Root, pid)) }
+	if found := s.found.Load(); found != nil && !slices.ContainsFunc(*found, differs) {
+		return running(*found)
+	}
+	return s.search(ctx)
+}
+
+func running(pids []string) healthcheck.Result {
+	return healthcheck.Result{Outcome: healthcheck.Pass, Reason: ReasonRunning, Detail: "pid " + pids[len(pids)-1]}
+}
+
+func (s *processCheck) search(ctx context.Context) healthcheck.Result {
 	folder, err := os.Open(s.Root)
 	if err != nil {
 		return inconclusive(err)
@@ -59,7 +79,7 @@ func (s Process) check(ctx context.Context, _ time.Time, _ healthcheck.Target) h
 	if err != nil {
 		return inconclusive(err)
 	}
-	found := 0
+	var found []string
 	for _, name := range names {
 		if name == "" || name[0] < '1' || name[0] > '9' {
 			continue
@@ -68,12 +88,14 @@ func (s Process) check(ctx context.Context, _ time.Time, _ healthcheck.Target) h
 			return inconclusive(errors.New("the list of processes could not be read in time"))
 		}
 		if s.matches(filepath.Join(s.Root, name)) {
-			if found++; found == s.AtLeast {
-				return healthcheck.Result{Outcome: healthcheck.Pass, Reason: ReasonRunning, Detail: "pid " + name}
-			}
+			found = append(found, name)
+		}
+		if len(found) == s.AtLeast {
+			s.found.Store(&found)
+			return running(found)
 		}
 	}
-	detail := fmt.Sprintf("%d of %d", found, s.AtLeast)
+	detail := fmt.Sprintf("%d of %d", len(found), s.AtLeast)
 	if first, _ := os.ReadFile(filepath.Join(s.Root, "1", "comm")); string(first) == "haldir\n" {
 		detail += "; " + OnlyContainer
 	}

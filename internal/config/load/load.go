@@ -88,13 +88,14 @@ type document struct {
 	anycast  []*anycastBlock
 	groups   []*groupBlock
 	services []*serviceBlock
-	sync     *syncBlock                // or nil
-	config   config.Config             // the result
-	deferred []rule                    // checks of single values against this host
-	unread   findings                  // secrets whose files or credentials could not be read
-	networks []HostAddress             // see ownNetworks
-	holders  map[netip.Addr]*vrrpBlock // by virtual address
-	report   findings                  // of the rules
+	sync     *syncBlock                     // or nil
+	config   config.Config                  // the result
+	deferred []rule                         // checks of single values against this host
+	unread   findings                       // secrets whose files or credentials could not be read
+	networks []HostAddress                  // see ownNetworks
+	holders  map[netip.Addr]*vrrpBlock      // by virtual address
+	givers   map[netip.Addr][]*serviceBlock // see giversOf
+	report   findings                       // of the rules
 
 	// The result of Options.Interfaces.
 	interfaces []string

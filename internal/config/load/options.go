@@ -6,6 +6,7 @@ import (
 	"net/netip"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/nldump"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -65,16 +66,18 @@ func HostAddresses() ([]HostAddress, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listing interfaces: %w", err)
 	}
-	var all []HostAddress
+	addresses, err := nldump.Addresses(nldump.AllInterfaces)
+	if err != nil {
+		return nil, fmt.Errorf("listing addresses: %w", err)
+	}
+	byIndex := make(map[int]net.Interface, len(interfaces))
 	for _, ifi := range interfaces {
-		addrs, err := ifi.Addrs()
-		if err != nil {
-			return nil, fmt.Errorf("listing addresses of %s: %w", ifi.Name, err)
-		}
-		for _, addr := range addrs {
-			if prefix, err := netip.ParsePrefix(addr.String()); err == nil { // skip anything that is not an IP address
-				all = append(all, HostAddress{Interface: ifi, Prefix: prefix})
-			}
+		byIndex[ifi.Index] = ifi
+	}
+	var all []HostAddress
+	for _, a := range addresses {
+		if ifi, known := byIndex[a.Index]; known {
+			all = append(all, HostAddress{Interface: ifi, Prefix: a.Prefix})
 		}
 	}
 	return all, nil

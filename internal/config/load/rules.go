@@ -97,11 +97,15 @@ func (doc *document) checkNames() {
 		}
 	}
 	check("[[vrrp]] block", slicesx.Map(doc.vrrp, func(b *vrrpBlock) *table { return b.table }))
-	for i, b := range doc.anycast {
-		taken := slices.ContainsFunc(doc.config.Blocks()[:len(doc.vrrp)+i], func(v config.VRRP) bool { return v.Name == b.Name })
-		if taken && b.isSet("name") {
+	names := make(map[string]bool)
+	for _, v := range doc.config.VRRP {
+		names[v.Name] = true
+	}
+	for _, b := range doc.anycast {
+		if names[b.Name] && b.isSet("name") {
 			doc.report.add(b.at("name"), problem{message: "another [[anycast]] or [[vrrp]] block has this name"})
 		}
+		names[b.Name] = true
 	}
 	check("[[service]] block", slicesx.Map(doc.services, func(b *serviceBlock) *table { return b.table }))
 	check("[[sync_group]]", slicesx.Map(doc.groups, func(b *groupBlock) *table { return b.table }))

@@ -91,12 +91,29 @@ func (doc *document) unfitSource(b *serviceBlock, source netip.Addr) problem {
 
 // givesAddress returns the name of a service for which a server has a virtual address, or an empty string.
 func (doc *document) givesAddress(server, vip netip.Addr) string {
-	for _, b := range doc.services {
-		if b.ServersHaveVIP() && slices.ContainsFunc(b.Servers(), func(r config.Real) bool { return r.Address == server }) && slices.Contains(b.Addresses(), vip) {
+	for _, b := range doc.giversOf()[vip] {
+		if slices.ContainsFunc(b.Servers(), func(r config.Real) bool { return r.Address == server }) {
 			return b.Name
 		}
 	}
 	return ""
+}
+
+// giversOf returns the services whose servers have a virtual address, by that address.
+func (doc *document) giversOf() map[netip.Addr][]*serviceBlock {
+	if doc.givers != nil {
+		return doc.givers
+	}
+	doc.givers = make(map[netip.Addr][]*serviceBlock)
+	for _, b := range doc.services {
+		if !b.ServersHaveVIP() {
+			continue
+		}
+		for _, vip := range b.Addresses() {
+			doc.givers[vip] = append(doc.givers[vip], b)
+		}
+	}
+	return doc.givers
 }
 
 // remoteSource returns the problem of a real server whose network is not on the interface of the source.

@@ -34,12 +34,8 @@ func (n *announcements) continuing(d desired.State) map[arp.Target]arp.Schedule 
 	return kept
 }
 
-// add announces newly added addresses before they are read back, because clients are waiting. It does nothing if the
-// desired state includes links or routes, because those have to exist first.
+// add announces newly added addresses before they are read back, because clients are waiting.
 func (n *announcements) add(d desired.State, added []netif.Address) {
-	if len(d.Links) > 0 || !d.Routing.Empty() {
-		return
-	}
 	announced := n.continuing(d)
 	for _, address := range added {
 		target := arp.Target{Interface: address.Interface, Address: address.Prefix.Addr()}

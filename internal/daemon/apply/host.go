@@ -25,6 +25,9 @@ type Host interface {
 	// ChangeAddresses starts to replace our addresses with the desired ones. The map holds the attributes of the
 	// addresses that have any.
 	ChangeAddresses(ctx context.Context, desired []netif.Address, with map[netif.Address]netif.Attributes) (netif.AddressChange, error)
+	// AddRouting is the quick part of SetRouting for routes and rules that are probably missing. It returns the added
+	// ones, and whether that was all.
+	AddRouting(ctx context.Context, fresh netif.Routing) (added []string, all bool)
 	// SetRouting replaces our routes and rules.
 	SetRouting(ctx context.Context, desired netif.Routing) (netif.RoutingResult, error)
 	// Addresses reads the addresses of the host.

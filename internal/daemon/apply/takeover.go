@@ -38,7 +38,8 @@ func (a *Applier) removeAddresses(ctx context.Context, w Work, out *Outcome) net
 	return change
 }
 
-// addAddresses adds new addresses, and announces each batch immediately.
+// addAddresses adds new addresses, and announces them as soon as the host can answer for them: each batch immediately,
+// or all after their routes. Addresses with virtual links are announced when the links are up.
 func (a *Applier) addAddresses(ctx context.Context, w Work, change netif.AddressChange, out *Outcome) {
 	var all, added []netif.Address
 	for out.AddressErr == nil {
@@ -46,7 +47,16 @@ func (a *Applier) addAddresses(ctx context.Context, w Work, change netif.Address
 			break
 		}
 		all = append(all, added...)
-		a.announcements.add(w.State, all)
+		if len(w.State.Links) == 0 && w.State.Routing.Empty() {
+			a.announcements.add(w.State, all)
+		}
+	}
+	if len(all) > 0 && len(w.State.Links) == 0 && !w.State.Routing.Empty() {
+		var routed bool
+		out.Routing.Added, routed = a.host.AddRouting(ctx, w.State.Routing.Without(a.last.State.Routing))
+		if routed {
+			a.announcements.add(w.State, all)
+		}
 	}
 	if out.AddressErr == nil {
 		out.Addresses, out.AddressErr = change.Finish(ctx)
@@ -57,6 +67,8 @@ func (a *Applier) setRouting(ctx context.Context, w Work, out *Outcome) {
 	if w.State.Routing.Empty() && !a.mayExist.routes {
 		return
 	}
+	added := out.Routing.Added // with the addresses
 	out.Routing, out.RoutingErr = a.host.SetRouting(ctx, w.State.Routing)
+	out.Routing.Added = append(added, out.Routing.Added...)
 	a.mayExist.routes = !w.State.Routing.Empty() || out.RoutingErr != nil || len(out.Routing.Failed) > 0
 }

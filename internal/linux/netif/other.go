@@ -59,10 +59,12 @@ type (
 
 func hostKernel() addressKernel { return host{} }
 
-func (host) read(context.Context) (addressTable, error)   { return addressTable{}, errOtherSystem }
-func (kernelLinks) links(context.Context) ([]Link, error) { return nil, errOtherSystem }
-func (routingOf) readRouting(context.Context) ([]heldRoute, []heldRule, error) {
-	return nil, nil, errOtherSystem
+func (host) read(context.Context) (addressTable, error)         { return addressTable{}, errOtherSystem }
+func (kernelLinks) links(context.Context) ([]Link, error)       { return nil, errOtherSystem }
+func (routingOf) readRules(context.Context) ([]heldRule, error) { return nil, errOtherSystem }
+
+func (routingOf) readRoutes(context.Context, map[slot]bool) ([]heldRoute, error) {
+	return nil, errOtherSystem
 }
 
 func lockDirectory(string) (unlock func(), err error) { return nil, errOtherSystem }

@@ -16,32 +16,23 @@ import (
 // DefaultRoutes reads the default routes of both families from the main table, the preferred
 // ones first. It returns one Route for each next hop.
 func DefaultRoutes(ctx context.Context) ([]Route, error) {
-	names, err := linkNames(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("reading default routes: %w", err)
-	}
-	list, err := complete(ctx, func() ([]netlink.Route, error) {
-		return netlink.RouteListFiltered(netlink.FAMILY_ALL, &netlink.Route{}, 0)
+	list, err := listRoutes(ctx, anyProtocol, func(r routeMessage) bool {
+		return r.table == MainTable && r.kind == unix.RTN_UNICAST && r.destination.Bits() == 0
 	})
 	if err != nil {
 		return nil, fmt.Errorf("reading default routes: %w", err)
 	}
+	names := linkNames{}
 	var routes []Route
 	for _, r := range list {
-		if r.Type != unix.RTN_UNICAST || prefixOf(r.Dst).Bits() != 0 {
-			continue
-		}
-		hops := r.MultiPath
+		hops := r.hops
 		if len(hops) == 0 {
-			hops = []*netlink.NexthopInfo{{LinkIndex: r.LinkIndex, Gw: r.Gw}}
+			hops = []nextHop{r.hop}
 		}
 		for _, hop := range hops {
 			routes = append(routes, Route{
-				Gateway:   addrOf(hop.Gw),
-				Interface: names[hop.LinkIndex],
-				Source:    addrOf(r.Src),
-				Metric:    r.Priority,
-				MTU:       r.MTU, MSS: r.AdvMSS,
+				Gateway: hop.gateway, Interface: names.of(hop.index), Source: r.source,
+				Metric: r.metric, MTU: r.mtu, MSS: r.mss,
 			})
 		}
 	}
@@ -66,14 +57,13 @@ func prefixOf(n *net.IPNet) netip.Prefix {
 // RouteTo returns the route that the kernel would use for packets to dst, from the address source unless that is the
 // zero value. It returns an error if there is no route.
 func RouteTo(ctx context.Context, dst, source netip.Addr) (Route, error) {
-	names, err := linkNames(ctx)
-	if err != nil {
+	if err := ctx.Err(); err != nil {
 		return Route{}, fmt.Errorf("looking up the route to %s: %w", dst, err)
 	}
-	return routeTo(names, dst, source)
+	return routeTo(linkNames{}, dst, source)
 }
 
-func routeTo(names map[int]string, dst, source netip.Addr) (Route, error) {
+func routeTo(names linkNames, dst, source netip.Addr) (Route, error) {
 	list, err := netlink.RouteGetWithOptions(dst.AsSlice(), &netlink.RouteGetOptions{SrcAddr: source.AsSlice()})
 	if err == nil && len(list) == 0 {
 		err = errors.New("the kernel returned none")
@@ -84,7 +74,7 @@ func routeTo(names map[int]string, dst, source netip.Addr) (Route, error) {
 	r := list[0]
 	return Route{
 		Gateway:   addrOf(r.Gw),
-		Interface: names[r.LinkIndex],
+		Interface: names.of(r.LinkIndex),
 		Source:    addrOf(r.Src),
 		Metric:    r.Priority,
 		Local:     r.Type == unix.RTN_LOCAL,
@@ -95,10 +85,10 @@ func routeTo(names map[int]string, dst, source netip.Addr) (Route, error) {
 // host to clients, considering all rules and tables. The zero Route means that some clients
 // are unreachable.
 func (RealServer) ReplyWays(ctx context.Context, from netip.Addr) ([]Route, error) {
-	names, err := linkNames(ctx)
-	if err != nil {
+	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("looking up the routes of replies from %s: %w", from, err)
 	}
+	names := linkNames{}
 	var ways []Route
 	for _, client := range someClients(from.Is6()) {
 		way, err := routeTo(names, client, from)
@@ -132,9 +122,18 @@ func noRoute(err error) bool {
 		func(target error) bool { return errors.Is(err, target) })
 }
 
-func linkNames(ctx context.Context) (map[int]string, error) {
-	links, err := Links(ctx)
-	return namesOf(links), err
+// linkNames holds the names of interfaces by index. It reads only those that are needed.
+type linkNames map[int]string
+
+// of returns the name of an interface, or an empty string if the interface is gone.
+func (n linkNames) of(index int) string {
+	if name, known := n[index]; known {
+		return name
+	}
+	if link, err := netlink.LinkByIndex(index); err == nil {
+		n[index] = link.Attrs().Name
+	}
+	return n[index]
 }
 
 func addrOf(ip net.IP) netip.Addr {

@@ -5,9 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // RouteProtocol is the protocol (rtm_protocol, FRA_PROTOCOL) of every route and rule that haldir
@@ -145,6 +149,14 @@ type Routing struct {
 // Empty reports whether there are no routes and rules.
 func (r Routing) Empty() bool { return len(r.Routes)+len(r.Rules) == 0 }
 
+// Without returns the routes and rules that other lacks.
+func (r Routing) Without(other Routing) Routing {
+	return Routing{
+		Routes: slicesx.Filter(r.Routes, func(d VirtualRoute) bool { return !slices.Contains(other.Routes, d) }),
+		Rules:  slicesx.Filter(r.Rules, func(d VirtualRule) bool { return !slices.Contains(other.Rules, d) }),
+	}
+}
+
 // Has reports whether a route or rule is desired. The argument is its text, as it appears in a RoutingResult.
 func (r Routing) Has(what string) bool {
 	return slices.ContainsFunc(r.Routes, func(d VirtualRoute) bool { return "route "+d.normal().String() == what }) ||
@@ -167,6 +179,9 @@ type routingChange struct {
 	what string // the route or the rule
 	op   string // "adding" or "removing"
 	do   func(routingKernel) error
+	// slot is that of a route to add, and otherwise zero. If replaces is set, one of our routes has it now.
+	slot     slot
+	replaces bool
 }
 
 // planRouting compares the desired and the existing routes and rules. The plan removes or replaces only entries that
@@ -174,6 +189,10 @@ type routingChange struct {
 // need them, and removed after those rules.
 func planRouting(desired Routing, routes []heldRoute, rules []heldRule) (changes []routingChange, failed []*ChangeError) {
 	var adding []routingChange
+	first := make(map[slot]heldRoute, len(routes)) // the kernel uses the first route of a slot
+	for _, h := range slices.Backward(routes) {
+		first[h.slot()] = h
+	}
 	wanted := make(map[slot]bool)
 	for _, d := range desired.Routes {
 		d = d.normal()
@@ -181,29 +200,41 @@ func planRouting(desired Routing, routes []heldRoute, rules []heldRule) (changes
 			continue
 		}
 		wanted[d.slot()] = true
-		i := slices.IndexFunc(routes, func(h heldRoute) bool { return h.slot() == d.slot() })
+		held, exists := first[d.slot()]
 		switch {
-		case i >= 0 && routes[i].serves(d):
-		case i >= 0 && !routes[i].ours:
+		case exists && held.serves(d):
+		case exists && !held.ours:
 			failed = append(failed, &ChangeError{Op: "adding", What: "route " + d.String(), Err: errInTheWay})
 		default:
-			adding = append(adding, routingChange{"route " + d.String(), "adding", func(k routingKernel) error { return k.setRoute(d, i >= 0) }})
+			adding = append(adding, routingChange{
+				what: "route " + d.String(), op: "adding", slot: d.slot(), replaces: exists,
+				do: func(k routingKernel) error { return k.setRoute(d, exists) },
+			})
 		}
 	}
 	for i, d := range desired.Rules {
 		exists := slices.ContainsFunc(rules, func(h heldRule) bool { return h.VirtualRule == d })
 		if !exists && !slices.Contains(desired.Rules[:i], d) {
-			adding = append(adding, routingChange{"rule " + d.String(), "adding", func(k routingKernel) error { return k.addRule(d) }})
+			adding = append(adding, routingChange{
+				what: "rule " + d.String(), op: "adding",
+				do: func(k routingKernel) error { return k.addRule(d) },
+			})
 		}
 	}
 	for _, h := range rules {
 		if h.ours && !slices.Contains(desired.Rules, h.VirtualRule) {
-			changes = append(changes, routingChange{"rule " + h.String(), "removing", func(k routingKernel) error { return k.removeRule(h.VirtualRule) }})
+			changes = append(changes, routingChange{
+				what: "rule " + h.String(), op: "removing",
+				do: func(k routingKernel) error { return k.removeRule(h.VirtualRule) },
+			})
 		}
 	}
 	for _, h := range routes {
 		if h.ours && !wanted[h.slot()] {
-			changes = append(changes, routingChange{"route " + h.String(), "removing", func(k routingKernel) error { return k.removeRoute(h.VirtualRoute) }})
+			changes = append(changes, routingChange{
+				what: "route " + h.String(), op: "removing",
+				do: func(k routingKernel) error { return k.removeRoute(h.VirtualRoute) },
+			})
 		}
 	}
 	return append(changes, adding...), failed
@@ -211,7 +242,10 @@ func planRouting(desired Routing, routes []heldRoute, rules []heldRule) (changes
 
 // routingKernel is what SetRouting needs from the kernel.
 type routingKernel interface {
-	readRouting(ctx context.Context) ([]heldRoute, []heldRule, error)
+	// readRoutes lists our routes. It also lists the routes of other programs in the contested slots, which is slow if
+	// the host has many routes.
+	readRoutes(ctx context.Context, contested map[slot]bool) ([]heldRoute, error)
+	readRules(ctx context.Context) ([]heldRule, error)
 	// setRoute adds a route, or replaces the one with the same slot.
 	setRoute(r VirtualRoute, replace bool) error
 	removeRoute(r VirtualRoute) error
@@ -219,19 +253,53 @@ type routingKernel interface {
 	removeRule(r VirtualRule) error
 }
 
+// AddRouting adds routes and rules without reading the routes, for which the kernel walks through those of all programs.
+// It stops at the first one that it cannot add, and leaves that to SetRouting. It returns the added ones as text, and
+// whether that was all.
+func (v Director) AddRouting(ctx context.Context, fresh Routing) (added []string, all bool) {
+	rules, err := v.readRules(ctx)
+	if err != nil {
+		return nil, false
+	}
+	changes, _ := planRouting(fresh, nil, rules)
+	for _, c := range changes {
+		if c.op != "adding" {
+			continue
+		}
+		if c.do(v) != nil {
+			return added, false
+		}
+		added = append(added, c.what)
+	}
+	return added, true
+}
+
 // SetRouting adds the desired routes and rules and removes the undesired ones that haldir added. It does not change
 // routes and rules of other programs. One failed change does not affect the other changes.
 func (v Director) SetRouting(ctx context.Context, desired Routing) (RoutingResult, error) {
 	var result RoutingResult
-	routes, rules, err := v.readRouting(ctx)
+	contested := make(map[slot]bool)
+	changes, failed, err := v.readAndPlan(ctx, desired, contested)
+	for _, c := range changes {
+		if c.replaces { // the kernel would replace another program's route that was put before ours
+			contested[c.slot] = true
+		}
+	}
+	if len(contested) > 0 {
+		changes, failed, err = v.readAndPlan(ctx, desired, contested)
+	}
 	if err != nil {
 		return result, fmt.Errorf("reading routes and rules: %w", err)
 	}
-	changes, failed := planRouting(desired, routes, rules)
-	result.Failed = failed
+	if len(changes) == 0 {
+		return RoutingResult{Failed: failed}, nil
+	}
+	taken := make(map[slot]bool)
 	for _, c := range changes {
 		err := c.do(v)
 		switch {
+		case errors.Is(err, fs.ErrExist) && c.slot.destination.IsValid():
+			taken[c.slot] = true // the next reading shows whether that route is the desired one
 		case err != nil:
 			result.Failed = append(result.Failed, &ChangeError{Op: c.op, What: c.what, Err: explain(err)})
 		case c.op == "removing":
@@ -240,17 +308,34 @@ func (v Director) SetRouting(ctx context.Context, desired Routing) (RoutingResul
 			result.Added = append(result.Added, c.what)
 		}
 	}
-	if len(changes) == 0 {
-		return result, nil
-	}
-	if routes, rules, err = v.readRouting(ctx); err != nil {
+	maps.Copy(contested, taken)
+	left, failed, err := v.readAndPlan(ctx, desired, contested)
+	if err != nil {
 		return result, fmt.Errorf("reading routes and rules back: %w", err)
 	}
-	left, _ := planRouting(desired, routes, rules)
+	result.Failed = append(failed, result.Failed...)
 	for _, c := range left {
-		if !slices.ContainsFunc(result.Failed, func(e *ChangeError) bool { return e.What == c.what }) {
-			result.Failed = append(result.Failed, &ChangeError{Op: c.op, What: c.what, Err: errors.New("the kernel did not keep the change")})
+		if slices.ContainsFunc(result.Failed, func(e *ChangeError) bool { return e.What == c.what }) {
+			continue
 		}
+		cause := errors.New("the kernel did not keep the change")
+		if taken[c.slot] { // by a route that VirtualRoute cannot describe
+			cause = errInTheWay
+		}
+		result.Failed = append(result.Failed, &ChangeError{Op: c.op, What: c.what, Err: cause})
 	}
 	return result, nil
+}
+
+func (v Director) readAndPlan(ctx context.Context, desired Routing, contested map[slot]bool) ([]routingChange, []*ChangeError, error) {
+	routes, err := v.readRoutes(ctx, contested)
+	if err != nil {
+		return nil, nil, err
+	}
+	rules, err := v.readRules(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	changes, failed := planRouting(desired, routes, rules)
+	return changes, failed, nil
 }

@@ -20,25 +20,30 @@ var kindNumbers = map[RouteKind]int{
 	Unicast: unix.RTN_UNICAST, Blackhole: unix.RTN_BLACKHOLE, Unreachable: unix.RTN_UNREACHABLE, Prohibit: unix.RTN_PROHIBIT, Local: unix.RTN_LOCAL,
 }
 
-// readRouting lists the rules, and the routes. Of the "local" table it lists only ours. It leaves out routes and rules
-// that VirtualRoute and VirtualRule cannot describe, because they are not ours.
-func (routingOf) readRouting(ctx context.Context) ([]heldRoute, []heldRule, error) {
-	names, err := linkNames(ctx)
-	if err != nil {
-		return nil, nil, err
+// readRoutes leaves out routes that VirtualRoute cannot describe, because they are not ours.
+func (routingOf) readRoutes(ctx context.Context, contested map[slot]bool) ([]heldRoute, error) {
+	protocol := uint8(RouteProtocol)
+	if len(contested) > 0 {
+		protocol = anyProtocol
 	}
-	list, err := complete(ctx, func() ([]netlink.Route, error) {
-		return netlink.RouteListFiltered(netlink.FAMILY_ALL, &netlink.Route{Table: unix.RT_TABLE_UNSPEC}, netlink.RT_FILTER_TABLE)
+	list, err := listRoutes(ctx, protocol, func(r routeMessage) bool {
+		return r.protocol == RouteProtocol || contested[slot{r.destination, r.table, r.metric}]
 	})
 	if err != nil {
-		return nil, nil, fmt.Errorf("listing routes: %w", err)
+		return nil, err
 	}
+	names := linkNames{}
 	var routes []heldRoute
 	for _, r := range list {
 		if h, ok := heldRouteOf(r, names); ok {
 			routes = append(routes, h)
 		}
 	}
+	return nldump.Unique(routes, func(r heldRoute) heldRoute { return r }), nil
+}
+
+// readRules leaves out rules that VirtualRule cannot describe, because they are not ours.
+func (routingOf) readRules(ctx context.Context) ([]heldRule, error) {
 	var rules []heldRule
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
 		list, err := complete(ctx, func() ([]netlink.Rule, error) { return netlink.RuleList(family) })
@@ -46,7 +51,7 @@ func (routingOf) readRouting(ctx context.Context) ([]heldRoute, []heldRule, erro
 			continue // this kernel lacks the family or its rules
 		}
 		if err != nil {
-			return nil, nil, fmt.Errorf("listing rules: %w", err)
+			return nil, fmt.Errorf("listing rules: %w", err)
 		}
 		for _, r := range list {
 			if h, ok := heldRuleOf(r, family == netlink.FAMILY_V6); ok {
@@ -54,29 +59,26 @@ func (routingOf) readRouting(ctx context.Context) ([]heldRoute, []heldRule, erro
 			}
 		}
 	}
-	return nldump.Unique(routes, func(r heldRoute) heldRoute { return r }), nldump.Unique(rules, func(r heldRule) heldRule { return r }), nil
+	return nldump.Unique(rules, func(r heldRule) heldRule { return r }), nil
 }
 
 // heldRouteOf converts a route, or returns false if it cannot be ours.
-func heldRouteOf(r netlink.Route, names map[int]string) (heldRoute, bool) {
-	if r.Table == localTable && int(r.Protocol) != RouteProtocol || len(r.MultiPath) > 0 || r.Tos != 0 {
-		return heldRoute{}, false
+func heldRouteOf(r routeMessage, names linkNames) (heldRoute, bool) {
+	h := heldRoute{ours: r.protocol == RouteProtocol}
+	h.VirtualRoute = VirtualRoute{
+		Destination: r.destination, Gateway: r.hop.gateway, Source: r.source,
+		Table: r.table, Metric: r.metric, OnLink: r.onLink,
 	}
-	h := heldRoute{ours: int(r.Protocol) == RouteProtocol}
 	for kind, number := range kindNumbers {
-		if number == r.Type {
+		if number == int(r.kind) {
 			h.Kind = kind
 		}
 	}
-	dst := prefixOf(r.Dst)
-	if h.Kind == "" || !dst.IsValid() {
+	if h.Kind == "" || len(r.hops) > 0 || r.tos != 0 {
 		return heldRoute{}, false
 	}
-	h.Destination, h.Gateway, h.Source = dst, addrOf(r.Gw), addrOf(r.Src)
-	h.Table, h.Metric = r.Table, r.Priority
-	h.OnLink = r.Flags&int(netlink.FLAG_ONLINK) != 0
 	if h.Kind == Unicast || h.Kind == Local {
-		h.Interface = names[r.LinkIndex]
+		h.Interface = names.of(r.hop.index)
 	}
 	return h, true
 }

@@ -1,6 +1,7 @@
 package netif
 
 import (
+	"errors"
 	"net/netip"
 	"os/exec"
 	"slices"
@@ -8,6 +9,9 @@ import (
 	"testing"
 
 	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/util/nldump"
 )
 
 // ip runs the ip command, to verify the kernel without our code.
@@ -135,6 +139,41 @@ func TestInvalidRouteIsReported(t *testing.T) {
 		result := routing(t, Routing{Routes: []VirtualRoute{route(text)}})
 		if len(result.Failed) != 1 || !strings.Contains(result.Failed[0].Error(), want) || !strings.Contains(result.Failed[0].Error(), "203.0.113.0/24") {
 			t.Errorf("%s: failed %v, want %q", text, result.Failed, want)
+		}
+	}
+}
+
+func TestUnusualRoutesOfOtherProgramsAreNotReplaced(t *testing.T) {
+	link, _ := newVeth(t, "vu0", "vu1")
+	addForeign(t, link, "192.0.2.1/24")
+	routing(t, Routing{Routes: []VirtualRoute{route("203.0.113.0/24 via 192.0.2.253")}})
+	ip(t, strings.Fields("route prepend 203.0.113.0/24 via 192.0.2.9")...)
+	ip(t, strings.Fields("route add 203.0.114.0/24 nexthop via 192.0.2.8 nexthop via 192.0.2.9")...)
+	before := ip(t, "route")
+	desired := []VirtualRoute{route("203.0.113.0/24 via 192.0.2.254"), route("203.0.114.0/24 via 192.0.2.254")}
+	result := routing(t, Routing{Routes: desired})
+	if len(result.Failed) != 2 || !errors.Is(result.Failed[0], errInTheWay) || !errors.Is(result.Failed[1], errInTheWay) {
+		t.Errorf("failed %v, want two routes that are in the way", result.Failed)
+	}
+	if after := ip(t, "route"); after != before {
+		t.Errorf("the routes are %s, want %s", after, before)
+	}
+	routing(t, Routing{})
+}
+
+func TestKernelFiltersRoutesByProtocol(t *testing.T) {
+	link, _ := newVeth(t, "vk0", "vk1")
+	addForeign(t, link, "192.0.2.1/24")
+	addForeign(t, link, "2001:db8::1/64")
+	routing(t, Routing{Routes: []VirtualRoute{route("203.0.113.0/24 via 192.0.2.9"), route("2001:db8:1::/48 via 2001:db8::9")}})
+	defer routing(t, Routing{})
+	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
+		sent, err := nldump.List(t.Context(), unix.RTM_GETROUTE, routesRequest(family, RouteProtocol), func(body []byte) (routeMessage, bool) {
+			r, _ := decodeRoute(body, family)
+			return r, true
+		})
+		if err != nil || len(sent) != 1 {
+			t.Errorf("family %d: the kernel sent %+v, %v; want only our route", family, sent, err)
 		}
 	}
 }

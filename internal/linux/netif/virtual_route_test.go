@@ -2,7 +2,7 @@ package netif
 
 import (
 	"context"
-	"errors"
+	"io/fs"
 	"net/netip"
 	"slices"
 	"strings"
@@ -19,8 +19,13 @@ type fakeRouting struct {
 	lose   bool // additions succeed, but have no effect
 }
 
-func (k *fakeRouting) readRouting(context.Context) ([]heldRoute, []heldRule, error) {
-	return slices.Clone(k.routes), slices.Clone(k.rules), nil
+func (k *fakeRouting) readRoutes(_ context.Context, contested map[slot]bool) ([]heldRoute, error) {
+	hidden := func(h heldRoute) bool { return !h.ours && !contested[h.slot()] }
+	return slices.DeleteFunc(slices.Clone(k.routes), hidden), nil
+}
+
+func (k *fakeRouting) readRules(context.Context) ([]heldRule, error) {
+	return slices.Clone(k.rules), nil
 }
 
 func (k *fakeRouting) setRoute(r VirtualRoute, replace bool) error {
@@ -32,7 +37,7 @@ func (k *fakeRouting) setRoute(r VirtualRoute, replace bool) error {
 	case i >= 0 && replace:
 		k.routes[i] = heldRoute{r, true}
 	case i >= 0:
-		return errors.New("file exists")
+		return fs.ErrExist
 	default:
 		k.routes = append(k.routes, heldRoute{r, true})
 	}
@@ -138,5 +143,23 @@ func TestLostRoutingChangeIsReported(t *testing.T) {
 	result, err := (Director{routingKernel: kernel}).SetRouting(t.Context(), Routing{Routes: []VirtualRoute{d}})
 	if err != nil || len(result.Failed) != 1 || !strings.Contains(result.Failed[0].Error(), "did not keep") {
 		t.Errorf("result %+v, %v, want the error that the route did not stay", result, err)
+	}
+}
+
+func TestAddRoutingOnlyAdds(t *testing.T) {
+	to := func(prefix string) VirtualRoute {
+		return VirtualRoute{Destination: netip.MustParsePrefix(prefix), Interface: "eth0"}.normal()
+	}
+	old, foreign := heldRule{VirtualRule{Table: 1, Priority: 1}, true}, heldRule{VirtualRule{Table: 2, Priority: 2}, false}
+	kernel := &fakeRouting{rules: []heldRule{old, foreign}}
+	director := Director{routingKernel: kernel}
+	fresh := Routing{Routes: []VirtualRoute{to("203.0.113.0/24")}, Rules: []VirtualRule{foreign.VirtualRule, {Table: 3, Priority: 3}}}
+	added, all := director.AddRouting(t.Context(), fresh)
+	want := []string{"route 203.0.113.0/24 dev eth0", "rule lookup 3 priority 3"}
+	if !all || !slices.Equal(added, want) || len(kernel.rules) != 3 {
+		t.Errorf("added %q, all %v, rules %v; want %q besides the old rules", added, all, kernel.rules, want)
+	}
+	if added, all := director.AddRouting(t.Context(), fresh); all || len(added) > 0 {
+		t.Errorf("added %q, all %v, although the route exists", added, all)
 	}
 }

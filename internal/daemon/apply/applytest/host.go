@@ -272,6 +272,11 @@ func (h *Host) Links(context.Context) ([]netif.Link, error) {
 	return links, nil
 }
 
+// AddRouting leaves everything to SetRouting.
+func (h *Host) AddRouting(context.Context, netif.Routing) (added []string, all bool) {
+	return nil, false
+}
+
 func (h *Host) SetRouting(_ context.Context, desired netif.Routing) (netif.RoutingResult, error) {
 	h.Mu.Lock()
 	defer h.Mu.Unlock()

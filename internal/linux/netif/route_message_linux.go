@@ -1,0 +1,108 @@
+package netif
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net/netip"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/util/nldump"
+)
+
+// anyProtocol makes listRoutes read the routes of all programs.
+const anyProtocol = 0
+
+// routeMessage is a route as the kernel lists it.
+type routeMessage struct {
+	destination         netip.Prefix
+	source              netip.Addr
+	kind, protocol, tos uint8
+	table, metric       int
+	mtu, mss            int
+	onLink              bool
+	hop                 nextHop
+	hops                []nextHop // instead of hop, if there are several
+}
+
+type nextHop struct {
+	gateway netip.Addr
+	index   int // of the interface
+}
+
+// listRoutes returns the routes of a protocol that the function keep accepts, of both families and all tables.
+func listRoutes(ctx context.Context, protocol uint8, keep func(routeMessage) bool) ([]routeMessage, error) {
+	var all []routeMessage
+	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
+		list, err := nldump.List(ctx, unix.RTM_GETROUTE, routesRequest(family, protocol), func(body []byte) (routeMessage, bool) {
+			r, ok := decodeRoute(body, family) // a kernel without IPv6 answers with the other families
+			return r, ok && (protocol == anyProtocol || r.protocol == protocol) && keep(r)
+		})
+		if err != nil && !errors.Is(err, unix.EAFNOSUPPORT) {
+			return nil, fmt.Errorf("listing routes: %w", explain(err))
+		}
+		all = append(all, list...)
+	}
+	return all, nil
+}
+
+// routesRequest returns the struct rtmsg that requests the routes of a protocol.
+func routesRequest(family, protocol uint8) []byte {
+	return []byte{0: family, 5: protocol, unix.SizeofRtMsg - 1: 0}
+}
+
+// decodeRoute reads the body of RTM_NEWROUTE. It returns false for a different family, and for an entry of the cache.
+func decodeRoute(body []byte, family uint8) (routeMessage, bool) {
+	if len(body) < unix.SizeofRtMsg || body[0] != family {
+		return routeMessage{}, false
+	}
+	flags := nldump.Uint32(body[8:])
+	r := routeMessage{
+		tos: body[3], table: int(body[4]), protocol: body[5], kind: body[7], onLink: flags&unix.RTNH_F_ONLINK != 0,
+	}
+	destination := netip.IPv6Unspecified()
+	if family == unix.AF_INET {
+		destination = netip.IPv4Unspecified()
+	}
+	for kind, value := range nldump.Attributes(body[unix.SizeofRtMsg:]) {
+		switch kind {
+		case unix.RTA_DST:
+			destination, _ = netip.AddrFromSlice(value)
+		case unix.RTA_PREFSRC:
+			r.source = addrOf(value)
+		case unix.RTA_GATEWAY:
+			r.hop.gateway = addrOf(value)
+		case unix.RTA_OIF:
+			r.hop.index = number(value)
+		case unix.RTA_MULTIPATH:
+			r.hops = decodeHops(value)
+		case unix.RTA_TABLE:
+			r.table = number(value)
+		case unix.RTA_PRIORITY:
+			r.metric = number(value)
+		case unix.RTA_METRICS:
+			r.mtu = number(nldump.Attribute(value, unix.RTAX_MTU))
+			r.mss = number(nldump.Attribute(value, unix.RTAX_ADVMSS))
+		}
+	}
+	r.destination = netip.PrefixFrom(destination, int(body[1]))
+	return r, r.destination.IsValid() && flags&unix.RTM_F_CLONED == 0
+}
+
+// decodeHops reads a list of struct rtnexthop, each with its attributes.
+func decodeHops(data []byte) (hops []nextHop) {
+	for len(data) >= unix.SizeofRtNexthop {
+		length := int(binary.NativeEndian.Uint16(data))
+		if length < unix.SizeofRtNexthop || length > len(data) {
+			break
+		}
+		gateway := nldump.Attribute(data[unix.SizeofRtNexthop:length], unix.RTA_GATEWAY)
+		hops = append(hops, nextHop{gateway: addrOf(gateway), index: number(data[4:])})
+		data = nldump.After(data, length)
+	}
+	return hops
+}
+
+func number(value []byte) int { return int(nldump.Uint32(value)) }

@@ -1,0 +1,37 @@
+package nldump_test
+
+import (
+	"net"
+	"net/netip"
+	"slices"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/nldump"
+)
+
+func TestAddressesAreThoseOfPackageNet(t *testing.T) {
+	host := testenv.NewNetns(t)
+	host.Connect(t, "lan", testenv.NewNetns(t)) // without a carrier, so no address appears later
+	host.Do(t, func() {
+		testenv.Must(t, testenv.SetUp("lo"))
+		testenv.Must(t, testenv.SetUp("lan", "192.0.2.1/24", "192.0.2.2/32", "2001:db8::1/64"))
+		interfaces, err := net.Interfaces()
+		testenv.Must(t, err)
+		want := map[int][]nldump.Address{1 << 20: nil} // a missing interface
+		for _, ifi := range interfaces {
+			addresses, err := ifi.Addrs()
+			testenv.Must(t, err)
+			for _, a := range addresses {
+				address := nldump.Address{Index: ifi.Index, Prefix: netip.MustParsePrefix(a.String())}
+				want[ifi.Index] = append(want[ifi.Index], address)
+				want[nldump.AllInterfaces] = append(want[nldump.AllInterfaces], address)
+			}
+		}
+		for index, want := range want {
+			if got, err := nldump.Addresses(index); err != nil || !slices.Equal(got, want) {
+				t.Errorf("Addresses(%d) = %v, %v; want %v", index, got, err, want)
+			}
+		}
+	})
+}
