@@ -3,6 +3,7 @@ package config
 import (
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -42,15 +43,58 @@ func (a Anycast) Block() VRRP {
 // Blocks returns all blocks that have addresses and trackers: the [[vrrp]] blocks, then Anycast.Block of the others.
 // Their names are unique. The caller must not change the result.
 func (c *Config) Blocks() []VRRP {
-	return append(slices.Clip(c.VRRP), slicesx.Map(c.Anycast, Anycast.Block)...)
+	if x := c.indexed(); x != nil {
+		return x.blocks
+	}
+	return c.listBlocks()
+}
+
+func (c *Config) listBlocks() []VRRP {
+	return slices.Clip(append(slices.Clip(c.VRRP), slicesx.Map(c.Anycast, Anycast.Block)...))
 }
 
 // IsAnycast reports whether a name is that of an [[anycast]] block.
 func (c *Config) IsAnycast(block string) bool {
+	if x := c.indexed(); x != nil {
+		return x.names[block]
+	}
 	return slices.ContainsFunc(c.Anycast, func(a Anycast) bool { return a.Name == block })
 }
 
 // ServicesOf returns the services at the addresses of a block.
 func (c *Config) ServicesOf(block string) []Service {
+	if x := c.indexed(); x != nil {
+		return slicesx.Map(x.services[block], func(i int) Service { return c.Services[i] })
+	}
 	return slicesx.Filter(c.Services, func(s Service) bool { return s.VRRP == block })
+}
+
+// anycastIndex answers the questions that are asked for each [[anycast]] block.
+type anycastIndex struct {
+	of       *Config // a copy of it may differ
+	once     sync.Once
+	blocks   []VRRP
+	names    map[string]bool
+	services map[string][]int // indexes of Config.Services, by block
+}
+
+// indexed returns nil unless c is frozen and has [[anycast]] blocks.
+func (c *Config) indexed() *anycastIndex {
+	x := c.anycast
+	if x == nil || x.of != c || len(c.Anycast) == 0 {
+		return nil
+	}
+	x.once.Do(func() {
+		x.blocks = c.listBlocks()
+		x.names = make(map[string]bool, len(c.Anycast))
+		for _, a := range c.Anycast {
+			x.names[a.Name] = true
+		}
+		x.services = make(map[string][]int)
+		for i := range c.Services {
+			block := c.Services[i].VRRP
+			x.services[block] = append(x.services[block], i)
+		}
+	})
+	return x
 }

@@ -52,15 +52,17 @@ type Config struct {
 	Digester Digester `json:"-"`
 
 	// These fields cache results. They are nil until Freeze.
-	digest *digest
-	nodes  func() []string
+	digest  *digest
+	nodes   func() []string
+	anycast *anycastIndex
 	// compared holds the last result of Different with c as the next configuration. It is nil until Freeze.
 	compared *atomic.Pointer[difference]
 }
 
-// Freeze declares that c will not change again, so that Digest, Nodes and Different compute their results only once.
+// Freeze declares that c will not change again, so that methods such as Digest and Blocks compute their results only once.
 func (c *Config) Freeze() {
 	c.digest, c.nodes = &digest{of: c}, sync.OnceValue(c.findNodes)
+	c.anycast = &anycastIndex{of: c}
 	c.compared = new(atomic.Pointer[difference])
 }
 

@@ -116,7 +116,21 @@ type loader struct {
 	tables  firsts[string]
 }
 
+// remembered returns a function that calls lookUp only once for each name. Many blocks name the same interface.
+func remembered(lookUp func(string) string) func(string) string {
+	results := make(map[string]string)
+	return func(name string) string {
+		if _, known := results[name]; !known {
+			results[name] = lookUp(name)
+		}
+		return results[name]
+	}
+}
+
 func newLoader(opt Options) *loader {
+	if opt.KernelName != nil {
+		opt.KernelName = remembered(opt.KernelName)
+	}
 	l := &loader{
 		document: document{opt: opt, host: newHost(opt)},
 		found:    reading{known: opt.Known.Secrets, invalid: map[*syntax.Node]bool{}},

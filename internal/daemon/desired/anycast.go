@@ -88,9 +88,10 @@ func WithLinger(sysctls []netif.Sysctl, accepted []AnycastAddress) []netif.Sysct
 
 // anycastLosses returns a line for each address that this node accepts, and that the next configuration lacks.
 func anycastLosses(old, next *config.Config, roles map[string]Role) (lines []string) {
+	kept := next.VIPs()
 	for _, block := range old.Anycast {
 		for _, a := range block.Addresses {
-			if roles[block.Name].Holds() && !slices.Contains(next.VIPs(), a) {
+			if roles[block.Name].Holds() && !slices.Contains(kept, a) {
 				lines = append(lines, fmt.Sprintf("address %s is withdrawn: this node answers for it for %v more", a, block.Linger))
 			}
 		}

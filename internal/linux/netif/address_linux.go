@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"sync/atomic"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
@@ -90,8 +91,35 @@ func (h host) list(ctx context.Context, kind, answer int, family uint8, size int
 
 // create adds an address or a route that does not exist yet.
 func (h host) create(kind int, message []byte) error {
-	_, err := h.request(kind, unix.NLM_F_CREATE|unix.NLM_F_EXCL|unix.NLM_F_ACK, 0, message)
-	return err
+	return h.change(kind, unix.NLM_F_CREATE|unix.NLM_F_EXCL, message)
+}
+
+// change sends a message that has only a result. A takeover may need thousands, and the library's buffers would double
+// the time of each. The kernel has answered when the write returns.
+func (h host) change(kind, flags int, message []byte) error {
+	shared := h.sockets[unix.NETLINK_ROUTE]
+	if shared == nil {
+		_, err := h.request(kind, flags|unix.NLM_F_ACK, 0, message)
+		return err
+	}
+	shared.Socket.Lock()
+	defer shared.Socket.Unlock()
+	request := nl.NewNetlinkRequest(kind, flags|unix.NLM_F_ACK)
+	request.Seq = atomic.AddUint32(&shared.Seq, 1)
+	request.AddRawData(message)
+	if _, err := unix.Write(shared.Socket.GetFd(), request.Serialize()); err != nil {
+		return err
+	}
+	var answer [unix.SizeofNlMsghdr + 4]byte       // the kernel drops the rest, which repeats the request
+	for nldump.Uint32(answer[8:]) != request.Seq { // skip what an earlier request has left
+		if _, err := unix.Read(shared.Socket.GetFd(), answer[:]); err != nil {
+			return err
+		}
+	}
+	if code := int32(nldump.Uint32(answer[unix.SizeofNlMsghdr:])); code != 0 {
+		return unix.Errno(-code)
+	}
+	return nil
 }
 
 func (h host) add(link Link, prefix netip.Prefix, with Attributes, tag addressTag) error {
@@ -106,8 +134,7 @@ func (h host) add(link Link, prefix netip.Prefix, with Attributes, tag addressTa
 }
 
 func (h host) remove(held heldAddress) error {
-	_, err := h.request(unix.RTM_DELADDR, unix.NLM_F_ACK, 0, addressBody(held.index, held.Prefix))
-	return err
+	return h.change(unix.RTM_DELADDR, 0, addressBody(held.index, held.Prefix))
 }
 
 func (host) promote(ifname string) (func() error, error) {
