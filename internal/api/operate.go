@@ -20,6 +20,8 @@ type FailoverRequest struct {
 	Routers []string `json:"routers,omitempty"`
 	// Shutdown is set if the host is shutting down or rebooting. The journal records that instead of the caller.
 	Shutdown bool `json:"shutdown,omitempty"`
+	// Force hands over even if the successor would serve clients worse. Shutdown implies it.
+	Force bool `json:"force,omitempty"`
 }
 
 // FailoverResult is the result of a handover.
@@ -52,6 +54,8 @@ type Handover struct {
 	Taken bool `json:"taken,omitempty"`
 	// Problem is the reason if the virtual router was not handed over or taken back.
 	Problem string `json:"problem,omitempty"`
+	// NeedsForce is set if the only problem is that clients would be worse off.
+	NeedsForce bool `json:"needs_force,omitempty"`
 }
 
 // Maintenance keeps a node from becoming master.
@@ -67,7 +71,7 @@ type Maintenance struct {
 type MaintenanceRequest struct {
 	On     bool   `json:"on"`               // true to switch maintenance on, false to switch it off
 	Reason string `json:"reason,omitempty"` // at most MaxReason octets
-	// Force switches maintenance on even if no other node takes over.
+	// Force switches maintenance even if no other node takes over, or if clients would be worse off.
 	Force bool `json:"force,omitempty"`
 	// For is how long the maintenance lasts. Zero means until it is switched off.
 	For Milliseconds `json:"for_ms,omitempty"`

@@ -74,6 +74,8 @@ type NodeRole struct {
 	For Milliseconds `json:"for_ms,omitempty"`
 	// Hindrance is the reason why the node cannot serve, or why its state is unknown.
 	Hindrance string `json:"hindrance,omitempty"`
+	// HindranceKind names the class of that reason for programs, such as stopped or not-leader. More kinds may follow.
+	HindranceKind string `json:"hindrance_kind,omitempty"`
 	// Maintenance is set while an operator keeps the node from becoming master.
 	Maintenance bool `json:"maintenance,omitempty"`
 	// AwaitsFailback is set if this is the preferred node, but it does not preempt because it handed over on request.

@@ -42,6 +42,7 @@ const (
 	Untold       Kind = "untold"        // its messages have no room for the router
 	Address      Kind = "address"       // the subject is a virtual address that it does not hold, or would not
 	Pools        Kind = "pools"         // the subjects are the services of which it reaches too few real servers
+	Unchecked    Kind = "unchecked"     // the subjects are the services whose real servers it has yet to check
 	OtherConfig  Kind = "other-config"  // its configuration differs from that of this node
 	ClaimsToLead Kind = "claims-leader" // its leader tracker is up, although another node is master
 )
@@ -78,9 +79,9 @@ func (h Hindrance) Bars() bool {
 		Unheard, Silent, Vanished, Outdated, Untold)
 }
 
-// Harms reports whether clients fail while a node with the hindrance is master.
+// Harms reports whether clients fail, or might, while a node with the hindrance is master.
 func (h Hindrance) Harms() bool {
-	return h.Is(Host, ServerDown, ServerNeverUp, UnitFailed, UnitStopped, FailedBefore, Address, Pools)
+	return h.Is(Host, ServerDown, ServerNeverUp, UnitFailed, UnitStopped, FailedBefore, Address, Pools, Unchecked)
 }
 
 // String describes the hindrance for people, without the name of its node. It is empty for the zero value.

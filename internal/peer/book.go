@@ -192,10 +192,11 @@ func (b *Book) makeRoom(now time.Time, e *entry) bool {
 // joined returns the message that consists of pages. It does not change them.
 func joined(pages []*Message) Message {
 	m := *pages[0]
-	m.MoreUnserved = nil
+	m.MoreUnserved, m.Unchecked = nil, nil
 	m.Routers, m.Alike, m.Heard, m.NotUp, m.Orders, m.Events, m.Addresses = nil, nil, nil, nil, nil, nil, nil
 	for _, p := range pages {
 		m.Unserved = slices.Concat(m.Unserved, p.MoreUnserved)
+		m.Unchecked = append(m.Unchecked, p.Unchecked...)
 		m.Routers = append(m.Routers, p.Routers...)
 		m.Alike = append(m.Alike, p.Alike...)
 		m.Heard = append(m.Heard, p.Heard...)

@@ -48,12 +48,14 @@ func Encode(m Message) ([][]byte, error) {
 	unserved := m.Unserved[:min(len(m.Unserved), maxUnserved)]
 	m.Unserved = unserved[:min(len(unserved), pageUnserved)]
 	p := &packer{head: m}
+	p.head.Unchecked = nil
 	p.head.Routers, p.head.Heard, p.head.NotUp, p.head.Orders, p.head.Events, p.head.Addresses = nil, nil, nil, nil, nil, nil
 	p.room = pageSize - slack - size(page{Version: Version, Message: p.head})
 	p.begin()
 	put(p, groupAlike(m.Routers), func(page *Message) *[]Alike { return &page.Alike })
 	put(p, unserved[len(m.Unserved):], func(page *Message) *[]string { return &page.MoreUnserved })
 	put(p, m.Routers, func(page *Message) *[]Router { return &page.Routers })
+	put(p, m.Unchecked[:min(len(m.Unchecked), maxUnserved)], func(page *Message) *[]string { return &page.Unchecked })
 	put(p, m.Heard, func(page *Message) *[]Heard { return &page.Heard })
 	put(p, m.Orders, func(page *Message) *[]Order { return &page.Orders })
 	put(p, m.NotUp, func(page *Message) *[]NotUp { return &page.NotUp })

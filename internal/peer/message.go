@@ -52,6 +52,8 @@ type Message struct {
 	Unserved []string `json:"unserved,omitempty"`
 	// MoreUnserved continues Unserved in a datagram. It is empty in a whole message.
 	MoreUnserved []string `json:"more_unserved,omitempty"`
+	// Unchecked lists the names of services whose real servers have too few verdicts yet. Releases up to 0.4.0 omit it.
+	Unchecked []string `json:"unchecked,omitempty"`
 	// Keys holds a proof for each advert-signing key in the sender's key file, at most MaxKeys. Signs is the proof of
 	// the key that the sender signs with. Both fields are empty if the sender does not sign adverts. Only a node that
 	// has the key can make its proof.

@@ -16,7 +16,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
-	"github.com/haldir-lb/haldir/internal/track"
 )
 
 const hostile = "<img src=x>"
@@ -39,7 +38,7 @@ func troubled(now time.Time) api.Status {
 		}},
 		Routers: []api.RouterStatus{{
 			Name: hostile, Trackers: []api.TrackerStatus{{Name: "proxy", State: "up"}},
-			Nodes: []api.NodeRole{{Node: "lvs1", State: "master"}, {Node: "lvs2", State: "unknown", Silent: api.Of(40 * time.Second)}, {Node: "lvs3", State: "init", Hindrance: track.NotLeader}},
+			Nodes: []api.NodeRole{{Node: "lvs1", State: "master"}, {Node: "lvs2", State: "unknown", Silent: api.Of(40 * time.Second)}, {Node: "lvs3", State: "init", Hindrance: "not the leader", HindranceKind: "not-leader"}},
 		}},
 	}
 }

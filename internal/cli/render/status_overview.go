@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // unfolded is how many virtual routers, services, or real servers of a service are shown one by one. More are folded.
@@ -97,6 +98,9 @@ func nodesOf(r api.RouterStatus, s api.Status) []api.NodeRole {
 		return r.Nodes
 	}
 	here := api.NodeRole{Node: s.Node, State: r.State, Priority: r.Priority, Configured: r.BasePriority, Hindrance: r.Ineligible}
+	if r.Ineligible == string(vrrp.ReasonNotLeader) {
+		here.HindranceKind = string(hindrance.NotLeader)
+	}
 	if !r.Since.IsZero() {
 		here.For = api.Since(r.Since, s.At)
 	}
@@ -123,7 +127,7 @@ func nodeRow(n api.NodeRole, s api.Status, p Paint) []string {
 		role, note = p.good(role), "by adverts of "+n.Advert
 	case n.State == "master":
 		role = p.good(role)
-	case n.Hindrance == hindrance.Of(hindrance.Stopped).String() && !n.Maintenance:
+	case n.HindranceKind == string(hindrance.Stopped) && !n.Maintenance:
 		role, note = p.bad("stopped"), ""
 	case n.State == "unknown" && n.Silent > 0:
 		role, note = p.bad(role), "silent for "+brief(n.Silent.Duration())
@@ -131,7 +135,7 @@ func nodeRow(n api.NodeRole, s api.Status, p Paint) []string {
 		role = p.middle(role)
 	case n.Maintenance:
 		role, note = p.middle("maintenance"), ""
-	case n.Hindrance == hindrance.Of(hindrance.NotLeader).String():
+	case n.HindranceKind == string(hindrance.NotLeader):
 		role, note = "replica", ""
 	case n.State == "init" && note == "":
 		role = p.middle("starting")

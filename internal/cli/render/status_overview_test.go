@@ -95,6 +95,7 @@ func TestOverviewLayouts(t *testing.T) {
 			s.Services, s.Pair.Lines = nil, []string{"OK: lvs2 is the leader and serves; lvs1 follows if it becomes the leader."}
 			r := &s.Routers[0]
 			r.State, r.Nodes[0].State, r.Nodes[0].Hindrance, r.Nodes[1].State = "init", "init", "not the leader", "master"
+			r.Nodes[0].HindranceKind = "not-leader"
 			r.Trackers = []api.TrackerStatus{{Name: "http 127.0.0.1:8008/primary", State: "down", Reason: "wrong status", Leader: true, Follows: true, Since: s.At.Add(-time.Hour)}}
 		},
 	} {

@@ -167,6 +167,7 @@ func (t *Table) message(v node.View, own *Own, at time.Time, room peer.Message) 
 		m.Maintenance, m.Reason = true, safetext.Line(v.Maintenance.Reason, peer.MaxReason)
 	}
 	m.Unserved = desired.Unserved(v.Config, v.Pools, v.Roles)
+	m.Unchecked = desired.Unchecked(v.Config, v.Pools)
 	if slices.ContainsFunc(v.Heard, func(p peer.Peer) bool { return p.Config != m.Config && !p.Silent(at) }) {
 		if all := v.Config.VIPs(); len(all) <= peer.MaxAddresses {
 			m.Addresses = all

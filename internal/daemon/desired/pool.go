@@ -206,6 +206,17 @@ func Unserved(c *config.Config, pools map[ipvsctl.ServiceKey]Pool, roles map[str
 	return out
 }
 
+// Unchecked returns the names of the services whose quorum depends on real servers without a verdict.
+func Unchecked(c *config.Config, pools map[ipvsctl.ServiceKey]Pool) []string {
+	var out []string
+	for listen, s := range config.Listeners(c.Services) {
+		if pools[ServiceKey(*s, listen)].State == PoolUndecided {
+			out = append(out, s.Name)
+		}
+	}
+	return slices.Compact(out)
+}
+
 // rampSteps limits how often the weight of one server changes in a slow start.
 const rampSteps = 20
 

@@ -23,6 +23,8 @@ type Others struct {
 	// ignored each other's adverts. If this node is master, these are the backups. Otherwise it is the master.
 	Rivals []string
 	Master bool // this node is master
+	// Worse says, by node, what clients would lose if that node took over from the master.
+	Worse map[string]string
 }
 
 // Losses lists what the clients of this node lose when it applies a new configuration, and the roles
@@ -57,6 +59,9 @@ func Losses(old, next *config.Config, roles map[string]Role, others map[string]O
 		}
 		if line := moves(next.Node, v, now, role, others[config.Block(v.Name)]); line != "" {
 			addf("virtual router %q: %s", v.Name, line)
+			if worse := others[config.Block(v.Name)].Worse[Favourite(now.Priorities)]; worse != "" {
+				addf("virtual router %q: %s", v.Name, worse)
+			}
 		}
 	}
 	for _, v := range old.VRRP {

@@ -57,6 +57,8 @@ func (d *Director) beginStop(reason string) {
 	}
 	d.Log.Log(d.env.Background, level, "stopping", "node", d.index.Config.Node, "cause", reason)
 	d.record(journal.Event{Kind: journal.KindStop, Subject: d.index.Config.Node, To: "stopping", Reason: reason})
+	v := d.view(time.Now())
+	d.handover.WarnOfLosses(handover.Snapshot{View: v, Pair: d.pairOf(v).Believing()}, v.Routers)
 	d.reloader.Stop()
 	d.cluster.FreezeKeys()
 	masters := d.resources.Masters(d.roles.view())

@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/daemon/handover"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 )
 
 // After a failover, a failback on either node returns the role to the preferred node. A second one changes nothing.
@@ -20,6 +21,7 @@ func TestFailbackUndoesAFailover(t *testing.T) {
 				master, backup := masterAndBackup(t)
 				defer master.end()
 				defer backup.end()
+				master.judge(configtest.Web1, "up")
 				if result, err := master.director.backend.Failback(t.Context()); err != nil || result.Refused == "" {
 					t.Errorf("with each router on its preferred node: %+v, %v", result, err)
 				}

@@ -47,6 +47,7 @@ func (s *simulation) drawSteps() []func(*simulatedNode) {
 		{s.reloadHere, s.reloadPair, s.order, s.order, s.maintenance, s.rest, s.reinstall, s.reinstall},
 		{s.order, s.order, s.order, s.removeOnTrial, s.removeAndAdd, s.rollBack, s.stop, s.reinstall, s.disturb},
 		{s.maintenance, s.maintenance, s.maintenance, s.powerOff, s.stop, s.crash, s.reinstall, s.disturb},
+		{s.filterServers, s.filterServers, s.maintenance, s.maintenance, s.failover, s.failover, s.failback, s.stop, s.crash},
 		{s.stepHMAC, s.stepHMAC, s.stepHMAC, s.changeKey, s.changeKey, s.rollBack, s.powerOff, s.reinstall, s.disturb},
 	}
 	subjects = append(subjects, slices.Concat(subjects...))
@@ -242,12 +243,13 @@ func (s *simulation) order(n *simulatedNode) {
 
 func (s *simulation) maintenance(n *simulatedNode) {
 	target, on := s.both[s.random.IntN(2)], s.chance(75)
+	defer s.keepServed()()
 	ctx, cancel := context.WithTimeout(s.operator(), 10*time.Second) // it waits for slow trackers
 	defer cancel()
 	was := target.inMaintenance
 	result, err := n.director.backend.Maintenance(ctx, api.MaintenanceRequest{Node: target.name, On: on})
 	s.tell(n, "maintenance of %s: %v (done: %v, %q, %q, %v)", target.name, on, result.Done, result.Refused, result.Later, err)
-	target.maintained, target.maintenanceKnown = on, result.Done || !on && result.Later != ""
+	target.maintained, target.maintenanceKnown = on, result.Done || (!on && result.Later != "" && target.reach == reachesAll)
 	if result.Done && on && !was && (target.other.slow || target.other.inMaintenance) {
 		s.fail("rule 6: %s has entered maintenance, although the other node cannot serve", target.name)
 	}
@@ -306,6 +308,10 @@ func (s *simulation) rest(n *simulatedNode) {
 // boot starts a node. Its tracker needs a second for the first check, or much longer.
 func (s *simulation) boot(n *simulatedNode) {
 	n.slow = s.chance(20)
+	if n.reach != reachesAll && s.chance(50) {
+		n.reach = timesOut
+		n.runDir = s.TempDir() // without the verdicts of its last run
+	}
 	s.tell(n, "boot (slow tracker: %v)", n.slow)
 	if n.file != n.runs {
 		n.other.promised = version{}
@@ -357,7 +363,7 @@ func (s *simulation) reinstall(n *simulatedNode) {
 		n.state = s.TempDir()
 	}
 	n.runDir = s.TempDir()
-	n.maintenanceKnown = n.maintenanceKnown && !n.other.slow // it refuses a maintenance while the other node cannot serve
+	n.maintenanceKnown = n.maintenanceKnown && !n.other.slow && n.other.reach == reachesAll // it refuses a maintenance while the other node cannot serve
 	s.forgetPromises()
 	s.editOften(n)
 	s.boot(n)

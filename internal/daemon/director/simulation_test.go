@@ -18,6 +18,7 @@ import (
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/daemon/partner"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
@@ -39,6 +40,7 @@ var (
 //  5. No order is lost or revived, and the newest wins.
 //  6. A node enters maintenance only if another one can serve.
 //  7. No file of an operator is overwritten unasked.
+//  8. A command without --force never turns "served" into "not served".
 //
 // The name of a subtest is its seed; -seed NAME -sequences 1 repeats it. The seed does not fix the order of goroutines that are ready at
 // the same moment, so a failure that depends on it needs -count too.
@@ -101,6 +103,9 @@ type simulatedNode struct {
 
 	checks []string // the IDs that its checker has, and has not judged
 	slow   bool     // its checks have had no result since it booted
+
+	servers []string // the IDs of the checks of its real servers
+	reach   reach
 
 	runs, file version
 	ran        []version
@@ -193,19 +198,27 @@ func (s *simulation) pass(d time.Duration, asked ...version) {
 	}
 }
 
-// passChecks makes the new checks and trackers of a node succeed, unless they are slow.
+// passChecks makes the new checks and trackers of a node succeed, unless they are slow or it reaches no server.
 func (n *simulatedNode) passChecks() {
 	for len(n.targets) > 0 {
-		n.checks = nil
+		n.checks, n.servers = nil, nil
 		for _, target := range (<-n.targets).Targets {
 			n.checks = append(n.checks, target.ID)
+			if config.TrackerOf(target.ID) == "" {
+				n.servers = append(n.servers, target.ID)
+			}
 		}
 	}
 	if n.slow {
 		return
 	}
 	for _, id := range n.checks {
-		n.judge(id, healthcheck.Up)
+		switch {
+		case n.reach == reachesAll || !slices.Contains(n.servers, id):
+			n.judge(id, healthcheck.Up)
+		case n.reach == reachesNone:
+			n.judge(id, healthcheck.Down)
+		}
 	}
 	n.checks = nil
 	synctest.Wait()
@@ -270,6 +283,7 @@ func (s *simulation) heal() {
 		if !n.up {
 			s.boot(n)
 		}
+		s.setReach(n, reachesAll)
 		s.finishChecks(n)
 	}
 	for one.waits || two.waits {

@@ -22,7 +22,9 @@ import (
 // Failback implements api.Backend. This node hands over the routers that prefer another node. It takes
 // back the routers that prefer this node, if it has handed them over on request.
 func (p *Procedures) Failback(ctx context.Context) (api.FailoverResult, error) {
-	return p.carryOut(ctx, journal.Event{Subject: "failback", To: "done"}, func(s *Snapshot) (plan, error) { return s.misplacedRouters(), nil })
+	return p.carryOut(ctx, journal.Event{Subject: "failback", To: "done"}, false, func(s *Snapshot) (plan, error) {
+		return s.misplacedRouters(), nil
+	})
 }
 
 // preferredNode returns the node with the highest priority for a router, or for the first router of its group. It
@@ -36,25 +38,30 @@ func (s *Snapshot) preferredNode(v config.VRRP) string {
 
 // misplacedRouters returns what a failback moves.
 func (s *Snapshot) misplacedRouters() (p plan) {
-	facts := s.Pair.Facts()
+	j := s.judge(false)
 	for _, v := range s.Routers {
-		role, preferred, why := s.Roles[v.Name], s.preferredNode(v), ""
+		role, preferred := s.Roles[v.Name], s.preferredNode(v)
+		h := api.Handover{Router: v.Name}
 		switch {
 		case preferred == "":
 		case role.State == vrrp.Master && preferred != s.Config.Node:
-			if why = cmp.Or(s.whyNoSuccessor(facts, v, preferred), s.whyOutranked(v, preferred)); why == "" {
+			h = j.giving(v, preferred)
+			h.Problem = cmp.Or(h.Problem, s.whyOutranked(v, preferred))
+			if h.Problem == "" {
 				p.give = append(p.give, v)
 			}
 		case preferred != s.Config.Node || role.State.Holds():
 		case s.failure(v) != "":
-			why = "this node cannot take it now: " + s.failure(v) + " (remedy: mend the cause, then run haldir reload)"
+			h.Problem = "this node cannot take it now: " + s.failure(v) + " (remedy: mend the cause, then run haldir reload)"
 		case role.Ceded:
-			p.take = append(p.take, v)
+			if h = j.taking(v); h.Problem == "" {
+				p.take = append(p.take, v)
+			}
 		default:
-			why = cmp.Or(s.whyNotMaster(v), "another node is master: run haldir failback there")
+			h.Problem = cmp.Or(s.whyNotMaster(v), "another node is master: run haldir failback there")
 		}
-		if why != "" {
-			p.problems = append(p.problems, api.Handover{Router: v.Name, Problem: why})
+		if h.Problem != "" {
+			p.problems = append(p.problems, h)
 		}
 	}
 	if len(s.Routers) == 0 {

@@ -15,15 +15,19 @@ import (
 
 // Failover implements api.Backend. Backups are silent, so only an attempt shows whether one takes over. The
 // addresses stay here in the meantime, and a router without a successor remains master. There is no
-// attempt if all other nodes report that they cannot take over.
+// attempt if all other nodes report that they cannot take over, or that they would serve clients worse.
 func (p *Procedures) Failover(ctx context.Context, request api.FailoverRequest) (api.FailoverResult, error) {
 	success := journal.Event{Subject: "failover", To: "handed over", Detail: strings.Join(request.Routers, ", ")}
 	if request.Shutdown {
 		success.By = byShutdown
 	}
-	return p.carryOut(ctx, success, func(s *Snapshot) (plan, error) {
+	force := request.Force || request.Shutdown
+	return p.carryOut(ctx, success, force, func(s *Snapshot) (plan, error) {
 		masters, refused, err := s.mastersToHandOver(request.Routers)
-		ready, problems := s.withSuccessor(masters)
+		ready, problems := s.judge(force).withSuccessor(masters)
+		if force {
+			p.WarnOfLosses(*s, ready)
+		}
 		return plan{give: ready, problems: problems, refused: refused, shutdown: request.Shutdown}, err
 	})
 }
@@ -40,7 +44,9 @@ type plan struct {
 }
 
 // carryOut handles a request of an operator, and reports its result. The argument e is the event to record if all routers have moved.
-func (p *Procedures) carryOut(ctx context.Context, e journal.Event, choose func(*Snapshot) (plan, error)) (api.FailoverResult, error) {
+func (p *Procedures) carryOut(
+	ctx context.Context, e journal.Event, force bool, choose func(*Snapshot) (plan, error),
+) (api.FailoverResult, error) {
 	result := api.FailoverResult{By: api.CallerOf(ctx), Handovers: []api.Handover{}}
 	release, err := p.TakeTurn(ctx)
 	if err != nil {
@@ -48,6 +54,9 @@ func (p *Procedures) carryOut(ctx context.Context, e journal.Event, choose func(
 	}
 	defer release()
 	s, err := p.running(ctx)
+	if err == nil && !force {
+		s, err = p.awaitChecks(ctx, s)
+	}
 	if err != nil {
 		return result, err
 	}

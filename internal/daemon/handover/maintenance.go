@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net/netip"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/util/problems"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -23,6 +25,15 @@ import (
 
 // StillNeeded is the reason to refuse a maintenance if no other node can take over.
 const StillNeeded = "this node is still needed"
+
+// wouldPreempt is the reason to refuse the end of a maintenance.
+const wouldPreempt = "this node would take over, and clients would be worse off"
+
+var endPostponed = problems.Kind{
+	Log: "the time of the maintenance is over, but it continues", Level: slog.LevelWarn,
+	Before: "the time of the maintenance is over, but it continues: ",
+	After:  " (remedy: mend that, or run haldir maintenance off --force)",
+}
 
 // Validate returns a request with a reason that is safe to store, or why the request is wrong.
 func Validate(request api.MaintenanceRequest) (api.MaintenanceRequest, error) {
@@ -51,7 +62,28 @@ func (p *Procedures) Maintenance(ctx context.Context, request api.MaintenanceReq
 		return api.MaintenanceResult{}, err
 	}
 	defer release()
+	if !request.Force {
+		problems, err := p.whyNotRejoin(ctx)
+		if err != nil {
+			return api.MaintenanceResult{}, err
+		}
+		if len(problems) > 0 {
+			return api.MaintenanceResult{Refused: wouldPreempt, Handovers: problems}, nil
+		}
+	}
 	return p.maintenanceOff(ctx)
+}
+
+// whyNotRejoin returns the virtual routers whose clients would be worse off after the end of the maintenance.
+func (p *Procedures) whyNotRejoin(ctx context.Context) ([]api.Handover, error) {
+	s, err := p.running(ctx)
+	if err != nil || s.Maintenance == nil {
+		return nil, err
+	}
+	if s, err = p.awaitChecks(ctx, s); err != nil {
+		return nil, err
+	}
+	return s.judge(false).rejoining(), nil
 }
 
 // awaitStart waits for the turn of a maintenance and for the end of the elections, unless the maintenance is switched off before.
@@ -59,7 +91,11 @@ func (p *Procedures) awaitStart(ctx context.Context, force bool) (s Snapshot, re
 	ctx, leave := p.room.enter(ctx)
 	defer leave()
 	if release, err = p.TakeTurn(ctx); err == nil {
-		if s, err = p.awaitElection(ctx, force); err != nil {
+		s, err = p.awaitElection(ctx, force)
+		if err == nil && !force && slices.ContainsFunc(s.Routers, s.IsMaster) {
+			s, err = p.awaitChecks(ctx, s)
+		}
+		if err != nil {
 			release()
 		}
 	}
@@ -69,15 +105,18 @@ func (p *Procedures) awaitStart(ctx context.Context, force bool) (s Snapshot, re
 	return s, release, err
 }
 
-// EndOverdue ends a maintenance whose time is over, in the background. It must be called once a second, so that a failed attempt is
-// repeated.
+// EndOverdue ends a maintenance whose time is over, in the background. It must be called once a second, so that a failed or refused
+// attempt is repeated.
 func (p *Procedures) EndOverdue(m *api.Maintenance, now time.Time) {
 	if m == nil || !node.Reached(m.Until, now) || p.Busy() {
 		return
 	}
 	p.env.Go(func() {
-		if _, err := p.Maintenance(p.env.As("haldir, because its time is over"), api.MaintenanceRequest{}); err != nil {
+		result, err := p.Maintenance(p.env.As("haldir, because its time is over"), api.MaintenanceRequest{})
+		if err != nil {
 			p.env.Log.Error("cannot end the maintenance; retrying", "error", err)
+		} else if result.Refused != "" {
+			p.env.Problems.Set(endPostponed, fmt.Errorf("%s: %s", result.Handovers[0].Router, result.Handovers[0].Problem))
 		}
 	})
 }
@@ -104,9 +143,12 @@ func (p *Procedures) maintenanceOn(ctx context.Context, request api.MaintenanceR
 		if masters, result.Refused, _ = s.mastersToHandOver(nil); result.Refused != "" {
 			return result, nil
 		}
-		if _, problems := s.withSuccessor(masters); len(problems) > 0 {
+		if _, problems := s.judge(false).withSuccessor(masters); len(problems) > 0 {
 			return refuse(result, problems), nil
 		}
+	}
+	if request.Force {
+		p.WarnOfLosses(s, s.Routers)
 	}
 	if problems := s.withoutServer(); careful && len(problems) > 0 {
 		return refuse(result, problems), nil
@@ -294,6 +336,7 @@ func (p *Procedures) exclude(ctx context.Context, m *api.Maintenance) error {
 		return err
 	}
 	p.env.Problems.Set(maintenanceUnknown, nil)
+	p.env.Problems.Set(endPostponed, nil)
 	return nil
 }
 

@@ -1,31 +1,48 @@
 package handover
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/daemon/verdict"
 	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// withSuccessor returns the routers that another node might be able to take over at no cost to clients, and a problem
-// for each remaining router.
-func (s *Snapshot) withSuccessor(routers []config.VRRP) (ready []config.VRRP, problems []api.Handover) {
-	facts := s.Pair.Facts()
+// checksTimeout is how long a planned step waits for a node that has just started to check its real servers.
+const checksTimeout = 5 * time.Second
+
+// judge decides whether planned steps may move routers. It holds the facts, which take long to compute for many routers.
+type judge struct {
+	*Snapshot
+	facts pair.Facts
+	force bool // it tolerates all that only harms clients
+	wary  bool // it does not tolerate silence, although an attempt might succeed
+}
+
+func (s *Snapshot) judge(force bool) judge {
+	return judge{Snapshot: s, facts: s.Pair.Facts(), force: force}
+}
+
+// withSuccessor returns the routers that another node might be able to take over, and a problem for each remaining one.
+func (j judge) withSuccessor(routers []config.VRRP) (ready []config.VRRP, problems []api.Handover) {
 	for _, v := range routers {
 		var others []string
-		for _, on := range facts.Router(v.Name).On {
-			if on.Node != s.Config.Node {
+		for _, on := range j.facts.Router(v.Name).On {
+			if on.Node != j.Config.Node {
 				others = append(others, on.Node)
 			}
 		}
-		if why := s.whyNoSuccessor(facts, v, others...); why != "" {
-			problems = append(problems, api.Handover{Router: v.Name, Problem: why})
+		if refusal := j.giving(v, others...); refusal.Problem != "" {
+			problems = append(problems, refusal)
 			continue
 		}
 		ready = append(ready, v)
@@ -33,32 +50,117 @@ func (s *Snapshot) withSuccessor(routers []config.VRRP) (ready []config.VRRP, pr
 	return ready, problems
 }
 
-// whyNoSuccessor returns why none of the given nodes should take a router over from this one. The result is empty if
+// giving returns why none of the given nodes should take a router over from this one. The result has no problem if
 // nothing is known against one of them.
-func (s *Snapshot) whyNoSuccessor(facts pair.Facts, v config.VRRP, nodes ...string) string {
+func (j judge) giving(v config.VRRP, nodes ...string) api.Handover {
+	refusal := api.Handover{Router: v.Name}
 	var all []string
 	remedy := ""
 	for _, name := range nodes {
-		objections := s.objections(facts, v, s.Config.Node, name)
+		objections := j.ofGroup(v, func(r pair.Router) pair.Standing {
+			if j.wary && j.facts.Standing(r, r.At(name)).Has(hindrance.Silent) {
+				return pair.Standing{hindrance.Of(hindrance.Silent)}
+			}
+			return j.facts.Objections(r, r.At(j.Config.Node), r.At(name))
+		})
+		if j.force {
+			objections = slices.DeleteFunc(objections, hindrance.Hindrance.Harms)
+		}
 		if len(objections) == 0 {
-			return ""
+			return api.Handover{Router: v.Name}
 		}
 		if objections[0].Is(hindrance.NotLeader) {
 			remedy = " (remedy: change the leader in the program that chooses it, and the addresses follow)"
 		}
+		refusal.NeedsForce = refusal.NeedsForce || len(objections.Harms()) == len(objections)
 		all = append(all, fmt.Sprintf("%s cannot take it now: %s", name, verdict.Objection(objections[0])))
 	}
-	return strings.Join(all, "; ") + remedy
+	refusal.Problem = strings.Join(all, "; ") + remedy
+	return refusal
 }
 
-// objections returns what speaks against moving a router, and with it the rest of its sync group.
-func (s *Snapshot) objections(facts pair.Facts, v config.VRRP, from, to string) pair.Standing {
-	own := config.Block(v.Name)
-	group := slicesx.Filter(s.MovingWith(v), func(block string) bool { return block != own })
-	var all pair.Standing
-	for _, block := range slices.Insert(group, 0, own) {
-		r := facts.Router(block)
-		all = append(all, facts.Objections(r, r.At(from), r.At(to))...)
+// taking returns what clients would lose if this node took a router from its master. The result has no problem if they
+// would lose nothing. Only the election shows whether this node gets the router.
+func (j judge) taking(v config.VRRP) api.Handover {
+	losses := j.ofGroup(v, func(r pair.Router) pair.Standing {
+		master, served := r.Master()
+		if !served {
+			return nil
+		}
+		return j.facts.Losses(r, master, r.At(j.Config.Node))
+	})
+	if len(losses) == 0 {
+		return api.Handover{Router: v.Name}
+	}
+	problem := fmt.Sprintf("%s cannot take it now: %s", j.Config.Node, verdict.Objection(losses[0]))
+	return api.Handover{Router: v.Name, Problem: problem, NeedsForce: true}
+}
+
+// ofGroup collects the hindrances of a router, and then those of the rest of its sync group, which moves with it.
+func (j judge) ofGroup(v config.VRRP, find func(pair.Router) pair.Standing) pair.Standing {
+	all := find(j.facts.Router(v.Name))
+	for _, block := range j.MovingWith(v) {
+		if block != config.Block(v.Name) {
+			all = append(all, find(j.facts.Router(block))...)
+		}
 	}
 	return all
+}
+
+// rejoining returns a problem for each router that this node would take from its master after a maintenance, and would
+// serve worse.
+func (j judge) rejoining() (problems []api.Handover) {
+	for _, own := range j.Own {
+		master, _ := j.facts.Router(own.Name).Master()
+		effective := j.Priorities[own.Name]
+		outranks := effective.Eligible && master.Priority != 0 && effective.Priority > master.Priority
+		preempts := own.Preempt || effective.Priority == vrrp.OwnerPriority || master.Priority == vrrp.LastResort
+		if !outranks || !preempts {
+			continue
+		}
+		if refusal := j.taking(*j.Router(own.Name)); refusal.Problem != "" {
+			problems = append(problems, refusal)
+		}
+	}
+	return problems
+}
+
+// checking reports whether a node that could take a router over has yet to check real servers that the master has checked.
+func (j judge) checking() bool {
+	return slices.ContainsFunc(j.facts.Routers, func(r pair.Router) bool {
+		master, served := r.Master()
+		return served && slices.ContainsFunc(r.On, func(on pair.On) bool {
+			joins := on.Can || (on.Node == j.Config.Node && on.Bar.Is(hindrance.Maintenance, hindrance.Stopped))
+			return joins && j.facts.Losses(r, master, on).Has(hindrance.Unchecked)
+		})
+	})
+}
+
+// awaitChecks returns the state of the node once all candidates have checked their real servers, or after checksTimeout.
+func (p *Procedures) awaitChecks(ctx context.Context, s Snapshot) (Snapshot, error) {
+	if !s.judge(false).checking() {
+		return s, nil
+	}
+	limited, cancel := context.WithTimeout(ctx, checksTimeout)
+	defer cancel()
+	_, _ = p.await(limited, func(s Snapshot) bool { return s.Stopping || !s.judge(false).checking() })
+	return p.running(ctx)
+}
+
+// WarnOfLosses logs a warning for each router of this master that no other node can take over without loss. It is for a
+// step that goes ahead all the same, such as a stop.
+func (p *Procedures) WarnOfLosses(s Snapshot, routers []config.VRRP) {
+	j := s.judge(false)
+	j.wary = true
+	_, problems := j.withSuccessor(slicesx.Filter(routers, s.IsMaster))
+	var causes []string
+	names := make(map[string][]string) // by cause
+	for _, h := range problems {
+		causes = slicesx.Include(causes, h.Problem)
+		names[h.Problem] = append(names[h.Problem], h.Router)
+	}
+	for _, cause := range causes {
+		p.env.Log.Warn("giving up the master role, although clients may be worse off",
+			"node", s.Config.Node, "router", safetext.List(names[cause]), "cause", cause)
+	}
 }

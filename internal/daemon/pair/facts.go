@@ -47,6 +47,8 @@ type Node struct {
 	DropsReceived, DropsSent bool
 	// Unserved lists the services for which the node reaches too few real servers.
 	Unserved []string
+	// Unchecked lists those whose real servers it has yet to check.
+	Unchecked []string
 }
 
 // Router is one virtual router and its state on each node.
@@ -99,8 +101,8 @@ type On struct {
 	// Can is set if the node is a backup in the election. Bar is what keeps it out, or makes it the last resort.
 	Can bool
 	Bar hindrance.Hindrance
-	// LastResort is set if the node has the priority of a last resort, even as master.
-	LastResort bool
+	// Priority is the effective priority, or zero if it is unknown.
+	Priority uint8
 	// Silent is the time at which the node fell silent, if it was master until then. It is zero otherwise.
 	Silent time.Time
 	// Untold is set if the node has too many virtual routers for its messages, and left out this one.
@@ -136,6 +138,9 @@ func (r Router) At(node string) On {
 	on.Node = node
 	return on
 }
+
+// Master returns the state of the router on its master, if it has one.
+func (r Router) Master() (On, bool) { return slicesx.Find(r.On, func(on On) bool { return on.Master }) }
 
 // Stopped reports whether a director has announced its stop.
 func Stopped(p peer.Peer) bool {

@@ -99,11 +99,13 @@ func (v *Pair) Facts() Facts {
 		n := Node{Name: name, Here: name == v.Config.Node}
 		if n.Here {
 			n.Unserved, n.DropsReceived, n.DropsSent = unserved, v.Firewall.In, v.Firewall.Out
+			n.Unchecked = desired.Unchecked(v.Config, v.Pools)
 			if m := v.Maintenance; m != nil {
 				n.Maintenance, n.Reason = true, m.Reason
 			}
 		} else if p := v.Latest(name); p != nil {
 			n.Heard, n.OtherConfig, n.Unserved = p.Last, p.Config != v.Config.Digest(), p.Unserved
+			n.Unchecked = p.Unchecked
 			n.Maintenance, n.Reason = p.Maintenance, p.Reason
 			n.DropsReceived, n.DropsSent = p.DropsReceived, p.DropsSent
 			for _, r := range v.RoutersOf(p) {
@@ -250,13 +252,13 @@ func (v *Pair) reportsMaster(p *peer.Peer, block string) bool {
 func (v *Pair) localState(block config.VRRP, name string, role desired.Role) On {
 	priority := v.Priorities[name]
 	on := On{
-		Node:       v.Config.Node,
-		Master:     role.Holds() && !role.Arriving && !role.AwaitsUnits(),
-		Can:        role.State == vrrp.Backup,
-		Bar:        orStarting(desired.Bar(v.Config, name, v.Roles, priority), role.State.String()),
-		LastResort: priority.LastResort,
-		Servers:    priority.Servers,
-		Deaf:       role.State == vrrp.Init && role.Reason == vrrp.ReasonLinkDown,
+		Node:     v.Config.Node,
+		Master:   role.Holds() && !role.Arriving && !role.AwaitsUnits(),
+		Can:      role.State == vrrp.Backup,
+		Bar:      orStarting(desired.Bar(v.Config, name, v.Roles, priority), role.State.String()),
+		Priority: priority.Priority,
+		Servers:  priority.Servers,
+		Deaf:     role.State == vrrp.Init && role.Reason == vrrp.ReasonLinkDown,
 	}
 	if on.Deaf && len(v.Interfaces) > 0 && !slices.Contains(v.Interfaces, block.Interface) {
 		on.Bar = hindrance.Of(hindrance.Absent, block.Interface).Described(block.Interface + " does not exist")
@@ -293,7 +295,7 @@ func (v *Pair) remoteState(node, name string, role desired.Role, master string) 
 	}
 	on.Can = r.State == vrrp.Backup.String()
 	on.Bar = orStarting(r.Bar, r.State)
-	on.LastResort = r.Priority == vrrp.LastResort
+	on.Priority = r.Priority
 	on.Lack, on.Without = r.Lack, r.Without
 	on.Untaken, on.Leaving = untaken(r.Move, v.Now.Sub(p.At)), r.State == vrrp.Leaving.String()
 	switch {

@@ -38,7 +38,7 @@ func (s Standing) Beyond(other Standing) Standing {
 		subjects := h.Subjects.All()
 		differing := slicesx.Filter(subjects, func(name string) bool { return !other.concerns(name) })
 		h.Subjects = hindrance.NamesOf(differing...)
-		if len(differing) > 0 || (len(subjects) == 0 && len(other.Tolerating(hindrance.Pools)) == 0) {
+		if len(differing) > 0 || (len(subjects) == 0 && len(other.Tolerating(hindrance.Pools, hindrance.Unchecked)) == 0) {
 			more = append(more, h)
 		}
 	}
@@ -68,7 +68,8 @@ func (f Facts) Standing(r Router, on On) Standing {
 		return append(s, hindrance.Of(hindrance.Silent))
 	}
 	replica := on.Bar.Is(hindrance.NotLeader)
-	unserved := slicesx.Filter(n.Unserved, func(name string) bool { return slices.Contains(r.Services, name) })
+	ofRouter := func(service string) bool { return slices.Contains(r.Services, service) }
+	unserved, unchecked := slicesx.Filter(n.Unserved, ofRouter), slicesx.Filter(n.Unchecked, ofRouter)
 	add(!on.Silent.IsZero(), hindrance.Of(hindrance.Vanished))
 	add(on.Lack.Exists(), on.Lack)
 	add(on.Gap.Exists(), on.Gap)
@@ -77,6 +78,7 @@ func (f Facts) Standing(r Router, on On) Standing {
 	takesPart := on.Master || on.Can
 	add(!takesPart && !on.Untold && !on.Bar.Bars(), hindrance.Of(hindrance.Absent))
 	add(len(unserved) > 0, hindrance.Of(hindrance.Pools, unserved...))
+	add(len(unchecked) > 0, hindrance.Of(hindrance.Unchecked, unchecked...))
 	add(n.OtherConfig, hindrance.Of(hindrance.OtherConfig))
 	add(replica, on.Bar)
 	add(on.Leader && !on.Master && !replica, hindrance.Of(hindrance.ClaimsToLead))
@@ -105,8 +107,13 @@ func (f Facts) Objections(r Router, from, to On) Standing {
 	if !to.Master {
 		all = s.Bars().Tolerating(hindrance.Untold)
 	}
-	if to.Bar.Is(hindrance.LastResort) && !from.LastResort { // the former master would relieve it at once
+	if to.Bar.Is(hindrance.LastResort) && from.Priority != vrrp.LastResort { // the former master would relieve it at once
 		all = append(all, to.Bar)
 	}
-	return append(all, s.Beyond(append(f.Standing(r, from), from.Servers))...)
+	return append(all, f.Losses(r, from, to)...)
+}
+
+// Losses returns what clients would lose if a router moved from one node to another.
+func (f Facts) Losses(r Router, from, to On) Standing {
+	return f.Standing(r, to).Beyond(append(f.Standing(r, from), from.Servers))
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
+	"github.com/haldir-lb/haldir/internal/daemon/verdict"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
@@ -235,7 +236,7 @@ func othersOf(known pair.Pair, digest string) map[string]desired.Others {
 	all := make(map[string]desired.Others)
 	for _, r := range facts.Routers {
 		here := r.At(known.Config.Node)
-		others := desired.Others{Master: here.Master}
+		others := desired.Others{Master: here.Master, Worse: worseThanMaster(facts, r)}
 		for _, on := range r.On {
 			// A node that would serve badly can be master all the same, so only its bars count.
 			barred := len(facts.Standing(r, on).Bars().Tolerating(hindrance.Unheard)) > 0
@@ -255,6 +256,21 @@ func othersOf(known pair.Pair, digest string) map[string]desired.Others {
 			others.Able, others.Behind = []string{"any other node"}, []string{"any other node"}
 		}
 		all[r.Name] = others
+	}
+	return all
+}
+
+// worseThanMaster returns the value of desired.Others.Worse.
+func worseThanMaster(facts pair.Facts, r pair.Router) map[string]string {
+	master, served := r.Master()
+	if !served {
+		return nil
+	}
+	all := make(map[string]string)
+	for _, on := range r.On {
+		if losses := facts.Losses(r, master, on); len(losses) > 0 {
+			all[on.Node] = fmt.Sprintf("clients are worse off if %s takes over: %s", on.Node, verdict.Objection(losses[0]))
+		}
 	}
 	return all
 }

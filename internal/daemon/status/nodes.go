@@ -45,9 +45,10 @@ func (v *View) addNodes(routers []api.RouterStatus, facts pair.Facts) {
 func (v *View) ownRole(r *api.RouterStatus) api.NodeRole {
 	priority := v.Priorities[r.Name]
 	bar := desired.Bar(v.Config, r.Name, v.Roles, priority)
+	h := cmp.Or(v.Lacking[config.Block(r.Name)].Hindrance, priority.Servers, bar)
 	n := api.NodeRole{
 		State: r.State, Priority: r.Priority, Maintenance: v.Maintenance != nil, AwaitsFailback: r.Ceded,
-		Hindrance: cmp.Or(v.Lacking[config.Block(r.Name)].Hindrance, priority.Servers, bar).String(),
+		Hindrance: h.String(), HindranceKind: string(h.Kind),
 	}
 	if !r.Since.IsZero() {
 		n.For = api.Since(r.Since, v.Now)
@@ -70,7 +71,11 @@ func otherRole(v *pair.Pair, on pair.On, r *api.RouterStatus) api.NodeRole {
 	case on.Master && !(current && claims) && v.Heard[r.Name].IsValid() && r.Peer != nil:
 		n.State, n.Priority, n.Advert = vrrp.Master.String(), r.Peer.Priority, r.Peer.Address
 	case current && (on.Master || !claims):
-		n.State, n.Priority, n.Hindrance, n.AwaitsFailback = reported.State, reported.Priority, cmp.Or(reported.Lack, reported.Bar).String(), reported.Ceded
+		h := cmp.Or(reported.Lack, reported.Bar)
+		n.State = reported.State
+		n.Priority = reported.Priority
+		n.AwaitsFailback = reported.Ceded
+		n.Hindrance, n.HindranceKind = h.String(), string(h.Kind)
 		if reported.For > 0 {
 			n.For = api.Of(time.Duration(reported.For)*time.Millisecond + v.Now.Sub(p.At))
 		}
@@ -83,7 +88,7 @@ func otherRole(v *pair.Pair, on pair.On, r *api.RouterStatus) api.NodeRole {
 	case p.Silent(v.Now):
 		n.Silent = api.Since(p.Last, v.Now)
 		if reported.Bar.Is(hindrance.Stopped) {
-			n.Hindrance = reported.Bar.String()
+			n.Hindrance, n.HindranceKind = reported.Bar.String(), string(reported.Bar.Kind)
 		}
 	default:
 		n.Hindrance = "not in its messages"

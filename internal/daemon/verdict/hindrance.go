@@ -11,10 +11,10 @@ import (
 const takesNoPart = "does not take part in the election"
 
 // standby reports whether a node could take over, and if not, why. It tolerates the pools of the services in the list
-// unserved, because the master does not serve them either.
+// unserved, because the master does not serve them either, and the moment until the first checks of real servers.
 func (f facts) standby(r pair.Router, on pair.On, unserved []string) (State, string) {
 	master := pair.Standing{hindrance.Of(hindrance.Pools, unserved...)}
-	standing := f.Standing(r, on)
+	standing := f.Standing(r, on).Tolerating(hindrance.Unchecked)
 	for _, h := range standing {
 		if h.Is(hindrance.Pools) {
 			more := pair.Standing{h}.Beyond(master)
@@ -104,10 +104,12 @@ func predicateOf(h hindrance.Hindrance) string {
 		return "is still starting"
 	case h.Is(hindrance.Starting):
 		return fmt.Sprintf("is still starting (%s)", h)
-	case h.Is(hindrance.Vanished):
+	case h.Is(hindrance.Vanished, hindrance.Silent):
 		return "is silent"
 	case h.Is(hindrance.Outdated):
 		return h.Detail
+	case h.Is(hindrance.Unchecked):
+		return "has not yet checked the real servers of " + list(h.Subjects.All())
 	case h.Is(hindrance.Pools):
 		return "reaches too few real servers of " + list(h.Subjects.All())
 	}

@@ -1,0 +1,226 @@
+package director
+
+import (
+	"bytes"
+	"cmp"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// reach is what the checks of the real servers show on one node.
+type reach string
+
+const (
+	reachesAll  reach = ""
+	reachesNone reach = "fail"
+	timesOut    reach = "have no result yet" // they will fail, but the node has just started
+)
+
+// filterServers makes the real servers refuse one node, or accept it again.
+func (s *simulation) filterServers(n *simulatedNode) {
+	if n.reach == reachesNone {
+		s.setReach(n, reachesAll)
+		return
+	}
+	s.setReach(n, reachesNone)
+	// A node may now refuse an order that waits for it.
+	n.maintenanceKnown, n.other.maintenanceKnown = false, false
+}
+
+func (s *simulation) setReach(n *simulatedNode, next reach) {
+	if n.reach == next {
+		return
+	}
+	s.tell(n, "the checks of the real servers %s", cmp.Or(next, "succeed"))
+	n.reach = next
+	n.checks = slicesx.Include(n.checks, n.servers...)
+	s.pass(0)
+	s.pass(2 * peer.Every)
+}
+
+// served reports whether a node has the address, and reaches the real servers.
+func (s *simulation) served() bool {
+	return slices.ContainsFunc(s.both[:], func(n *simulatedNode) bool {
+		return n.up && n.holds() && n.reach == reachesAll && !n.slow
+	})
+}
+
+// keepServed is called before a command, and its result afterwards. Nodes that cannot talk do not know each other's
+// pools, so the rule does not bind them.
+func (s *simulation) keepServed() (check func()) {
+	filtered := s.both[0].reach != reachesAll || s.both[1].reach != reachesAll
+	awaitElection := func() {
+		if filtered {
+			s.pass(election)
+		}
+	}
+	awaitElection() // so that a preemption after an earlier step is not blamed on the command
+	binding := s.served() && (s.talking() || !filtered)
+	return func() {
+		if s.Failed() {
+			return
+		}
+		awaitElection()
+		if binding && !s.served() {
+			s.fail("rule 8: clients were served before the command, and no longer are")
+		}
+	}
+}
+
+func (s *simulation) failover(n *simulatedNode) {
+	defer s.keepServed()()
+	result, err := n.director.backend.Failover(s.operator(), api.FailoverRequest{})
+	s.tell(n, "failover (%+v, %v)", result, err)
+	s.pass(time.Second)
+}
+
+func (s *simulation) failback(n *simulatedNode) {
+	defer s.keepServed()()
+	result, err := n.director.backend.Failback(s.operator())
+	s.tell(n, "failback (%+v, %v)", result, err)
+	s.pass(time.Second)
+}
+
+// withPools runs a story in a simulated pair, whose first node is master and preferred.
+func withPools(t *testing.T, story func(s *simulation, one, two *simulatedNode)) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startSimulation(t, 0)
+		defer s.end()
+		story(s, s.both[0], s.both[1])
+	})
+}
+
+// wantRefusal checks that a step was refused because a node reaches no real server, and that clients are still served.
+func (s *simulation) wantRefusal(step string, of *simulatedNode, handovers []api.Handover, err error) {
+	s.Helper()
+	named := func(h api.Handover) bool {
+		return h.NeedsForce && strings.Contains(h.Problem, of.name) && strings.Contains(h.Problem, "web")
+	}
+	s.pass(election)
+	if err != nil || !slices.ContainsFunc(handovers, named) || !s.served() {
+		s.fail("%s: %+v, %v, served: %v; want a refusal that names %s and web", step, handovers, err, s.served(), of.name)
+	}
+}
+
+func TestNoPlannedStepHandsOverToANodeWithoutRealServers(t *testing.T) {
+	withPools(t, func(s *simulation, one, two *simulatedNode) {
+		s.setReach(two, reachesNone)
+		moved, err := one.director.backend.Failover(s.operator(), api.FailoverRequest{})
+		s.wantRefusal("failover", two, moved.Handovers, err)
+		maintained, err := one.director.backend.Maintenance(s.operator(), api.MaintenanceRequest{On: true})
+		s.wantRefusal("maintenance on", two, maintained.Handovers, err)
+
+		s.setReach(one, reachesNone)
+		if moved, err = one.director.backend.Failover(s.operator(), api.FailoverRequest{}); err != nil || !moved.Done {
+			s.fail("failover while both nodes lack the same: %+v, %v", moved, err)
+		}
+		s.setReach(two, reachesAll)
+		for _, n := range s.both {
+			moved, err = n.director.backend.Failback(s.operator())
+			s.wantRefusal("failback on "+n.name, one, moved.Handovers, err)
+		}
+		moved, err = two.director.backend.Failover(s.operator(), api.FailoverRequest{Force: true})
+		if err != nil || !moved.Done || !one.holds() {
+			s.fail("failover --force: %+v, %v", moved, err)
+		}
+	})
+}
+
+func TestFailoverWaitsForTheFirstChecksOfItsSuccessor(t *testing.T) {
+	withPools(t, func(s *simulation, one, two *simulatedNode) {
+		s.stop(two)
+		two.up, two.reach = true, timesOut
+		two.runDir = s.TempDir() // without the verdicts of its last run
+		two.start()
+		s.pass(time.Second)
+		s.pass(2 * time.Second)
+		s.pass(2 * peer.Every) // its tracker has come up
+		moved, err := one.director.backend.Failover(s.operator(), api.FailoverRequest{})
+		s.wantRefusal("failover", two, moved.Handovers, err)
+
+		time.AfterFunc(time.Second, func() { two.judge(two.servers[0], healthcheck.Up) })
+		if moved, err = one.director.backend.Failover(s.operator(), api.FailoverRequest{}); err != nil || !moved.Done {
+			s.fail("failover just before the first result: %+v, %v", moved, err)
+		}
+	})
+}
+
+func TestMaintenanceLastsWhileItsEndWouldHarmClients(t *testing.T) {
+	withPools(t, func(s *simulation, one, _ *simulatedNode) {
+		_, err := one.director.backend.Maintenance(s.operator(), api.MaintenanceRequest{On: true, For: api.Of(time.Minute)})
+		testenv.Must(s, err)
+		s.setReach(one, reachesNone)
+		result, err := one.director.backend.Maintenance(s.operator(), api.MaintenanceRequest{})
+		s.wantRefusal("maintenance off", one, result.Handovers, err)
+
+		s.pass(time.Minute)
+		status, err := one.director.backend.Status(s.Context())
+		testenv.Must(s, err)
+		if !s.served() || !strings.Contains(strings.Join(status.Problems, "\n"), "maintenance off --force") {
+			s.fail("after its time, served: %v, problems: %q", s.served(), status.Problems)
+		}
+		s.setReach(one, reachesAll)
+		s.pass(election)
+		if one.inMaintenance || !one.holds() {
+			s.fail("the maintenance has outlasted its cause")
+		}
+	})
+}
+
+func TestReloadNamesWhatClientsLoseOnThePreferredNode(t *testing.T) {
+	withPools(t, func(s *simulation, one, two *simulatedNode) {
+		s.setReach(two, reachesNone)
+		one.write(strings.Replace(one.file.text(), "lvs2 = 100", "lvs2 = 200", 1))
+		losses := s.reconfigure(one, "reload --dry-run", api.ReconfigureRequest{DryRun: true}).Losses
+		if len(losses) != 2 || !strings.Contains(losses[1], "lvs2") || !strings.Contains(losses[1], "web") {
+			s.fail("the losses are %q", losses)
+		}
+	})
+}
+
+func TestStopWarnsIfClientsWillBeWorseOff(t *testing.T) {
+	for name, test := range map[string]struct {
+		before func(s *simulation, backup *simulatedNode)
+		cause  string // empty if there must be no warning
+	}{
+		"healthy":         {func(*simulation, *simulatedNode) {}, ""},
+		"no real servers": {func(s *simulation, n *simulatedNode) { s.setReach(n, reachesNone) }, "of web"},
+		"off":             {(*simulation).powerOff, "silent"},
+	} {
+		for _, reboot := range []bool{false, true} {
+			withPools(t, func(s *simulation, one, two *simulatedNode) {
+				var log bytes.Buffer
+				s.stop(one)
+				one.log = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+				one.up = true
+				one.start()
+				s.pass(time.Second)
+				s.pass(2 * time.Second)
+				s.pass(2 * election)
+				test.before(s, two)
+				if reboot {
+					result, err := one.director.backend.Failover(s.operator(), api.FailoverRequest{Shutdown: true})
+					if err != nil || result.Done != two.up {
+						s.fail("%s: the handover at a reboot: %+v, %v", name, result, err)
+					}
+				}
+				s.stop(one)
+				_, warning, warned := strings.Cut(log.String(), "worse off")
+				warning, _, _ = strings.Cut(warning, "\n")
+				if warned != (test.cause != "") || !strings.Contains(warning, test.cause) {
+					s.fail("%s (reboot: %v): the log is %q", name, reboot, &log)
+				}
+			})
+		}
+	}
+}

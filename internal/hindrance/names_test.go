@@ -1,0 +1,31 @@
+package hindrance
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+)
+
+func TestNamesSurviveJSON(t *testing.T) {
+	long := strings.Repeat("x", 2*maxName)
+	sent := Of(Tracker, "a and b", "", "two\nlines", long)
+	data, err := json.Marshal(sent)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got Hindrance
+	if err := json.Unmarshal(data, &got); err != nil || got != sent {
+		t.Errorf("%s was read as %#v, error %v", data, got, err)
+	}
+	if names := got.Subjects; len(names.All()) != 3 || !names.Has(long) || !names.Has("two\nlines") || names.Has("a") {
+		t.Errorf("the names are %q", names.All())
+	}
+}
+
+func TestWithinKeepsWholeNames(t *testing.T) {
+	for bytes, want := range map[int]Names{0: NamesOf("one"), 8: NamesOf("one", "two"), 99: NamesOf("one", "two", "three")} {
+		if got := NamesOf("one", "two", "three").Within(bytes); got != want {
+			t.Errorf("within %d bytes: %q, want %q", bytes, got.All(), want.All())
+		}
+	}
+}
