@@ -24,6 +24,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/evidence"
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
 	"github.com/haldir-lb/haldir/internal/daemon/partner"
+	"github.com/haldir-lb/haldir/internal/daemon/preflight"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
 	"github.com/haldir-lb/haldir/internal/linux/nft"
@@ -107,6 +108,7 @@ func (d Daemon) RunDirector(ctx context.Context, in *supervisor.Inherited, next 
 		DropRefusals:    nft.DropRefusals,
 		Post:            notify.Post,
 		Inspect:         new(evidence.Inspector).Inspect,
+		TestFirewall:    preflight.Firewall{OriginalSysctl: host.OriginalSysctl}.Stopped,
 		HowToOpen:       firewall.HowToOpen,
 		Examine:         func(ctx context.Context) error { return d.examineNext(ctx, next) },
 		Peers:           peer.NewUDP(log),

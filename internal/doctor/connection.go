@@ -176,6 +176,8 @@ type Obstacle struct {
 	What, Remedy string
 	// OnlyEnds is true if clients are served, but their connections stay open.
 	OnlyEnds bool
+	// NeedsTracking is true if the remedy includes net.ipv4.vs.conntrack = 1.
+	NeedsTracking bool
 }
 
 // obstacles returns the obstacle of each listener that is sure to have one.
@@ -193,6 +195,7 @@ func (all *outcomes) obstacles() map[request]Obstacle {
 			What:     "the firewall drops " + list[first].what,
 			Remedy:   firewall.Join(slicesx.Map(list, all.remedy)...),
 			OnlyEnds: list[first].stage == closing,
+			NeedsTracking: slices.ContainsFunc(list, func(o outcome) bool { return o.nat && o.needsTracking() }),
 		}
 	}
 	return found

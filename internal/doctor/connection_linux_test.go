@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"fmt"
 	"net/netip"
 	"strings"
 	"testing"
@@ -165,8 +166,8 @@ func TestDaemonNamesTheFirewallWithOneRemedy(t *testing.T) {
 			if !strings.HasSuffix(e.What, c.what) || !strings.HasPrefix(e.Remedy, c.remedy) || (e.State == Closed) != (c.what != "") {
 				t.Errorf("got %+v, want %q and %q", e, c.what, c.remedy)
 			}
-			if !strings.Contains(got.Unclosed, c.unclosed) || (got.Unclosed == "") != (c.unclosed == "") {
-				t.Errorf("unclosed: %q, want %q", got.Unclosed, c.unclosed)
+			if !strings.Contains(fmt.Sprint(got.Unclosed), c.unclosed) || (got.Unclosed == nil) != (c.unclosed == "") {
+				t.Errorf("unclosed: %v, want %q", got.Unclosed, c.unclosed)
 			}
 		})
 	}

@@ -89,8 +89,8 @@ func EntrancePackets(in Input) []nftrace.Packet {
 type Inspection struct {
 	// Entrances has an entry for each tracked server, and for each listener whose clients the firewall stops.
 	Entrances []Entrance
-	// Unclosed describes the listeners whose connections the firewall keeps open, with a remedy. It may be empty.
-	Unclosed string
+	// Unclosed describes the listeners whose connections the firewall keeps open, with a remedy. It may be nil.
+	Unclosed error
 	// Exempt is true for a TCP listener whose invalid packets have to be untracked, and false if that might do harm. A
 	// listener is absent if it makes no difference, or if the test packets do not show it.
 	Exempt map[netip.AddrPort]bool
@@ -118,16 +118,16 @@ func Inspect(in Input) Inspection {
 	return found
 }
 
-func describeUnclosed(all []Blocked) string {
+func describeUnclosed(all []Blocked) error {
 	if len(all) == 0 {
-		return ""
+		return nil
 	}
 	what := all[0].What
 	if len(all) > 1 {
 		what += " and others"
 	}
 	remedy := firewall.Join(slicesx.Map(all, func(b Blocked) string { return b.Remedy })...)
-	return fmt.Sprintf("%s, so they stay open (remedy: %s)", what, remedy)
+	return fmt.Errorf("%s, so they stay open (remedy: %s)", what, remedy)
 }
 
 // serverEntrances returns an entry for each tracked server.

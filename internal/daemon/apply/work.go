@@ -46,6 +46,8 @@ type Outcome struct {
 	LinkErr, AddressErr, RoutingErr, TableErr, MarkErr, SNATErr, SyncErr, SysctlErr, TimeoutErr error
 	// LingerErr reports that the rules of a linger could not be set or removed.
 	LingerErr error
+	// NoTrackErr reports the same for the rules that let invalid packets pass the firewall.
+	NoTrackErr error
 }
 
 // lacks reports whether setting up an address, or its link, has failed.
@@ -70,5 +72,5 @@ func (o *Outcome) unsupported() bool {
 // Err joins all failures. It returns nil if the host is in its desired state.
 func (o *Outcome) Err() error {
 	return errors.Join(o.LinkErr, o.AddressErr, o.RoutingErr, o.TableErr, o.MarkErr, o.SNATErr, o.SyncErr, o.SysctlErr, o.TimeoutErr,
-		o.LingerErr, o.Links.Err(), o.Addresses.Err(), o.Routing.Err(), o.Table.Err(), errors.Join(o.Sync.Failed...))
+		o.LingerErr, o.NoTrackErr, o.Links.Err(), o.Addresses.Err(), o.Routing.Err(), o.Table.Err(), errors.Join(o.Sync.Failed...))
 }

@@ -36,6 +36,7 @@ type Inputs struct {
 	Overrides Overrides
 	Removed   []RemovedDest
 	Anycast   []AnycastAddress
+	Firewall  Firewall
 	Now       time.Time
 	// Directors lists the addresses of the other directors. They may be real servers as well.
 	Directors []netip.Addr
@@ -56,7 +57,8 @@ type State struct {
 	// Marks lists the rules that mark the packets of firewall-mark services.
 	Marks []fwmark.Rule
 	// SNAT lists the rules that replace the source of connections.
-	SNAT []snat.Rule
+	SNAT    []snat.Rule
+	NoTrack NoTrack
 	// Untouched marks those of our services that stay as they are in the kernel, because the role of
 	// their router is not decided yet, or their removed anycast address lingers.
 	Untouched map[ipvsctl.ServiceKey]bool
@@ -144,6 +146,7 @@ func Compute(in Inputs) State {
 		skipDrained(&d.Table[i])
 		fitWeights(&d.Table[i])
 	}
+	d.NoTrack = in.noTrack()
 	if !in.stopped() {
 		d.Table = append(d.Table, in.Probes.Paths...)
 		d.SNAT = SNATRules(in.Config)

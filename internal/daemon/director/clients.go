@@ -31,7 +31,7 @@ func (c *clients) derive(v node.View, h *health) map[string]evidence.Finding {
 // watchClients reads the kernel for the loop until ctx ends.
 func watchClients(ctx context.Context, d *Director) {
 	evidence.Watcher{
-		Kernel: evidence.Kernel{Services: d.Host.Counters, Connections: d.Host.Connections, Addresses: d.Host.Addresses, Inspect: d.Inspect},
+		Kernel: evidence.Kernel{Services: d.Host.Counters, Connections: d.Host.Connections, Addresses: d.Host.Addresses, Inspect: inspectHost(d)},
 		Timer:  d.Pulse.Timer,
 		Work: func(ctx context.Context) (c *config.Config, listeners []evidence.Listener, err error) {
 			err = d.do(ctx, func() {

@@ -22,6 +22,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/daemon/evidence"
 	"github.com/haldir-lb/haldir/internal/daemon/handover"
 	"github.com/haldir-lb/haldir/internal/daemon/logbook"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
@@ -30,7 +31,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/reload"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/splitbrain"
-	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/supervisor"
@@ -89,7 +89,9 @@ type Options struct {
 	// HowToOpen returns a command that opens the firewall; firewall.HowToOpen outside tests.
 	HowToOpen func(context.Context, ...firewall.Path) (string, error)
 	// Inspect finds what stops clients on this host; that of an evidence.Inspector outside tests.
-	Inspect func(context.Context, time.Time, *config.Config) []doctor.Entrance
+	Inspect func(context.Context, time.Time, *config.Config) evidence.Inspection
+	// TestFirewall returns the services that a reload would stop; preflight.Firewall.Stopped outside tests.
+	TestFirewall func(ctx context.Context, running, next *config.Config) config.Diagnostics
 	// Examine checks whether the installed program can replace the running one.
 	Examine func(context.Context) error
 	// Ready is called after the start and after each reload. Reloading is called before each reload.

@@ -27,6 +27,8 @@ type host struct {
 	generation uint64      // of desired
 	work       *apply.Work // what the applier has not got yet; nil if it has all
 
+	firewall desired.Firewall // as last inspected
+
 	stale  bool      // see Director.touch
 	orders uint64    // the revision of the orders in desired
 	due    time.Time // when desired changes by itself, as in a slow start
@@ -39,7 +41,7 @@ func (d *Director) deriveState(now time.Time) {
 	in := desired.Inputs{
 		Config: c, Roles: d.roles.of, Health: d.health.verdicts, Risen: d.health.risen, Pools: h.desired.Pools, Probes: d.health.probes,
 		Completed: d.clients.report.Completed(), Overrides: d.orders.Active(), Removed: d.drains.removed, Directors: d.cluster.Directors(now), Now: now,
-		Anycast: d.offers.Addresses,
+		Anycast: d.offers.Addresses, Firewall: h.firewall,
 	}
 	if c == d.index.Config {
 		in.Routers = d.index.Routers

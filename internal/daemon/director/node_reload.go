@@ -34,6 +34,7 @@ func (n reloadNode) Preview(ctx context.Context, running, next *config.Config) (
 	if wrong, _ := preflight.LacksLinger(next, d.Host.TryLinger); len(wrong) > 0 {
 		return p, wrong
 	}
+	p.Stopped = d.TestFirewall(ctx, running, next)
 	// The real servers of changed services may have no verdict yet. On a kernel without ip_vs the read fails, so a reload that adds the
 	// first service is refused.
 	if _, changed := config.Different(running, next); len(changed) > 0 {

@@ -23,6 +23,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/daemon/checker"
+	"github.com/haldir-lb/haldir/internal/daemon/evidence"
 	"github.com/haldir-lb/haldir/internal/daemon/partner"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
@@ -171,6 +172,9 @@ func (l mortalPeers) SendBeacon(b peer.Beacon, ifname string, to netip.Addr) {
 
 // testNode runs the processes of one node in a synctest bubble.
 type testNode struct {
+	inspection   evidence.Inspection // of the firewall
+	testFirewall func(ctx context.Context, running, next *config.Config) config.Diagnostics
+
 	t          testing.TB
 	host       *applytest.Host
 	peers      peer.Link         // nil is none
@@ -355,13 +359,20 @@ func (n *testNode) startDirector() {
 			return nil
 		},
 		Post: func(context.Context, string, []byte) error { return applytest.ErrTest },
-		Inspect: func(_ context.Context, _ time.Time, c *config.Config) (open []doctor.Entrance) {
+		Inspect: func(_ context.Context, _ time.Time, c *config.Config) evidence.Inspection {
+			found := n.inspection
 			for _, v := range c.VRRP {
 				if len(c.Services) == 0 && c.KnowsServers(v) {
-					open = append(open, doctor.Entrance{Router: v.Name, State: doctor.Open, What: "a server listened"})
+					found.Entrances = append(found.Entrances, doctor.Entrance{Router: v.Name, State: doctor.Open, What: "a server listened"})
 				}
 			}
-			return open
+			return found
+		},
+		TestFirewall: func(ctx context.Context, running, next *config.Config) config.Diagnostics {
+			if n.testFirewall == nil {
+				return nil
+			}
+			return n.testFirewall(ctx, running, next)
 		},
 		HowToOpen: func(_ context.Context, paths ...firewall.Path) (string, error) {
 			return fmt.Sprint("open ", paths), nil

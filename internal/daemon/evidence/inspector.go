@@ -2,13 +2,16 @@ package evidence
 
 import (
 	"context"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/linux/conntrack"
 	"github.com/haldir-lb/haldir/internal/linux/nft"
 	"github.com/haldir-lb/haldir/internal/linux/nftrace"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -56,15 +59,25 @@ type Inspector struct {
 	generation uint32 // of the rules after that test
 	at         time.Time
 	pause      time.Duration
-	closed     bool // the last inspection found an entrance closed
+	closed     bool                    // the last inspection found an entrance closed
+	exempt     map[netip.AddrPort]bool // see desired.Firewall
+}
+
+// Inspection is the result of an Inspector.
+type Inspection struct {
+	Entrances []doctor.Entrance
+	Firewall  desired.Firewall // its map is never changed
+	// Unclosed reports that the firewall drops the ends of connections, and Full that the conntrack table is full.
+	Unclosed, Full error
 }
 
 // Inspect returns what clients find on this host. It sends test packets through the firewall only if its rules or the
 // ports have changed.
-func (i *Inspector) Inspect(ctx context.Context, now time.Time, c *config.Config) []doctor.Entrance {
+func (i *Inspector) Inspect(ctx context.Context, now time.Time, c *config.Config) Inspection {
 	protocols, needed := doctor.EntranceProtocols(c)
 	if !needed {
-		return nil
+		i.remember(nil)
+		return Inspection{Firewall: desired.Firewall{Exempt: i.exempt}}
 	}
 	servers := func() []netip.Addr { return doctor.EntranceServers(c) }
 	in := doctor.Input{Config: c, Host: facts.ReadEntrances(ctx, protocols, servers)}
@@ -76,9 +89,32 @@ func (i *Inspector) Inspect(ctx context.Context, now time.Time, c *config.Config
 		}
 		in.Segment = i.result
 	}
-	found := doctor.Inspect(in).Entrances
-	i.closed = slices.ContainsFunc(found, func(e doctor.Entrance) bool { return e.State == doctor.Closed })
-	return found
+	found := doctor.Inspect(in)
+	isClosed := func(e doctor.Entrance) bool { return e.State == doctor.Closed }
+	i.closed = found.Unclosed != nil || slices.ContainsFunc(found.Entrances, isClosed)
+	switch {
+	case len(in.Host.Firewall.NFT)+len(in.Host.Unknown) == 0:
+		i.exempt = make(map[netip.AddrPort]bool) // there is no firewall
+	case len(found.Exempt) > 0, in.Segment != nil && in.Segment.Untraced == "":
+		i.remember(found.Exempt)
+	}
+	result := Inspection{
+		Entrances: found.Entrances, Unclosed: found.Unclosed,
+		Firewall: desired.Firewall{Exempt: i.exempt, TracksIPVS: found.TracksIPVS},
+	}
+	if len(c.Services) > 0 {
+		result.Full = conntrack.Read().Full()
+	}
+	return result
+}
+
+// remember adds new decisions about exemptions to the earlier ones. These stay while they make no difference, so that
+// clients do not notice the moment in which a firewall reloads its rules.
+func (i *Inspector) remember(decided map[netip.AddrPort]bool) {
+	all := make(map[netip.AddrPort]bool)
+	maps.Copy(all, i.exempt)
+	maps.Copy(all, decided)
+	i.exempt = all
 }
 
 // due reports whether the firewall has to be tested now.

@@ -123,11 +123,17 @@ func unfitUnits(cfg *config.Config, problem func(unit string, listed []string) s
 // listenFor is how long haldir check --director listens for other virtual routers. Their usual interval is a second.
 const listenFor = 3 * time.Second
 
+// warnedFindings are the findings of the doctor that matter before haldir runs.
+var warnedFindings = []string{
+	"interface-is-port", "not-listening", "not-listening-yet",
+	"firewall-vrrp", "firewall-peers", "firewall-service", "firewall-close", "firewall-untested", "ipvs-conntrack",
+}
+
 // warnSegment listens for VRRP adverts. It warns if unrelated virtual routers use a router_id of this node, if this
 // node's firewall drops packets between the directors, or if an interface is a port of a bridge. It also
 // warns if clients would be stopped on this host.
 func warnSegment(ctx context.Context, cfg *config.Config) config.Diagnostics {
-	in := doctor.Input{Config: cfg, Host: facts.Read(ctx, facts.Wants{})}
+	in := doctor.Input{Config: cfg, Host: facts.Read(ctx, facts.Wants{WaysTo: doctor.RealServers(cfg)})}
 	look := facts.Look{For: listenFor, Packets: doctor.Look(in).Packets}
 	for _, v := range cfg.VRRP {
 		if v.Priority != 0 && !slices.Contains(look.Listen, v.Interface) {
@@ -140,7 +146,7 @@ func warnSegment(ctx context.Context, cfg *config.Config) config.Diagnostics {
 	in.Segment = facts.LookAround(ctx, look)
 	found := usedRouterIDs(cfg, in.Segment.Adverts)
 	for _, f := range doctor.Examine(in) {
-		if slices.Contains([]string{"interface-is-port", "firewall-vrrp", "firewall-peers", "firewall-service", "not-listening", "not-listening-yet"}, f.ID) {
+		if slices.Contains(warnedFindings, f.ID) {
 			found = append(found, config.Diagnostic{File: cfg.Files[0], Message: fmt.Sprintf("%s (remedy: %s)", f.Title, f.Remedy)})
 		}
 	}

@@ -39,6 +39,8 @@ type Preview struct {
 	Keys []vrrp.HMACKey    // for the adverts
 	Live ipvsctl.LiveTable // the changed services in the kernel, or nil if none has changed
 	Pair pair.Pair         // with only the directors that this node trusts
+	// Stopped lists the working services that the firewall of this host would stop.
+	Stopped config.Diagnostics
 }
 
 // Options configures a Reloader. director.Options describes the fields.

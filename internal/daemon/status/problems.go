@@ -111,6 +111,7 @@ func (v *View) problems(s *api.Status) []string {
 	}
 	addError("firewall marks", v.Applied.MarkErr)
 	addError("source NAT", v.Applied.SNATErr)
+	addError("rules for invalid packets", v.Applied.NoTrackErr)
 	addError("IPVS table", v.Applied.TableErr)
 	addError("timeouts of connections", v.Applied.TimeoutErr)
 	addError("routes and rules", errors.Join(v.Applied.RoutingErr, v.Applied.Routing.Err()))

@@ -1,0 +1,59 @@
+package desired
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/linux/notrack"
+	"github.com/haldir-lb/haldir/ipvsctl"
+)
+
+// Firewall is what test packets have shown about the firewall of this host.
+type Firewall struct {
+	// Exempt is true for each TCP listener whose invalid packets have to be untracked to pass. It is nil until the
+	// firewall was tested.
+	Exempt map[netip.AddrPort]bool
+	// TracksIPVS is true if connection tracking knows the connections of IPVS.
+	TracksIPVS bool
+}
+
+// NoTrack holds the rules that let invalid packets pass the firewall.
+type NoTrack struct {
+	// Decided is false while the rules of a previous director have to stay as they are.
+	Decided bool
+	Rules   []notrack.Rule
+}
+
+// noTrack returns the rules that a director has in every role, so that a takeover does not wait for them. A service
+// whose replies connection tracking sees has none: its invalid packets are really invalid.
+func (in *Inputs) noTrack() NoTrack {
+	switch {
+	case in.stopped():
+		return NoTrack{Decided: true}
+	case len(in.Firewall.Exempt) == 0:
+		return NoTrack{Decided: in.Firewall.Exempt != nil}
+	}
+	var rules []notrack.Rule
+	add := func(r notrack.Rule) {
+		if in.Firewall.Exempt[netip.AddrPortFrom(r.From, r.FromPort)] && !slices.Contains(rules, r) {
+			rules = append(rules, r)
+		}
+	}
+	tracked := in.Firewall.TracksIPVS || slices.ContainsFunc(in.Config.Services, config.Service.SNAT)
+	for listen, s := range config.Listeners(in.Config.Services) {
+		if s.Protocol != "tcp" || (tracked && s.NAT()) {
+			continue
+		}
+		for _, r := range s.RangesAt(listen) {
+			add(notrack.Rule{From: r.From, To: r.To, FromPort: r.FromPort, ToPort: r.ToPort})
+		}
+	}
+	for _, draining := range in.Removed { // its service may have left the configuration
+		key := draining.Service.Key
+		if key.Protocol == ipvsctl.TCP && draining.Dest.Forward != ipvsctl.NAT {
+			add(notrack.Rule{From: key.Address, To: key.Address, FromPort: key.Port, ToPort: key.Port})
+		}
+	}
+	return NoTrack{Decided: true, Rules: rules}
+}

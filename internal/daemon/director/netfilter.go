@@ -1,0 +1,37 @@
+package director
+
+import (
+	"context"
+	"log/slog"
+	"reflect"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/util/problems"
+)
+
+var (
+	unclosedConnections = problems.Kind{Log: "the firewall keeps closed connections open", Level: slog.LevelWarn}
+	fullConntrack       = problems.Kind{Log: "the kernel drops new connections", Level: slog.LevelWarn}
+)
+
+// inspectHost returns the function that inspects this host for an evidence.Watcher. It passes the findings about
+// netfilter to the loop.
+func inspectHost(d *Director) func(context.Context, time.Time, *config.Config) []doctor.Entrance {
+	var last desired.Firewall
+	return func(ctx context.Context, now time.Time, c *config.Config) []doctor.Entrance {
+		found := d.Inspect(ctx, now, c)
+		d.env.Problems.Set(unclosedConnections, found.Unclosed)
+		d.env.Problems.Set(fullConntrack, found.Full)
+		if !reflect.DeepEqual(found.Firewall, last) {
+			last = found.Firewall
+			_ = d.do(ctx, func() { // it fails only if the director ends
+				d.host.firewall = found.Firewall
+				d.touch()
+			})
+		}
+		return found.Entrances
+	}
+}

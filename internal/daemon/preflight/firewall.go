@@ -1,0 +1,96 @@
+package preflight
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+)
+
+// Firewall tests what a reload does to the connections through the firewall of this host.
+type Firewall struct {
+	// OriginalSysctl returns the number that a kernel parameter has when haldir does not set it.
+	OriginalSysctl func(path string) (int, error)
+}
+
+// Stopped returns an error for each listener whose connections pass the firewall now, but not with the next
+// configuration. It returns none if test packets do not show that.
+func (f Firewall) Stopped(ctx context.Context, running, next *config.Config) config.Diagnostics {
+	tracking, _ := f.OriginalSysctl(netif.IPVSConntrack) // the default is 0
+	return stopped(running, next, func(c *config.Config) ([]doctor.Blocked, bool) { return blocked(ctx, c, tracking) })
+}
+
+// blocked sends the test packets of a configuration. The result known is false if some were not traced.
+func blocked(ctx context.Context, c *config.Config, tracking int) (all []doctor.Blocked, known bool) {
+	servers := func() []netip.Addr { return doctor.EntranceServers(c) }
+	in := doctor.Input{Config: c, Host: facts.ReadEntrances(ctx, nil, servers)}
+	if in.Host.Sysctls == nil {
+		return nil, false
+	}
+	in.Host.Sysctls[netif.IPVSConntrack] = strconv.Itoa(tracking)
+	in.Segment = facts.LookAtFirewall(ctx, doctor.EntrancePackets(in))
+	return doctor.BlockedListeners(in), in.Segment.Untraced == ""
+}
+
+// keepTracking is the remedy if haldir would restore net.ipv4.vs.conntrack = 0, which it does at each stop too.
+const keepTracking = "systemctl stop haldir && sysctl -w net.ipv4.vs.conntrack=1 && systemctl start haldir"
+
+// listener identifies a listener in both configurations.
+type listener struct {
+	protocol string
+	at       netip.AddrPort
+}
+
+func stopped(running, next *config.Config, test func(*config.Config) ([]doctor.Blocked, bool)) (wrong config.Diagnostics) {
+	before, after := modes(running), modes(next)
+	changes := hasSNAT(running) != hasSNAT(next)
+	for l, mode := range after {
+		changes = changes || (before[l] != "" && before[l] != mode)
+	}
+	if !changes {
+		return nil
+	}
+	blockedThen, _ := test(next)
+	if len(blockedThen) == 0 {
+		return nil
+	}
+	blockedNow, known := test(running)
+	if !known {
+		return nil
+	}
+	for _, b := range blockedNow {
+		delete(before, listener{b.Protocol, b.Listen})
+	}
+	for _, b := range blockedThen {
+		if _, works := before[listener{b.Protocol, b.Listen}]; !works {
+			continue
+		}
+		if b.NeedsTracking && hasSNAT(running) {
+			b.Remedy = keepTracking
+		}
+		wrong = append(wrong, config.Diagnostic{
+			File: next.Files[0], Path: fmt.Sprintf("service %q", b.Service),
+			Message: fmt.Sprintf("this change would stop the service, because then %s (remedy: %s)", b.What, b.Remedy),
+		})
+	}
+	return wrong
+}
+
+// modes returns the forwarding mode of each listener.
+func modes(c *config.Config) map[listener]string {
+	all := make(map[listener]string)
+	for _, s := range c.Services {
+		for _, at := range s.Endpoints() {
+			all[listener{s.Protocol, at}] = s.Forward
+		}
+	}
+	return all
+}
+
+func hasSNAT(c *config.Config) bool { return slices.ContainsFunc(c.Services, config.Service.SNAT) }
