@@ -9,6 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // Facts is what this node knows about all nodes and their virtual routers.
@@ -72,6 +73,8 @@ type Router struct {
 	Lost, Apart string
 	// Isolated is set if a second master is heard only through the gateway.
 	Isolated bool
+	// Incompatible is set if this node drops the adverts of another one.
+	Incompatible *vrrp.Incompatible
 	// Unwatched is set if the master has no evidence that clients are served.
 	Unwatched bool
 }

@@ -4,6 +4,7 @@
 package pair
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"time"
@@ -45,6 +46,8 @@ type Pair struct {
 	// Advertised maps each router to the addresses in these adverts, if they differ from the addresses that the router
 	// has on this node.
 	Advertised map[string][]netip.Addr
+	// Incompatible maps each router to the sender whose adverts it drops. Like Heard, it comes from the speaker.
+	Incompatible map[string]*vrrp.Incompatible
 	// nodes are the directors that the configuration names. If it names none, the flag unnamed is set, and the list
 	// contains this node and the directors that were heard. The method Facts computes both fields once, not for each of
 	// a thousand routers.
@@ -156,6 +159,7 @@ func (v *Pair) routerFacts(block config.VRRP) Router {
 		out.Address = block.Addresses[0].Addr().String()
 	}
 	name := config.RouterName(block.Name, block.Six())
+	out.Incompatible = cmp.Or(v.Incompatible[name], v.Incompatible[config.RouterName(block.Name, true)])
 	role := v.Roles[name]
 	master, remoteMaster := v.masterHeard(block, role, v.Heard[name]), false
 	for _, node := range v.nodes {

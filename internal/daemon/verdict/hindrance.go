@@ -23,7 +23,7 @@ func (f facts) standby(r pair.Router, on pair.On, unserved []string) (State, str
 			}
 			h = more[0]
 		}
-		return stateWith(h), f.describe(on, h)
+		return stateWith(h), f.describe(r, on, h)
 	}
 	return OK, on.Node + " waits to take over"
 }
@@ -42,11 +42,14 @@ func stateWith(h hindrance.Hindrance) State {
 }
 
 // describe returns a clause about a hindrance of a node, with the name of that node.
-func (f facts) describe(on pair.On, h hindrance.Hindrance) string {
+func (f facts) describe(r pair.Router, on pair.On, h hindrance.Hindrance) string {
 	n, known := f.Node(on.Node)
 	silent := short(f.Now.Sub(n.Heard))
 	switch h.Kind {
 	case hindrance.Unheard:
+		if i := r.Incompatible; i != nil {
+			return fmt.Sprintf("%s may be master unnoticed, because the adverts of %s were dropped: %s", on.Node, i.From, i.Why)
+		}
 		return f.unheard(on.Node, known)
 	case hindrance.Maintenance:
 		if f.Silent(n) {

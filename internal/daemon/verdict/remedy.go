@@ -1,6 +1,7 @@
 package verdict
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -60,6 +61,8 @@ func (f facts) remedy(state State, r pair.Router) string {
 		case !known, on.Master && complete:
 		case n.Stopped && !n.Maintenance:
 			start = append(start, "start haldir on "+n.Name)
+		case f.Silent(n) && n.Heard.IsZero() && r.Incompatible != nil:
+			start = append(start, cmp.Or(r.Incompatible.Remedy, "the same settings on all nodes"))
 		case f.Silent(n), !on.Silent.IsZero():
 			if n.Maintenance {
 				start = append(start, fmt.Sprintf("when the work is done, start haldir on %s and run haldir maintenance off there", n.Name))
