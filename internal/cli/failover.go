@@ -18,6 +18,7 @@ type failoverCommand struct {
 func newFailover(out output) *cobra.Command {
 	c := &failoverCommand{output: out}
 	var request api.FailoverRequest
+	var wait bool
 	cmd := withFlags(&cobra.Command{
 		Use:   "failover [ROUTER...]",
 		Short: "Hand over to the other node without losing a packet",
@@ -25,6 +26,7 @@ func newFailover(out output) *cobra.Command {
 ones. This node resigns, but continues to serve until its successor has announced
 the addresses. If no node takes over, it stays master and nothing is lost. If the
 successor does not answer for an address, this node takes it back where it can.
+With the key linger, open TCP connections finish on this node.
 
 Afterwards this node is a backup that does not preempt, even with the higher
 priority. It becomes master again only if the other node fails or hands back. After
@@ -36,9 +38,15 @@ Exit status 0: the successor is master and this node has removed the addresses.
 		Example: "  haldir failover\n  haldir failover edge --json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			request.Routers = args
-			return c.printFailover(c.client().Failover(cmd.Context(), request))
+			result, err := c.client().Failover(cmd.Context(), request)
+			outcome := c.printFailover(result, err)
+			if wait && err == nil {
+				return cmp.Or(c.awaitLinger(cmd.Context(), c.client(), ""), outcome)
+			}
+			return outcome
 		},
 	}, c.addSocket, c.addJSON)
+	cmd.Flags().BoolVar(&wait, "wait", false, "return only when no connection lingers on this node, even if it was not master")
 	cmd.Flags().BoolVar(&request.Shutdown, "shutdown", false, "the host is shutting down (for haldir-handover.service)")
 	return cmd
 }
@@ -66,5 +74,6 @@ func (c *failoverCommand) printFailover(result api.FailoverResult, err error) er
 	if err != nil {
 		return requestError(err)
 	}
-	return c.printResult(result, render.Handovers(result.Handovers), result.Done, cmp.Or(result.Refused, "the handover failed"))
+	text := render.Handovers(result.Handovers) + render.Lingers(result.Lingers)
+	return c.printResult(result, text, result.Done, cmp.Or(result.Refused, "the handover failed"))
 }

@@ -18,6 +18,7 @@ import (
 type maintenanceCommand struct {
 	output
 	daemonFlags
+	noWait bool
 }
 
 func newMaintenance(out output) *cobra.Command {
@@ -31,6 +32,7 @@ refused if no other node can take over, unless you use --force, which stops the
 service. Maintenance lasts across restarts and reboots, until "off" or until the
 time given by --for is over. Then this node takes part in elections again.
 
+With the key linger, "on" returns when the open TCP connections have finished.
 Anycast addresses are withdrawn without --force, and "on" returns after their linger.
 
 If the pair has a key (see haldir pair key), NODE can be the other node. It decides as
@@ -51,6 +53,7 @@ reason.`,
 	on.Flags().StringVar(&request.Reason, "reason", "", "reason to show in haldir status")
 	on.Flags().DurationVar(&lasts, "for", 0, "end the maintenance after this time, such as 2h")
 	on.Flags().BoolVar(&request.Force, "force", false, "continue even if no other node takes over, which stops the service")
+	on.Flags().BoolVar(&c.noWait, "no-wait", false, "do not wait for the connections that linger after the handover")
 	off := &cobra.Command{Use: "off [NODE]", Short: "Rejoin the election", Example: "  haldir maintenance off", RunE: run}
 	cmd.AddCommand(withFlags(on, c.addSocket, c.addJSON), withFlags(off, c.addSocket, c.addJSON))
 	return cmd
@@ -61,10 +64,17 @@ func (c *maintenanceCommand) run(ctx context.Context, request api.MaintenanceReq
 	if err != nil {
 		return requestError(err)
 	}
+	if !c.json {
+		fmt.Fprint(c.stdout, render.Handovers(result.Handovers))
+	}
+	if request.On && result.Done && !result.NoRouters && !c.noWait {
+		if err := c.awaitLinger(ctx, c.client(), request.Node); err != nil {
+			return fmt.Errorf("in maintenance, but: %w", err)
+		}
+	}
 	if c.json {
 		return c.print(result, "", result.Done)
 	}
-	fmt.Fprint(c.stdout, render.Handovers(result.Handovers))
 	node := cmp.Or(request.Node, "this node")
 	switch {
 	case result.Later != "":

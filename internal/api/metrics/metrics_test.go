@@ -43,6 +43,7 @@ func full() *api.Status {
 			},
 			{Name: "lost", State: "unknown"},
 		},
+		Lingers: []api.LingerStatus{{Router: "edge", Connections: 3}},
 		Anycast: []api.AnycastStatus{{
 			Name: "routed", Addresses: []api.AddressStatus{{Address: "203.0.113.10/32", Present: &yes}}, Trackers: []api.TrackerStatus{{Name: "process bird", State: "up"}},
 		}},

@@ -29,6 +29,9 @@ var (
 			labelled(func(i *api.InterfaceStatus) []string { return []string{i.Interface, i.Family} }, "interface", "family")
 	droppedOnInterface = keyed(interfaces, func(i *api.InterfaceStatus) map[string]uint64 { return i.Dropped }, "reason")
 
+	lingers = listed(node, func(s *api.Status) []api.LingerStatus { return s.Lingers }).
+		labelled(func(l *api.LingerStatus) []string { return []string{l.Router} }, "router")
+
 	lateness = optional(node, func(s *api.Status) *api.LatenessStatus { return s.Lateness })
 )
 
@@ -50,6 +53,8 @@ var vrrpFamilies = []family{
 	live.gauge("haldir_vrrp_timer_lateness_max_seconds", "Greatest delay in handling a timer of the virtual router.", func(r *api.RouterStatus) float64 { return seconds(r.MaxLate) }),
 	{"haldir_vrrp_advert_lateness_seconds", "histogram", "Delay of adverts after the time when they were due.", nil, latenessHistogram},
 	lateness.gauge("haldir_vrrp_advert_lateness_max_seconds", "Greatest delay of an advert.", func(l *api.LatenessStatus) float64 { return seconds(l.Max) }),
+	lingers.gauge("haldir_vrrp_lingering_connections", "TCP connections that finish on this node after a handover; absent outside a linger.",
+		func(l *api.LingerStatus) float64 { return float64(l.Connections) }),
 	present.gauge("haldir_vrrp_address_present", "1 if the kernel has the virtual address on the interface.", truth),
 	addresses.counter("haldir_vrrp_announcements_total", "Frames that have announced the address since this node holds it.", func(a *api.AddressStatus) float64 { return float64(a.Announcements) }),
 }

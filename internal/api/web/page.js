@@ -190,6 +190,9 @@ function nodeNotes(router, node) {
   const holds = here && (node.state === "master" || node.state === "leaving");
   const missing = holds ? (router.addresses ?? []).filter((a) => a.present === false).map((a) => a.address) : [];
   if (holds && router.moved && !router.moved.here) missing.push(...router.moved.addresses);
+  const ofBlock = (entry) => entry.router === router.name.replace(/\/ipv6$/, "");
+  const linger = here && status.lingers?.find(ofBlock);
+  const relayed = status.relays?.some((r) => ofBlock(r) && r.to === node.node);
   const reason = here ? status.maintenance?.reason : other?.maintenance_reason;
   return together(
     node.maintenance && roleOf(node) !== "maintenance" && "in maintenance",
@@ -198,6 +201,8 @@ function nodeNotes(router, node) {
     missing.length && `does not have ${missing.join(", ")}`,
     here && router.split_brain && `${router.split_brain.with} has the address too`,
     node.awaits_failback && "preferred; waits for haldir failback",
+    linger && `${linger.connections ?? "open"} ${linger.connections === 1 ? "connection" : "connections"} may finish here for ${duration(linger.left_ms)}`,
+    relayed && "finishes its open connections",
     node.advert_from && "known only from its adverts",
     other && !other.same_config && "different configuration",
     other?.unserved && `reaches too few real servers of ${other.unserved.join(", ")}`,

@@ -29,6 +29,7 @@ func Status(s api.Status, p Paint) string {
 	for _, r := range s.Routers {
 		renderRouter(&b, r, s.At, p)
 	}
+	b.WriteString(phrase.IfSet("\n%s", lingerNotes(s)))
 	for _, a := range s.Anycast {
 		renderAnycast(&b, a, s.At, p)
 	}

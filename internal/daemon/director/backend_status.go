@@ -75,7 +75,8 @@ func (b backend) Status(ctx context.Context) (api.Status, error) {
 	fetching.Wait()
 	v.Now = time.Now()
 	s := v.Status()
-	_ = lingering
+	s.Lingers = lingering.Lingers(v.Now)
+	s.Relays = lingering.Relays()
 	d.files.drills.addTo(ctx, &s)
 	return s, nil
 }
