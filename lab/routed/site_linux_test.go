@@ -52,6 +52,11 @@ var vips = []netip.Addr{netip.MustParseAddr("203.0.113.10"), netip.MustParseAddr
 func newSite(t *testing.T) *site {
 	testenv.Root(t)
 	testenv.Long(t)
+	return buildSite(t)
+}
+
+// buildSite is newSite for a test that is not long.
+func buildSite(t *testing.T) *site {
 	dir, err := os.MkdirTemp("", "routed") // the user of FRR cannot enter t.TempDir
 	testenv.Must(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })

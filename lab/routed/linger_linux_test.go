@@ -1,0 +1,274 @@
+package routed
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// longLinger is never over in a test, because the clients close their connections.
+const longLinger = "linger = '1m'\n"
+
+var anyAddress = fmt.Sprint(":", talkPort)
+
+// The setups run side by side, because they mostly wait.
+func TestLingerInOrdinarySetups(t *testing.T) {
+	testenv.Long(t)
+	testenv.Root(t)
+	testenv.Program(t, "root", "nft")
+	t.Setenv("HALDIR_BINARY", newSite(t).haldir)
+	var running sync.WaitGroup
+	for name, setup := range map[string]func(*lingerPair){
+		"failback within the linger":      (*lingerPair).failsBack,
+		"virtual MAC address":             (*lingerPair).hasVirtualMAC,
+		"port of a container":             (*lingerPair).publishesPort,
+		"stateful firewall, stop, return": (*lingerPair).stopsBehindFirewall,
+		"upgrade and killed processes":    (*lingerPair).losesProcesses,
+		"maintenance":                     (*lingerPair).entersMaintenance,
+		"time is over":                    (*lingerPair).runsOutOfTime,
+		"successor without linger":        (*lingerPair).hasUnableSuccessor,
+		"without the key":                 (*lingerPair).hasNoLinger,
+	} {
+		running.Go(func() { t.Run(name, func(t *testing.T) { setup(newSite(t).lingerPair()) }) })
+	}
+	running.Wait()
+}
+
+// thereAndBack hands over, and hands back while the first connections still linger.
+func (p *lingerPair) thereAndBack(serverOne, serverTwo string) {
+	old := p.clientsOf(serverOne)
+	p.one.command("failover", 0, "edge: 4 connections may finish on this node")
+	old.survive("the failover")
+	recent := p.clientsOf(serverTwo)
+	p.forgetNeighbours(func() {
+		old.survive("the loss of all neighbour entries")
+		closeAll(p.open(talkPort, serverTwo))
+	})
+	p.two.command("status", 0, "OK: two serves, one can take over", "relays older connections to one")
+
+	finishConnecting := p.keepConnecting()
+	p.two.command("failback", 0, "may finish on this node")
+	old.survive("the failback")
+	recent.survive("the failback")
+	closeAll(p.open(talkPort, serverOne))
+	finishConnecting()
+	p.two.awaitLingering(lingering)
+	recent.finish()
+	p.one.awaitNoTraces()
+	p.two.awaitNoTraces()
+	old.finish()
+	p.two.command("events", 0, "linger edge: began", "linger edge: ended (no connection is left)")
+}
+
+// forgetNeighbours makes the router and the node one ask for their neighbours again, when the function use sends
+// packets. That node must not answer for the addresses, nor name them as the sender of its questions.
+func (p *lingerPair) forgetNeighbours(use func()) {
+	p.router.nft(`table bridge watch { counter claims {}; chain in { type filter hook prerouting priority 0;
+		iifname one arp saddr ip 203.0.113.10 counter name claims;
+		iifname one icmpv6 type nd-neighbor-advert @th,64,128 0x20010db8000a00000000000000000010 counter name claims; }; }`)
+	p.one.ip("neighbour flush dev eth0")
+	p.router.ip("neighbour flush dev lan")
+	use()
+	if out := p.router.nft("list counter bridge watch claims"); !strings.Contains(out, "packets 0 ") {
+		p.Errorf("the old master has claimed an address:\n%s", out)
+	}
+}
+
+func (p *lingerPair) failsBack() {
+	p.one.talk(anyAddress)
+	p.two.talk(anyAddress)
+	p.start(longLinger, longLinger)
+	p.thereAndBack("one", "two")
+}
+
+func (p *lingerPair) hasVirtualMAC() {
+	p.one.talk(anyAddress)
+	p.two.talk(anyAddress)
+	p.start(longLinger+"vmac = true", longLinger+"vmac = true")
+	p.thereAndBack("one", "two")
+}
+
+// publishesPort puts each server into a namespace behind destination NAT, as Docker does.
+func (p *lingerPair) publishesPort() {
+	for _, h := range []*host{p.one, p.two} {
+		container := p.host("container of "+h.name, 2)
+		h.Connect(p.T, "inner", container.Netns)
+		h.ip("link set inner up", "address add 172.17.0.1/16 dev inner", "address add fd00::1/64 dev inner")
+		container.ip("link set inner up", "address add 172.17.0.2/16 dev inner", "address add fd00::2/64 dev inner",
+			"route add default via 172.17.0.1", "route add default via fd00::1")
+		h.sysctl("ipv4/ip_forward", "ipv6/conf/all/forwarding")
+		h.nft(`table inet docker { chain published { type nat hook prerouting priority dstnat;
+			fib daddr type local tcp dport 81 dnat ip to 172.17.0.2:8080;
+			fib daddr type local tcp dport 81 dnat ip6 to [fd00::2]:8080; }; }`)
+		container.talk(":8080")
+	}
+	p.start(longLinger, longLinger)
+	p.thereAndBack("container of one", "container of two")
+}
+
+// stopsBehindFirewall has servers that bind the virtual addresses, and a firewall that accepts no segment of a
+// connection whose beginning it has not seen.
+func (p *lingerPair) stopsBehindFirewall() {
+	bound := slicesx.Map(vips, func(a netip.Addr) string { return netip.AddrPortFrom(a, talkPort).String() })
+	for _, h := range []*host{p.one, p.two} {
+		h.talk(bound...)
+		h.nft(`table inet strict {
+			chain in { type filter hook input priority 0; policy drop; ct state established,related accept;
+				meta l4proto != tcp accept; tcp dport 81 tcp flags syn ct state new accept; reject with tcp reset; };
+			chain through { type filter hook forward priority 0; policy drop; };
+			chain out { type filter hook output priority 0; meta l4proto tcp ct state != { established, related } drop; }; }`)
+	}
+	p.start(longLinger, longLinger)
+	old := p.clientsOf("one")
+	finishConnecting := p.keepConnecting()
+	p.one.signal("haldir", syscall.SIGTERM)
+	p.two.awaitRole("master")
+	p.one.awaitLingering(lingering)
+	old.finish()
+	p.one.awaitEnd("haldir")
+	p.one.awaitNoTraces()
+	p.two.awaitNoTraces()
+
+	recent := p.clientsOf("two")
+	p.one.run(lingerConfig(longLinger))
+	p.one.awaitRole("master")
+	p.two.awaitLingering(lingering)
+	recent.finish()
+	finishConnecting()
+}
+
+func (p *lingerPair) losesProcesses() {
+	p.one.talk(anyAddress)
+	p.two.talk(anyAddress)
+	p.start(longLinger, longLinger)
+	old := p.clientsOf("one")
+	p.one.command("failover", 0)
+	recent := p.clientsOf("two")
+	for _, h := range []*host{p.one, p.two} {
+		h.upgrade()
+		old.survive("an upgrade of " + h.name)
+		for _, role := range []supervisor.Role{supervisor.Director, supervisor.Speaker} {
+			h.kill(role)
+			old.survive(fmt.Sprintf("the death of the %s of %s", role, h.name))
+		}
+	}
+	p.one.awaitLingering(lingering)
+	testenv.Must(p.T, old.stop())
+
+	p.one.programs["haldir"].killAll()
+	p.two.awaitNoTraces()
+	if err := askAll(old.idle); err == nil {
+		p.Error("connections are relayed to a silent node")
+	}
+	p.one.command("cleanup", 0)
+	p.one.awaitNoTraces()
+	recent.finish()
+}
+
+// kill kills one process of haldir, and waits for its replacement.
+func (h *host) kill(role supervisor.Role) {
+	h.Helper()
+	s := h.awaitVerdict("")
+	pid := s.Process(role).PID
+	if pid <= 0 {
+		h.Fatalf("%s has no %s", h.name, role)
+	}
+	testenv.Must(h.T, syscall.Kill(pid, syscall.SIGKILL))
+	h.awaitStatus("a new "+string(role), func(s api.Status) bool {
+		return !slices.Contains([]int{0, pid}, s.Process(role).PID)
+	})
+}
+
+func (p *lingerPair) entersMaintenance() {
+	p.one.talk(anyAddress)
+	p.two.talk(anyAddress)
+	p.start(longLinger, longLinger)
+	old := p.clientsOf("one")
+	returned := make(chan struct{})
+	go func() {
+		defer close(returned)
+		p.one.command("maintenance on", 0, "waiting for the connections that linger", "in maintenance")
+	}()
+	p.one.awaitStatus("the maintenance", func(s api.Status) bool { return s.Maintenance != nil })
+	p.one.awaitLingering(lingering)
+	p.one.command("status", 0, "edge: 4 connections may finish on this node")
+	select {
+	case <-returned:
+		p.Error("the command has not waited for the connections")
+	default:
+	}
+	old.finish()
+	<-returned
+}
+
+// endsBothSides hands over, and checks that the clients and the server learn that their connections have ended.
+func (p *lingerPair) endsBothSides(keysOfOne, keysOfTwo string) {
+	server := p.one.talk(anyAddress)
+	p.start(keysOfOne, keysOfTwo)
+	idle := p.open(talkPort, "one")
+	p.one.command("failover --wait", 0)
+	p.wantReset(idle)
+	testenv.Await(p.T, "the server to see its sockets close", func() bool { return int(server.aborted.Load()) == len(idle) })
+	p.one.awaitNoTraces()
+	p.two.awaitNoTraces()
+}
+
+func (p *lingerPair) runsOutOfTime() {
+	p.endsBothSides("linger = '3s'", "linger = '3s'")
+	p.one.command("events", 0, "ended (its time is over)", "reset (another node has the address)")
+}
+
+func (p *lingerPair) hasUnableSuccessor() { p.endsBothSides(longLinger, "") }
+
+// hasNoLinger also checks that the sockets stay if the host has the addresses for another reason.
+func (p *lingerPair) hasNoLinger() {
+	server := p.two.talk(anyAddress)
+	p.endsBothSides("", "")
+	kept := p.open(talkPort, "two")
+	p.two.sysctl("ipv4/conf/all/arp_ignore")
+	p.two.ip(fmt.Sprintf("address add %s/32 dev lo", vips[0]))
+	p.two.command("failback", 0)
+	p.wantReset(kept[1:])
+	p.two.awaitNoTraces()
+	testenv.Await(p.T, "the server to see a socket close", func() bool { return server.aborted.Load() > 0 })
+	if server.open.Load() == 0 {
+		p.Error("the connection to the address on lo was closed")
+	}
+}
+
+// The kernel of the test machine has no IPVS, so this test runs in all guests, also on the oldest kernel.
+func TestLingerBesideIPVS(t *testing.T) {
+	testenv.IPVS(t)
+	p := buildSite(t).lingerPair()
+	real := p.member("real", 11)
+	real.sysctl("ipv4/conf/all/arp_ignore")
+	real.ip(fmt.Sprintf("address add %s/32 dev lo", vips[0]), fmt.Sprintf("address add %s/128 dev lo", vips[1]),
+		"neighbour add 192.0.2.1 lladdr 02:00:00:00:00:01 dev eth0")
+	real.talk(":82")
+	p.one.talk(anyAddress)
+	p.two.talk(anyAddress)
+	keys := longLinger
+	for i, server := range []string{"192.0.2.11", "2001:db8::11"} {
+		keys += fmt.Sprintf("[[service]]\nname = 'web%d'\nlisten = ['%s']\nforward = 'dr'\nstateless = true\nreal = [{ address = '%s' }]\n",
+			i, netip.AddrPortFrom(vips[i], 82), server)
+	}
+	p.start(keys, keys)
+	old := p.clientsOf("one")
+	balanced := p.open(82, "real")
+	p.one.command("failover", 0, "may finish on this node")
+	old.survive("the failover")
+	closeAll(p.open(talkPort, "two"))
+	testenv.Must(t, askAll(slices.Concat(balanced, p.open(82, "real"))))
+	old.finish()
+	p.one.awaitNoTraces()
+	p.two.awaitNoTraces()
+}
