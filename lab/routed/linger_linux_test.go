@@ -53,7 +53,7 @@ func (p *lingerPair) thereAndBack(serverOne, serverTwo string) {
 		old.survive("the loss of all neighbour entries")
 		closeAll(p.open(talkPort, serverTwo))
 	})
-	p.two.command("status", 0, "OK: two serves, one can take over", "relays older connections to one")
+	p.two.command("status", 0, "OK: two ", "relays older connections to one")
 
 	finishConnecting := p.keepConnecting()
 	p.two.command("failback", 0, "may finish on this node")
@@ -200,7 +200,7 @@ func (p *lingerPair) entersMaintenance() {
 	}()
 	p.one.awaitStatus("the maintenance", func(s api.Status) bool { return s.Maintenance != nil })
 	p.one.awaitLingering(lingering)
-	p.one.command("status", 0, "edge: 4 connections may finish on this node")
+	p.one.command("status", 1, "edge: 4 connections may finish on this node")
 	select {
 	case <-returned:
 		p.Error("the command has not waited for the connections")

@@ -12,6 +12,12 @@ func (doc *document) checkLinger(b *vrrpBlock) {
 		})
 		return
 	}
+	if len(b.Routes)+len(b.Rules) > 0 {
+		doc.report.warn(b.at("linger"), problem{
+			message: "the routes and rules of this block leave with the addresses. If the old master needs them to reach " +
+				"its clients, their connections hang until the linger is over",
+		})
+	}
 	if len(b.peers) > 0 {
 		doc.report.warn(b.at("linger"), problem{
 			message: "with peers, this may be a routed network or a cloud. Connections finish on the old master only if " +

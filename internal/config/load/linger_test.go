@@ -30,10 +30,14 @@ func TestLingerIsRefusedWhereItCannotWork(t *testing.T) {
 	}
 }
 
-func TestLingerWithPeersCausesWarning(t *testing.T) {
-	text := lingerBlock + "linger = \"10s\"\npeers = [\"192.0.2.1\", \"192.0.2.2\"]\n"
-	c := load(t, write(t, "linger.toml", text), testHost())
-	if c.VRRP[0].Linger != 10*time.Second || !strings.Contains(c.Warnings.Error(), "one Ethernet segment") {
-		t.Errorf("linger %v, warnings: %v", c.VRRP[0].Linger, c.Warnings)
+func TestLingerThatMightNotWorkCausesWarning(t *testing.T) {
+	for keys, want := range map[string]string{
+		`peers = ["192.0.2.1", "192.0.2.2"]`:                    "one Ethernet segment",
+		`rules = ["from 192.0.2.100 lookup 100 priority 1000"]`: "leave with the addresses",
+	} {
+		c := load(t, write(t, "linger.toml", lingerBlock+"linger = \"10s\"\n"+keys), testHost())
+		if c.VRRP[0].Linger != 10*time.Second || !strings.Contains(c.Warnings.Error(), want) {
+			t.Errorf("%s: linger %v, warnings: %v", keys, c.VRRP[0].Linger, c.Warnings)
+		}
 	}
 }

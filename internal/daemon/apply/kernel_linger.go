@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"context"
 	"net/netip"
 
 	"github.com/haldir-lb/haldir/internal/linux/relay"
@@ -10,9 +11,9 @@ import (
 // LingerHost is the part of a Host that lets TCP connections finish on the old master, or ends them.
 type LingerHost interface {
 	// SetRelays replaces our relays, and reports whether that changed anything.
-	SetRelays([]relay.Relay) (changed bool, err error)
+	SetRelays(context.Context, []relay.Relay) (changed bool, err error)
 	// SetHidden replaces our hidden addresses, and reports whether that changed anything.
-	SetHidden([]relay.Hidden) (changed bool, err error)
+	SetHidden(context.Context, []relay.Hidden) (changed bool, err error)
 	// TryLinger returns an error if the kernel lacks something that a linger needs. It changes nothing.
 	TryLinger() error
 	// OpenConnections reads the TCP connections at some addresses.
@@ -23,9 +24,13 @@ type LingerHost interface {
 	ResetSockets([]tcpconn.Socket) error
 }
 
-func (*Kernel) SetRelays(relays []relay.Relay) (bool, error) { return relay.Set(relays) }
+func (*Kernel) SetRelays(ctx context.Context, relays []relay.Relay) (bool, error) {
+	return relay.Set(ctx, relays)
+}
 
-func (*Kernel) SetHidden(hidden []relay.Hidden) (bool, error) { return relay.Hide(hidden) }
+func (*Kernel) SetHidden(ctx context.Context, hidden []relay.Hidden) (bool, error) {
+	return relay.Hide(ctx, hidden)
+}
 
 func (*Kernel) TryLinger() error { return relay.Try() }
 

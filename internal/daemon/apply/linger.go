@@ -35,7 +35,7 @@ func (a *Applier) beginLinger(ctx context.Context, w Work, out *Outcome) {
 		return !slices.ContainsFunc(a.linger.relays, func(old relay.Relay) bool { return old.Address == r.Address })
 	}
 	if slices.ContainsFunc(w.Lingering.Relays, isNew) {
-		out.LingerErr = a.setRelays(w.Lingering.Relays)
+		out.LingerErr = a.setRelays(ctx, w.Lingering.Relays)
 	}
 	if slices.ContainsFunc(w.Lingering.Hidden, func(h relay.Hidden) bool { return !a.linger.hides(h) }) {
 		out.LingerErr = errors.Join(out.LingerErr, a.accept(ctx, w.State.Routing, w.Lingering.Hidden))
@@ -45,26 +45,26 @@ func (a *Applier) beginLinger(ctx context.Context, w Work, out *Outcome) {
 // endLinger resets the connections that cannot continue, and removes the rules that are no longer desired.
 func (a *Applier) endLinger(ctx context.Context, w Work, out *Outcome) {
 	a.resetStranded(ctx, w)
-	err := a.setLingerRules(w)
+	err := a.setLingerRules(ctx, w)
 	if out.LingerErr == nil {
 		out.LingerErr = err
 	}
 }
 
 // setLingerRules makes the rules exactly the desired ones.
-func (a *Applier) setLingerRules(w Work) error {
+func (a *Applier) setLingerRules(ctx context.Context, w Work) error {
 	none := len(w.Lingering.Relays)+len(w.Lingering.Hidden) == 0
 	if none && a.linger.clean {
 		return nil
 	}
-	err := errors.Join(a.setRelays(w.Lingering.Relays), a.setHidden(w.Lingering.Hidden))
+	err := errors.Join(a.setRelays(ctx, w.Lingering.Relays), a.setHidden(ctx, w.Lingering.Hidden))
 	a.linger.clean = none && err == nil
 	return err
 }
 
-func (a *Applier) setRelays(relays []relay.Relay) error {
+func (a *Applier) setRelays(ctx context.Context, relays []relay.Relay) error {
 	a.linger.clean = false
-	changed, err := a.host.SetRelays(relays)
+	changed, err := a.host.SetRelays(ctx, relays)
 	if err != nil {
 		return err
 	}
@@ -75,9 +75,9 @@ func (a *Applier) setRelays(relays []relay.Relay) error {
 	return nil
 }
 
-func (a *Applier) setHidden(hidden []relay.Hidden) error {
+func (a *Applier) setHidden(ctx context.Context, hidden []relay.Hidden) error {
 	a.linger.clean = false
-	if _, err := a.host.SetHidden(hidden); err != nil {
+	if _, err := a.host.SetHidden(ctx, hidden); err != nil {
 		return err
 	}
 	a.linger.hidden = hidden
@@ -101,7 +101,7 @@ func (l *lingerState) withLocalRoutes(routing netif.Routing, addresses []relay.H
 // accept hides further addresses, and then lets the host use them although no interface has them.
 func (a *Applier) accept(ctx context.Context, routing netif.Routing, addresses []relay.Hidden) error {
 	further := slicesx.Filter(addresses, func(h relay.Hidden) bool { return !a.linger.hides(h) })
-	if err := a.setHidden(slices.Concat(a.linger.hidden, further)); err != nil {
+	if err := a.setHidden(ctx, slices.Concat(a.linger.hidden, further)); err != nil {
 		return err
 	}
 	a.mayExist.routes = true

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
@@ -21,22 +22,22 @@ func servicesTable() *nftables.Table {
 }
 
 // Hide replaces the hidden addresses in one transaction, and reports whether that changed anything.
-func Hide(want []Hidden) (changed bool, err error) {
-	changed, err = change(len(want), func(conn *nftables.Conn) (bool, error) { return hide(conn, want) })
+func Hide(ctx context.Context, want []Hidden) (changed bool, err error) {
+	changed, err = change(len(want), func(conn *nftables.Conn) (bool, error) { return hide(ctx, conn, want) })
 	if err != nil {
 		return false, fmt.Errorf("setting the nftables tables %s: %w", HiddenTable, err)
 	}
 	return changed, nil
 }
 
-func hide(conn *nftables.Conn, want []Hidden) (changed bool, err error) {
+func hide(ctx context.Context, conn *nftables.Conn, want []Hidden) (changed bool, err error) {
 	withARP := slicesx.Filter(want, func(h Hidden) bool { return h.Address.Is4() })
-	silences, err := compare(conn, arpTable(), withARP)
+	silences, err := compare(ctx, arpTable(), withARP)
 	if err != nil {
 		return false, err
 	}
 	withServices := slicesx.Filter(want, func(h Hidden) bool { return len(h.Services) > 0 })
-	drops, err := compare(conn, servicesTable(), withServices)
+	drops, err := compare(ctx, servicesTable(), withServices)
 	if err != nil {
 		return false, err
 	}

@@ -3,6 +3,7 @@
 package relay
 
 import (
+	"context"
 	"errors"
 	"fmt"
 )
@@ -10,10 +11,10 @@ import (
 var errLinux = fmt.Errorf("a linger requires Linux: %w", errors.ErrUnsupported)
 
 // Set requires Linux.
-func Set([]Relay) (changed bool, err error) { return false, errLinux }
+func Set(context.Context, []Relay) (changed bool, err error) { return false, errLinux }
 
 // Hide requires Linux.
-func Hide([]Hidden) (changed bool, err error) { return false, errLinux }
+func Hide(context.Context, []Hidden) (changed bool, err error) { return false, errLinux }
 
 // Try requires Linux.
 func Try() error { return errLinux }

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"context"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -15,8 +16,8 @@ func relayTable() *nftables.Table {
 }
 
 // Set replaces the relays, and reports whether that changed anything.
-func Set(want []Relay) (changed bool, err error) {
-	changed, err = change(len(want), func(conn *nftables.Conn) (bool, error) { return set(conn, want) })
+func Set(ctx context.Context, want []Relay) (changed bool, err error) {
+	changed, err = change(len(want), func(conn *nftables.Conn) (bool, error) { return set(ctx, conn, want) })
 	if err != nil {
 		return false, fmt.Errorf("setting the nftables table %s: %w", RelayTable, err)
 	}
@@ -24,8 +25,8 @@ func Set(want []Relay) (changed bool, err error) {
 }
 
 // set begins to record connections, adds those that the host has already, and only then relays the others.
-func set(conn *nftables.Conn, want []Relay) (changed bool, err error) {
-	d, err := compare(conn, relayTable(), want)
+func set(ctx context.Context, conn *nftables.Conn, want []Relay) (changed bool, err error) {
+	d, err := compare(ctx, relayTable(), want)
 	if err != nil || !d.exists() {
 		return false, err
 	}

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"hash/fnv"
@@ -32,16 +33,13 @@ type difference[T any] struct {
 }
 
 // compare reads the chains of a table, and compares them with the wanted values.
-func compare[T any](conn *nftables.Conn, table *nftables.Table, want []T) (difference[T], error) {
+func compare[T any](ctx context.Context, table *nftables.Table, want []T) (difference[T], error) {
 	d := difference[T]{table: table, unused: len(want) == 0}
-	chains, err := conn.ListChainsOfTableFamily(table.Family)
-	if d.unused && (nft.Unsupported(err) || errors.Is(err, unix.EINVAL)) {
-		return d, nil // a kernel without nftables has no rules
-	}
+	chains, err := readChains(ctx, table)
 	if err != nil {
 		return d, err
 	}
-	d.surplus = slices.DeleteFunc(chains, func(c *nftables.Chain) bool { return c.Table.Name != table.Name })
+	d.surplus = chains
 	for _, value := range want {
 		name := chainName(value)
 		i := slices.IndexFunc(d.surplus, func(c *nftables.Chain) bool { return c.Name == name })
@@ -52,6 +50,22 @@ func compare[T any](conn *nftables.Conn, table *nftables.Table, want []T) (diffe
 		}
 	}
 	return d, nil
+}
+
+// readChains returns the chains of a table. A kernel without nftables has none.
+func readChains(ctx context.Context, table *nftables.Table) ([]*nftables.Chain, error) {
+	isOurs := func(t *nftables.Table) bool { return t.Name == table.Name }
+	chains, err := nft.Read(ctx, func(conn *nftables.Conn) ([]*nftables.Chain, error) {
+		tables, err := conn.ListTablesOfFamily(table.Family)
+		if err != nil || !slices.ContainsFunc(tables, isOurs) {
+			return nil, err
+		}
+		return conn.ListChainsOfTableFamily(table.Family)
+	})
+	if nft.Unsupported(err) || errors.Is(err, unix.EINVAL) {
+		return nil, nil
+	}
+	return slices.DeleteFunc(chains, func(c *nftables.Chain) bool { return !isOurs(c.Table) }), err
 }
 
 func (d difference[T]) exists() bool { return len(d.missing)+len(d.surplus) > 0 }

@@ -1,6 +1,7 @@
 package applytest
 
 import (
+	"context"
 	"net/netip"
 	"slices"
 
@@ -18,11 +19,11 @@ type Lingering struct {
 	NoLinger error // the error of TryLinger, and of SetRelays and SetHidden if they are given any rules
 }
 
-func (h *Host) SetRelays(relays []relay.Relay) (bool, error) {
+func (h *Host) SetRelays(_ context.Context, relays []relay.Relay) (bool, error) {
 	return setList(h, &h.Relays, relays, "relays")
 }
 
-func (h *Host) SetHidden(hidden []relay.Hidden) (bool, error) {
+func (h *Host) SetHidden(_ context.Context, hidden []relay.Hidden) (bool, error) {
 	return setList(h, &h.Hidden, hidden, "hidden addresses")
 }
 

@@ -1,0 +1,265 @@
+package linger
+
+import (
+	"encoding/json"
+	"errors"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/peer"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+const longest = 20 * time.Second
+
+var (
+	vip   = configtest.VIP.Prefix.Addr()
+	other = netip.MustParseAddr("192.0.2.3")
+)
+
+// machine is the state machine of one node.
+type machine struct {
+	Step
+	*pair
+	view   node.View
+	in     Inputs
+	events []string
+}
+
+// pair is two nodes. At first, old is master.
+type pair struct {
+	*testing.T
+	now            time.Time
+	old, successor *machine
+}
+
+func newPair(t *testing.T, ofOld, ofSuccessor time.Duration) *pair {
+	p := &pair{T: t, now: time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)}
+	p.old = p.newMachine("lvs1", "02:00:00:00:00:01", ofOld)
+	p.successor = p.newMachine("lvs2", "02:00:00:00:00:02", ofSuccessor)
+	p.old.become(desired.Role{State: vrrp.Master})
+	p.successor.become(desired.Role{State: vrrp.Backup, Master: other})
+	p.exchange()
+	return p
+}
+
+func (p *pair) newMachine(name, mac string, linger time.Duration) *machine {
+	c := configtest.Pair(name)
+	c.VRRP[0].Linger = linger
+	return &machine{
+		pair: p, view: node.View{Index: node.NewIndex(c)},
+		in: Inputs{MACs: map[string]string{"eth0": mac}, Announced: func(*config.VRRP) time.Time { return time.Time{} }},
+	}
+}
+
+func (m *machine) advance() {
+	m.view.Now = m.now
+	m.Step = m.Advance(m.view, m.in)
+	for _, e := range m.Events {
+		m.events = append(m.events, e.String())
+	}
+}
+
+func (m *machine) become(role desired.Role) {
+	role.Since = m.now
+	m.view.Roles = map[string]desired.Role{"edge": role}
+	m.advance()
+}
+
+func (m *machine) hear(from *machine) {
+	m.view.Peers = []peer.Peer{{Message: peer.Message{Node: from.view.Config.Node, Lingers: from.Report}, Last: m.now}}
+	m.advance()
+}
+
+func (m *machine) count(connections int) {
+	m.State = m.Counted(map[netip.Addr]int{vip: connections}, m.now)
+	m.advance()
+}
+
+// want checks what the host has to do: relay, hide or reset.
+func (m *machine) want(when string, want ...string) {
+	m.Helper()
+	var got []string
+	for what, n := range map[string]int{"relay": len(m.Host.Relays), "hide": len(m.Host.Hidden), "reset": len(m.Host.Gone)} {
+		if n > 0 {
+			got = append(got, what)
+		}
+	}
+	if !slices.Equal(got, want) {
+		m.Fatalf("%s, %s has to %v, want %v", when, m.view.Config.Node, got, want)
+	}
+}
+
+func (m *machine) wantEvents(want ...string) {
+	m.Helper()
+	if !slices.Equal(m.events, want) {
+		m.Errorf("events %q, want %q", m.events, want)
+	}
+}
+
+func (p *pair) exchange() {
+	p.old.hear(p.successor)
+	p.successor.hear(p.old)
+}
+
+// pass lets time pass, in which the nodes hear each other.
+func (p *pair) pass(d time.Duration) {
+	for end := p.now.Add(d); p.now.Before(end); {
+		p.now = p.now.Add(peer.Every)
+		p.exchange()
+	}
+}
+
+func (m *machine) release() {
+	m.become(desired.Role{State: vrrp.Backup, Master: other, Release: desired.Release{Announced: m.now}})
+}
+
+// handOver moves the address, and counts three connections.
+func (p *pair) handOver() {
+	p.successor.become(desired.Role{State: vrrp.Master, Reason: vrrp.ReasonMasterResigned})
+	p.old.release()
+	p.exchange()
+	p.old.count(3)
+}
+
+const began = "linger edge: began (3 connections may finish here within 20s)"
+
+func TestSuccessorRelaysBeforeTheOldMasterReports(t *testing.T) {
+	p := newPair(t, longest, longest)
+	p.successor.become(desired.Role{State: vrrp.Master, Reason: vrrp.ReasonPreempted})
+	p.successor.want("at the takeover", "relay")
+	r := p.successor.Host.Relays[0]
+	if r.To != [6]byte{2, 0, 0, 0, 0, 1} || !r.Services.HasTCP(80) || r.Services.HasTCP(443) {
+		t.Errorf("relay %+v, want one to lvs1 without the port of the service", r)
+	}
+	p.pass(2 * time.Second)
+	p.successor.want("without a confirmation")
+}
+
+func TestTakeoverAfterSilenceHasNoRules(t *testing.T) {
+	p := newPair(t, longest, longest)
+	p.successor.become(desired.Role{State: vrrp.Master, Reason: vrrp.ReasonMasterDown})
+	p.successor.want("at the takeover")
+}
+
+func TestLingerEndsWithItsLastConnection(t *testing.T) {
+	p := newPair(t, longest, longest)
+	p.handOver()
+	p.pass(longest / 2)
+	p.old.want("during the linger", "hide")
+	p.successor.want("during the linger", "relay")
+	p.old.count(0)
+	p.exchange()
+	p.old.want("without connections", "reset")
+	p.successor.want("without connections")
+	p.old.wantEvents(began, "linger edge: ended (no connection is left)")
+}
+
+func TestLingerEndsAtItsTime(t *testing.T) {
+	p := newPair(t, longest, longest)
+	p.handOver()
+	p.pass(longest - time.Second)
+	if left := p.old.Addresses.Lingers(p.now); len(left) != 1 || left[0].Left.Duration() != time.Second {
+		t.Fatalf("status %+v, want one second left", left)
+	}
+	p.pass(time.Second)
+	p.old.want("at the end", "reset")
+	p.successor.want("at the end")
+	p.old.wantEvents(began, "linger edge: ended (its time is over)")
+}
+
+func TestBothNodesGiveUpIfTheOtherFallsSilent(t *testing.T) {
+	p := newPair(t, longest, longest)
+	p.handOver()
+	for _, m := range []*machine{p.old, p.successor} {
+		if want := p.now.Add(peer.Silence); !m.Next.Equal(want) {
+			t.Errorf("the next step is due at %v, want %v", m.Next, want)
+		}
+	}
+	p.now = p.now.Add(peer.Silence)
+	p.old.advance()
+	p.successor.advance()
+	p.old.want("after the silence", "reset")
+	p.successor.want("after the silence")
+}
+
+func TestNothingLingersUnlessBothNodesTakePart(t *testing.T) {
+	for _, p := range []*pair{newPair(t, longest, 0), newPair(t, 0, longest)} {
+		p.handOver()
+		p.old.want("after the handover", "reset")
+		p.successor.want("after the handover")
+	}
+}
+
+func TestNothingLingersWithoutAnAnnouncementOnTheSegment(t *testing.T) {
+	p := newPair(t, longest, longest)
+	p.old.become(desired.Role{State: vrrp.Backup, Master: other})
+	p.old.want("after the handover", "reset")
+}
+
+func TestFailbackExchangesTheParts(t *testing.T) {
+	p := newPair(t, longest, longest)
+	p.handOver()
+	p.old.become(desired.Role{State: vrrp.Master, Reason: vrrp.ReasonPreempted})
+	p.old.want("at the failback", "relay")
+	p.exchange()
+	p.successor.want("while clients still send here", "relay")
+	p.successor.release()
+	p.pass(longest / 2)
+	p.successor.want("after the failback", "hide")
+	p.old.want("after the failback", "relay")
+}
+
+func TestNewDirectorsResume(t *testing.T) {
+	p := newPair(t, longest, longest)
+	p.handOver()
+	p.pass(longest / 2)
+	for _, m := range []*machine{p.old, p.successor} {
+		file, err := json.Marshal(m.Addresses)
+		testenv.Must(t, err)
+		var saved Addresses
+		testenv.Must(t, json.Unmarshal(file, &saved))
+		m.State = Resume(saved, p.now)
+		m.view.Peers = nil
+		m.advance()
+	}
+	p.old.want("before any message", "hide")
+	p.successor.want("before any message", "relay")
+	p.pass(longest / 2)
+	p.old.wantEvents(began, "linger edge: ended (its time is over)")
+}
+
+func TestRefusedRulesEndTheLingerOnBothNodes(t *testing.T) {
+	p := newPair(t, longest, longest)
+	p.handOver()
+	p.successor.in.Failed = errors.New("no memory")
+	p.successor.advance()
+	p.successor.in.Failed = nil
+	p.pass(3 * time.Second)
+	p.successor.want("after the failure")
+	p.old.want("after the failure", "reset")
+	if events := p.successor.events; len(events) != 1 || !strings.Contains(events[0], "failed (no memory") {
+		t.Errorf("events %q, want one about the failure", events)
+	}
+}
+
+func TestConnectionsStayUntilAnotherNodeHasTheAddress(t *testing.T) {
+	p := newPair(t, 0, 0)
+	p.old.become(desired.Role{State: vrrp.Init, Reason: vrrp.ReasonNotLeader})
+	p.old.want("without a master")
+	p.old.in.Announced = func(*config.VRRP) time.Time { return p.now.Add(time.Millisecond) }
+	p.old.advance()
+	p.old.want("after an announcement", "reset")
+	p.now = p.now.Add(time.Second)
+	p.old.in.Announced = p.successor.in.Announced
+	p.old.become(desired.EndedRole(vrrp.ReasonShutdown, p.now))
+	p.old.want("at a stop", "reset")
+}

@@ -1,0 +1,31 @@
+package preflight
+
+import (
+	"errors"
+	"io/fs"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+)
+
+func TestLingerNeedsTheKernelOnlyIfItIsSet(t *testing.T) {
+	lack := errors.New("no dup")
+	for _, c := range []struct {
+		linger        time.Duration
+		refusal       error
+		wrong, doubts int
+	}{
+		{0, lack, 0, 0},
+		{time.Second, nil, 0, 0},
+		{time.Second, lack, 1, 0},
+		{time.Second, fs.ErrPermission, 0, 1},
+	} {
+		cfg := configtest.Pair("lvs1")
+		cfg.VRRP[0].Linger = c.linger
+		wrong, doubts := LacksLinger(cfg, func() error { return c.refusal })
+		if len(wrong) != c.wrong || len(doubts) != c.doubts {
+			t.Errorf("%+v: errors %v, doubts %v", c, wrong, doubts)
+		}
+	}
+}

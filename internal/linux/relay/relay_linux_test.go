@@ -1,0 +1,174 @@
+package relay
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+var vip = netip.MustParseAddr("192.0.2.100")
+
+// segment is a client with a bridge, to which two servers are connected. Both have the address, and neither answers ARP
+// for it.
+type segment struct {
+	*testing.T
+	client  *testenv.Netns
+	servers map[byte]*testenv.Netns // by the last octet of their addresses
+}
+
+func newSegment(t *testing.T) *segment {
+	s := &segment{T: t, client: testenv.NewNetns(t), servers: map[byte]*testenv.Netns{}}
+	s.run(s.client, "ip", "link add lan up type bridge\naddress add 192.0.2.9/24 dev lan")
+	for _, number := range []byte{1, 2} {
+		server, port := testenv.NewNetns(t), fmt.Sprint("port", number)
+		s.servers[number] = server
+		s.client.Connect(t, port, server)
+		s.run(s.client, "ip", "link set "+port+" master lan up")
+		s.run(server, "ip", fmt.Sprintf(`link set %s name eth0 address 02:00:00:00:00:0%d
+			link set eth0 up
+			address add 192.0.2.%[2]d/24 dev eth0
+			route add local %s dev lo`, port, number, vip))
+		s.in(server, func() error {
+			_, errHide := Hide(t.Context(), []Hidden{{Address: vip}})
+			listener, err := net.Listen("tcp", ":80")
+			if err == nil {
+				t.Cleanup(func() { _ = listener.Close() })
+				go echo(listener)
+			}
+			return errors.Join(errHide, err)
+		})
+	}
+	return s
+}
+
+func echo(listener net.Listener) {
+	for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+		go func() {
+			defer conn.Close()
+			_, _ = io.Copy(conn, conn) // the client notices an error
+		}()
+	}
+}
+
+func (s *segment) in(n *testenv.Netns, do func() error) {
+	s.Helper()
+	var err error
+	n.Do(s.T, func() { err = do() })
+	testenv.Must(s.T, err)
+}
+
+// run passes a script to the program ip or nft, and returns its output.
+func (s *segment) run(n *testenv.Netns, program, script string) (out string) {
+	s.Helper()
+	flag := map[string]string{"ip": "-batch", "nft": "-f"}[program]
+	cmd := exec.Command(testenv.Program(s.T, "root", program), flag, "/dev/stdin")
+	cmd.Stdin = strings.NewReader(script + "\n")
+	s.in(n, func() error {
+		text, err := cmd.CombinedOutput()
+		out = string(text)
+		if err != nil {
+			return fmt.Errorf("%s %s: %w: %s", program, script, err, out)
+		}
+		return nil
+	})
+	return out
+}
+
+// sendTo makes the client send to a server.
+func (s *segment) sendTo(server byte) {
+	s.run(s.client, "ip", fmt.Sprintf("neighbour replace %s lladdr 02:00:00:00:00:0%d dev lan", vip, server))
+}
+
+func (s *segment) relay(from, to byte) (changed bool) {
+	s.Helper()
+	s.in(s.servers[from], func() (err error) {
+		changed, err = Set(s.Context(), []Relay{{Address: vip, In: "eth0", Out: "eth0", To: [6]byte{2, 0, 0, 0, 0, to}}})
+		return err
+	})
+	return changed
+}
+
+func (s *segment) connect() (conn net.Conn) {
+	s.Helper()
+	s.in(s.client, func() (err error) {
+		conn, err = net.DialTimeout("tcp", netip.AddrPortFrom(vip, 80).String(), testenv.Patience)
+		return err
+	})
+	s.Cleanup(func() { _ = conn.Close() })
+	testenv.Must(s.T, use(conn))
+	return conn
+}
+
+func use(conn net.Conn) error {
+	errDeadline := conn.SetDeadline(time.Now().Add(testenv.Patience))
+	_, errWrite := conn.Write([]byte{1})
+	_, errRead := conn.Read(make([]byte, 1))
+	return errors.Join(errDeadline, errWrite, errRead)
+}
+
+func TestEachServerKeepsItsOwnConnections(t *testing.T) {
+	s := newSegment(t)
+	s.sendTo(1)
+	ofOne := s.connect()
+	s.sendTo(2)
+	before := s.connect()
+	if !s.relay(2, 1) || s.relay(2, 1) {
+		t.Error("only the first call must change the rules")
+	}
+	after := s.connect()
+	testenv.Must(t, errors.Join(use(ofOne), use(before), use(after)))
+	s.in(s.servers[2], func() error {
+		open, err := tcpconn.List([]netip.Addr{vip})
+		if len(open) != 2 {
+			t.Errorf("the new master has the connections %v, want two", open)
+		}
+		return err
+	})
+	s.in(s.servers[2], func() error {
+		_, errSet := Set(t.Context(), nil)
+		_, errHide := Hide(t.Context(), nil)
+		return errors.Join(errSet, errHide, Try())
+	})
+	if left := s.run(s.servers[2], "nft", "list ruleset"); left != "" {
+		t.Errorf("rules are left:\n%s", left)
+	}
+}
+
+func TestSegmentOfNoServerIsRefusedInsteadOfCircling(t *testing.T) {
+	s := newSegment(t)
+	s.sendTo(2)
+	orphan := s.connect()
+	s.run(s.servers[2], "ip", fmt.Sprintf("route del local %s dev lo", vip))
+	s.in(s.servers[2], func() error {
+		sockets, err := tcpconn.Stranded([]netip.Addr{vip})
+		return errors.Join(err, tcpconn.Reset(sockets)) // without the route, the client learns nothing
+	})
+	s.relay(1, 2)
+	s.relay(2, 1)
+	if err := use(orphan); !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("error %v, want a reset", err)
+	}
+}
+
+func TestNewConnectionsWorkWhenTheRecordIsFull(t *testing.T) {
+	s := newSegment(t)
+	s.sendTo(2)
+	s.relay(2, 1)
+	rules := s.run(s.servers[2], "nft", "list ruleset")
+	// A size of one stands in for a million connections.
+	s.run(s.servers[2], "nft", "flush ruleset\n"+strings.ReplaceAll(rules, fmt.Sprint("size ", maxRecorded), "size 1"))
+	testenv.Must(t, errors.Join(use(s.connect()), use(s.connect()), use(s.connect())))
+	if full := s.run(s.servers[2], "nft", "list set netdev "+RelayTable+" full"); !strings.Contains(full, "elements") {
+		t.Errorf("the record is not full:\n%s", full)
+	}
+}
