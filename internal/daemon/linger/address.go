@@ -93,10 +93,14 @@ func (a Address) advance(s situation) (Address, ending) {
 	return next, ""
 }
 
-// handedOver reports whether the address has gone to a node that can relay. The announcement of the new master shows
-// that both nodes are on one segment.
+// handedOver reports whether the address has gone to a node on this segment that can relay. Its announcement shows
+// that. If a busy node announces late, adverts by multicast and its own report are enough.
 func (s situation) handedOver() bool {
-	return !s.role.Release.Announced.IsZero() && len(s.others) > 0
+	if !s.role.Release.Announced.IsZero() {
+		return len(s.others) > 0
+	}
+	relaysHere := func(r report) bool { return r.RelaysTo == s.Config.Node }
+	return len(s.router.Peers) == 0 && slices.ContainsFunc(s.others, relaysHere)
 }
 
 // advance returns the linger if it continues, and otherwise the reason why it ends.

@@ -199,10 +199,15 @@ func TestNothingLingersUnlessBothNodesTakePart(t *testing.T) {
 	}
 }
 
-func TestNothingLingersWithoutAnAnnouncementOnTheSegment(t *testing.T) {
-	p := newPair(t, longest, longest)
-	p.old.become(desired.Role{State: vrrp.Backup, Master: other})
-	p.old.want("after the handover", "reset")
+func TestUnannouncedAddressLingersOnlyWithMulticast(t *testing.T) {
+	for want, peers := range map[string][]netip.Addr{"hide": nil, "reset": {other}} {
+		p := newPair(t, longest, longest)
+		p.old.view.Routers[0].Peers = peers
+		p.successor.become(desired.Role{State: vrrp.Master, Reason: vrrp.ReasonMasterResigned})
+		p.exchange()
+		p.old.become(desired.Role{State: vrrp.Backup, Master: other})
+		p.old.want("after the handover", want)
+	}
 }
 
 func TestFailbackExchangesTheParts(t *testing.T) {

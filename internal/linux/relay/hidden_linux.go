@@ -32,12 +32,12 @@ func Hide(ctx context.Context, want []Hidden) (changed bool, err error) {
 
 func hide(ctx context.Context, conn *nftables.Conn, want []Hidden) (changed bool, err error) {
 	withARP := slicesx.Filter(want, func(h Hidden) bool { return h.Address.Is4() })
-	silences, err := compare(ctx, arpTable(), withARP)
+	silences, err := compare(ctx, conn, arpTable(), withARP)
 	if err != nil {
 		return false, err
 	}
 	withServices := slicesx.Filter(want, func(h Hidden) bool { return len(h.Services) > 0 })
-	drops, err := compare(ctx, servicesTable(), withServices)
+	drops, err := compare(ctx, conn, servicesTable(), withServices)
 	if err != nil {
 		return false, err
 	}

@@ -26,7 +26,7 @@ func Set(ctx context.Context, want []Relay) (changed bool, err error) {
 
 // set begins to record connections, adds those that the host has already, and only then relays the others.
 func set(ctx context.Context, conn *nftables.Conn, want []Relay) (changed bool, err error) {
-	d, err := compare(ctx, relayTable(), want)
+	d, err := compare(ctx, conn, relayTable(), want)
 	if err != nil || !d.exists() {
 		return false, err
 	}
@@ -40,9 +40,6 @@ func set(ctx context.Context, conn *nftables.Conn, want []Relay) (changed bool, 
 			return false, err
 		}
 		chains = append(chains, chain)
-	}
-	if err := conn.Flush(); err != nil {
-		return false, err
 	}
 	if err := recordOpen(conn, chains); err != nil {
 		return true, err
@@ -70,6 +67,9 @@ func recordOpen(conn *nftables.Conn, chains []relayChain) error {
 	}
 	if len(accepted) == 0 {
 		return nil
+	}
+	if err := conn.Flush(); err != nil { // from now on, the kernel records new connections
+		return err
 	}
 	open, err := tcpconn.List(accepted)
 	if err != nil {

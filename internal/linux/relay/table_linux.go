@@ -33,9 +33,9 @@ type difference[T any] struct {
 }
 
 // compare reads the chains of a table, and compares them with the wanted values.
-func compare[T any](ctx context.Context, table *nftables.Table, want []T) (difference[T], error) {
+func compare[T any](ctx context.Context, conn *nftables.Conn, table *nftables.Table, want []T) (difference[T], error) {
 	d := difference[T]{table: table, unused: len(want) == 0}
-	chains, err := readChains(ctx, table)
+	chains, err := readChains(ctx, conn, table)
 	if err != nil {
 		return d, err
 	}
@@ -53,18 +53,18 @@ func compare[T any](ctx context.Context, table *nftables.Table, want []T) (diffe
 }
 
 // readChains returns the chains of a table. A kernel without nftables has none.
-func readChains(ctx context.Context, table *nftables.Table) ([]*nftables.Chain, error) {
+func readChains(ctx context.Context, conn *nftables.Conn, table *nftables.Table) ([]*nftables.Chain, error) {
 	isOurs := func(t *nftables.Table) bool { return t.Name == table.Name }
-	chains, err := nft.Read(ctx, func(conn *nftables.Conn) ([]*nftables.Chain, error) {
-		tables, err := conn.ListTablesOfFamily(table.Family)
-		if err != nil || !slices.ContainsFunc(tables, isOurs) {
-			return nil, err
-		}
-		return conn.ListChainsOfTableFamily(table.Family)
-	})
+	tables, err := conn.ListTablesOfFamily(table.Family)
 	if nft.Unsupported(err) || errors.Is(err, unix.EINVAL) {
 		return nil, nil
 	}
+	if err != nil || !slices.ContainsFunc(tables, isOurs) {
+		return nil, err
+	}
+	chains, err := nft.Read(ctx, func(*nftables.Conn) ([]*nftables.Chain, error) {
+		return conn.ListChainsOfTableFamily(table.Family)
+	})
 	return slices.DeleteFunc(chains, func(c *nftables.Chain) bool { return !isOurs(c.Table) }), err
 }
 
@@ -99,10 +99,16 @@ func change(wanted int, do func(*nftables.Conn) (bool, error)) (changed bool, er
 			return false, nil
 		}
 	}
-	conn, err := nft.New()
-	if err == nil {
-		changed, err = do(conn)
+	conn, err := nft.New(nftables.AsLasting())
+	if wanted == 0 && nft.Unsupported(err) {
+		return false, nil
 	}
+	if err != nil {
+		return false, explain(err)
+	}
+	changed, err = do(conn)
+	// The kernel closes the socket only when it has freed all rules that any program has removed. A takeover cannot wait.
+	go func() { _ = conn.CloseLasting() }()
 	return changed, explain(err)
 }
 
