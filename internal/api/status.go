@@ -57,6 +57,10 @@ type Status struct {
 	Routers   []RouterStatus  `json:"routers"`   // the virtual routers, one for each address family
 	// Interfaces are the interfaces of the virtual routers.
 	Interfaces []InterfaceStatus `json:"vrrp_interfaces,omitempty"`
+	// Lingers lists the blocks whose open connections finish on this node after a handover.
+	Lingers []LingerStatus `json:"lingers,omitempty"`
+	// Relays lists the blocks of which this node is master, while connections finish on the previous one.
+	Relays []RelayStatus `json:"relays,omitempty"`
 	// Anycast has the [[anycast]] blocks.
 	Anycast []AnycastStatus `json:"anycast,omitempty"`
 	// Groups are the sync groups.

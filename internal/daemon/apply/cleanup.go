@@ -114,8 +114,8 @@ func removeLeftovers(ctx context.Context, host Host, log *slog.Logger) error {
 		log.Warn("removed leftovers of a crashed node", "address", a.String())
 	}
 	routing, routingErr := host.SetRouting(ctx, netif.Routing{})
-	_, relayErr := host.SetRelays(nil)
-	_, hiddenErr := host.SetHidden(nil) // after the local routes, for which the host would answer ARP requests
+	_, relayErr := host.SetRelays(ctx, nil)
+	_, hiddenErr := host.SetHidden(ctx, nil) // after the local routes, for which the host would answer ARP requests
 	return errors.Join(
 		failed("virtual interfaces", linkErr, links.Err()), failed("addresses", addressErr, addresses.Err()),
 		failed("routes", routingErr, routing.Err()), failed("rules of a linger", relayErr, hiddenErr))

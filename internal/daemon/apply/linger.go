@@ -45,14 +45,15 @@ func (a *Applier) beginLinger(ctx context.Context, w Work, out *Outcome) {
 // endLinger resets the connections that cannot continue, and removes the rules that are no longer desired.
 func (a *Applier) endLinger(ctx context.Context, w Work, out *Outcome) {
 	a.resetStranded(ctx, w)
-	err := a.setLingerRules(ctx, w)
+	err := a.setLingerRules(w)
 	if out.LingerErr == nil {
 		out.LingerErr = err
 	}
 }
 
 // setLingerRules makes the rules exactly the desired ones.
-func (a *Applier) setLingerRules(ctx context.Context, w Work) error {
+func (a *Applier) setLingerRules(w Work) error {
+	ctx := context.Background()
 	none := len(w.Lingering.Relays)+len(w.Lingering.Hidden) == 0
 	if none && a.linger.clean {
 		return nil
