@@ -63,7 +63,7 @@ type Applier struct {
 
 	// mayExist records which kinds of our objects might exist on the host. The Applier does not
 	// read the other kinds, because the kernel may lack support for them.
-	mayExist struct{ links, routes, marks, snat bool }
+	mayExist struct{ links, routes, marks, snat, notrack bool }
 
 	announcements announcements
 	conflicts     conflicts[netif.Address]
@@ -101,6 +101,8 @@ func New(host Host, runDir string, log *slog.Logger, record func(journal.Event),
 	if len(services.current) > 0 { // a previous process may have left rules, unless the kernel has never had any
 		state, _ := host.Module("nft_nat")
 		a.mayExist.snat = state == netif.ModuleLoaded || state == netif.ModuleBuiltIn
+		state, _ = host.Module("nf_tables")
+		a.mayExist.notrack = state == netif.ModuleLoaded || state == netif.ModuleBuiltIn
 	}
 	return a
 }

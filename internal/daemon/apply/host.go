@@ -8,6 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/internal/linux/fwmark"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/linux/notrack"
 	"github.com/haldir-lb/haldir/internal/linux/snat"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -51,6 +52,8 @@ type Host interface {
 	SetMarks(ctx context.Context, rules []fwmark.Rule) (changed bool, err error)
 	// SetSNAT replaces our rules for source NAT, and reports whether that changed anything.
 	SetSNAT(ctx context.Context, rules []snat.Rule) (changed bool, err error)
+	// SetNoTrack replaces our rules that let invalid packets pass the firewall, and reports whether that changed anything.
+	SetNoTrack(ctx context.Context, rules []notrack.Rule) (changed bool, err error)
 	// TrySNAT returns an error if the kernel refuses these rules. It changes nothing, and is safe for concurrent use.
 	TrySNAT(rules []snat.Rule) error
 	// WatchRules calls the function changed once at the start, and after each change to nftables, until ctx ends. That

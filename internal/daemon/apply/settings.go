@@ -73,6 +73,7 @@ func (a *Applier) setRules(ctx context.Context, state desired.State, compare boo
 	if compare || a.applied.SNATErr != nil || !reflect.DeepEqual(state.SNAT, a.last.State.SNAT) {
 		out.SNATErr = setKind(ctx, a.log, "source NAT", a.host.SetSNAT, state.SNAT, &a.mayExist.snat)
 	}
+	out.NoTrackErr = a.setNoTrack(ctx, state.NoTrack, compare)
 }
 
 // setKind sets the rules of one kind, and records whether any may exist now.
@@ -92,7 +93,7 @@ func setKind[R any](ctx context.Context, log *slog.Logger, kind string, set func
 // flush all of nftables when they load their own rules. Source NAT and the reuse of ports depend on netif.IPVSConntrack.
 func (a *Applier) watch(ctx context.Context) {
 	lingers := len(a.linger.relays)+len(a.linger.hidden) > 0
-	if (a.mayExist.marks || a.mayExist.snat || lingers) && !a.watches.rules {
+	if (a.mayExist.marks || a.mayExist.snat || a.mayExist.notrack || lingers) && !a.watches.rules {
 		a.watches.rules = true
 		go retry.Forever(ctx, a.log, "watching nftables", func(ctx context.Context) error {
 			return a.host.WatchRules(ctx, func() { syncx.Wake(a.rulesChanged) })
@@ -115,10 +116,10 @@ func (a *Applier) repairRules(ctx context.Context) error {
 	bounded, cancel := context.WithTimeout(ctx, Bound)
 	defer cancel()
 	out := a.applied
-	failed := out.MarkErr != nil || out.SNATErr != nil || out.LingerErr != nil
+	failed := out.MarkErr != nil || out.SNATErr != nil || out.LingerErr != nil || out.NoTrackErr != nil
 	a.setRules(bounded, a.last.State, true, &out)
 	out.LingerErr = a.setLingerRules(a.last)
-	err := errors.Join(out.MarkErr, out.SNATErr, out.LingerErr)
+	err := errors.Join(out.MarkErr, out.SNATErr, out.LingerErr, out.NoTrackErr)
 	if ctx.Err() == nil && (err != nil || failed) {
 		out.At = time.Now()
 		a.publish(out)

@@ -138,6 +138,9 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 	if next.Preview, err = r.node.Preview(ctx, running, next.Config); err != nil {
 		return next, err
 	}
+	if len(next.Stopped) > 0 && !request.Previous { // nothing may prevent a rollback
+		return next, next.Stopped
+	}
 	next.Others = othersOf(next.Pair, digest)
 	next.losses, next.first = desired.Losses(running, next.Config, next.Pair.Roles, next.Others)
 	if !request.Previous || s.Until.IsZero() { // nothing may prevent the end of an unconfirmed change

@@ -18,6 +18,7 @@ import (
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/internal/linux/fwmark"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/linux/notrack"
 	"github.com/haldir-lb/haldir/internal/linux/snat"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/ipvsctl/ipvstest"
@@ -43,6 +44,7 @@ type Host struct {
 	Sysctls      []netif.Sysctl
 	Marks        []fwmark.Rule
 	SNAT         []snat.Rule
+	NoTrack      []notrack.Rule
 	Flushed      chan struct{} // a test sends a value here after changing Marks or SNAT, to simulate another program
 	ConnTimeouts ipvsctl.Timeouts
 	Refuse       error // the error that SetSysctls returns

@@ -1,0 +1,71 @@
+package director
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/evidence"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+)
+
+func TestInspectionOfTheFirewallReachesHostAndStatus(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := alone(t, func(n *testNode) {
+			n.inspection = evidence.Inspection{
+				Firewall: desired.Firewall{Exempt: map[netip.AddrPort]bool{n.config.Services[0].Listen[0]: true}},
+				Unclosed: errors.New("unclosed"), Full: errors.New("full"),
+			}
+		})
+		defer n.end()
+		settle(election)
+		calls := n.host.Did()
+		rules := slices.Index(calls, "1 rules for invalid packets")
+		if rules < 0 || slices.Index(calls, "add 192.0.2.100/24") < rules {
+			t.Errorf("a start is %q, want the rules before the takeover", calls)
+		}
+		if lines := n.director.env.Problems.List(); !slices.Equal(lines, []string{"unclosed", "full"}) {
+			t.Errorf("the problems are %q", lines)
+		}
+		if err := n.stopDirector(); err != nil {
+			t.Fatal(err)
+		}
+		if calls = n.host.Did(); !slices.Contains(calls, "0 rules for invalid packets") {
+			t.Errorf("a stop is %q, want the rules gone", calls)
+		}
+	})
+}
+
+func TestFirewallRefusesAReloadButNoRollback(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := alone(t, func(n *testNode) {
+			n.testFirewall = func(_ context.Context, _, next *config.Config) config.Diagnostics {
+				if next.Services[0].Forward == "dr" {
+					return config.Diagnostics{{Message: "the firewall drops it"}}
+				}
+				return nil
+			}
+		})
+		defer n.end()
+		settle(time.Second)
+		next := configtest.Pair(n.config.Node)
+		next.Services[0].Forward = "tun"
+		n.reload(next)
+		n.file(configtest.Pair(n.config.Node), nil)
+		result, _ := n.director.backend.Reload(t.Context())
+		if result.Applied || !strings.Contains(strings.Join(result.Errors, ""), "the firewall drops it") {
+			t.Errorf("reload: %+v, want it refused", result)
+		}
+		if result, err := n.director.backend.Reconfigure(t.Context(), api.ReconfigureRequest{Previous: true}); err != nil || !result.Applied {
+			t.Errorf("rollback: %+v, %v, want it applied", result, err)
+		}
+	})
+}
