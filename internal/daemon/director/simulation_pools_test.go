@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -46,6 +48,12 @@ func (s *simulation) setReach(n *simulatedNode, next reach) {
 	n.checks = slicesx.Include(n.checks, n.servers...)
 	s.pass(0)
 	s.pass(2 * peer.Every)
+}
+
+// withholdVerdicts prepares a start at which the checks of the real servers have no results, not even saved ones.
+func (s *simulation) withholdVerdicts(n *simulatedNode) {
+	n.reach = timesOut
+	testenv.Must(s, os.RemoveAll(filepath.Join(n.state, "health.json")))
 }
 
 // served reports whether a node has the address, and reaches the real servers.
@@ -139,8 +147,8 @@ func TestNoPlannedStepHandsOverToANodeWithoutRealServers(t *testing.T) {
 func TestFailoverWaitsForTheFirstChecksOfItsSuccessor(t *testing.T) {
 	withPools(t, func(s *simulation, one, two *simulatedNode) {
 		s.stop(two)
-		two.up, two.reach = true, timesOut
-		two.runDir = s.TempDir() // without the verdicts of its last run
+		two.up = true
+		s.withholdVerdicts(two)
 		two.start()
 		s.pass(time.Second)
 		s.pass(2 * time.Second)

@@ -309,8 +309,7 @@ func (s *simulation) rest(n *simulatedNode) {
 func (s *simulation) boot(n *simulatedNode) {
 	n.slow = s.chance(20)
 	if n.reach != reachesAll && s.chance(50) {
-		n.reach = timesOut
-		n.runDir = s.TempDir() // without the verdicts of its last run
+		s.withholdVerdicts(n)
 	}
 	s.tell(n, "boot (slow tracker: %v)", n.slow)
 	if n.file != n.runs {
