@@ -37,6 +37,7 @@ func (o operated) Maintenance(_ context.Context, r api.MaintenanceRequest) (api.
 func TestOperatorCommands(t *testing.T) {
 	handover := api.Handover{Router: "edge", Node: "lvs2", AwaitsFailback: true, To: "192.0.2.2", Priority: 100, Age: api.Of(42 * time.Millisecond), Took: api.Of(710 * time.Millisecond)}
 	stays := api.Handover{Router: "edge", Problem: "no other node took over within 4s: this node stays master"}
+	worse := []api.Handover{{Router: "edge", Problem: "lvs2 cannot take it now", NeedsForce: true}}
 	for _, test := range []struct {
 		name           string
 		args           string
@@ -46,14 +47,18 @@ func TestOperatorCommands(t *testing.T) {
 		asked          string
 	}{
 		{"handed over", "failover", operated{failover: api.FailoverResult{Done: true, Handovers: []api.Handover{handover}}}, exitDone,
-			"edge: handed over to lvs2 in 710ms; it stays there until haldir failback\n", "", "{Routers:[] Shutdown:false}"},
+			"edge: handed over to lvs2 in 710ms; it stays there until haldir failback\n", "", "{Routers:[] Shutdown:false Force:false}"},
 		{"shutdown", "failover --shutdown", operated{failover: api.FailoverResult{Done: true, Handovers: []api.Handover{{Router: "edge", To: "192.0.2.2"}}}}, exitDone,
-			"edge: handed over to 192.0.2.2 in 0s\n", "", "{Routers:[] Shutdown:true}"},
+			"edge: handed over to 192.0.2.2 in 0s\n", "", "{Routers:[] Shutdown:true Force:false}"},
 		{"not handed over", "failover edge", operated{failover: api.FailoverResult{Handovers: []api.Handover{stays}}}, exitProblem,
-			"edge: no other node took over within 4s: this node stays master\n", "haldir: the handover failed\n", "{Routers:[edge] Shutdown:false}"},
-		{"refused", "failover", operated{failover: api.FailoverResult{Refused: "nothing to hand over"}}, exitProblem, "", "haldir: nothing to hand over\n", "{Routers:[] Shutdown:false}"},
+			"edge: no other node took over within 4s: this node stays master\n", "haldir: the handover failed\n", "{Routers:[edge] Shutdown:false Force:false}"},
+		{"refused", "failover", operated{failover: api.FailoverResult{Refused: "nothing to hand over"}}, exitProblem, "", "haldir: nothing to hand over\n", "{Routers:[] Shutdown:false Force:false}"},
+		{"to a worse node", "failover", operated{failover: api.FailoverResult{Handovers: worse}}, exitProblem,
+			"edge: lvs2 cannot", "haldir: refused, because clients would be worse off (--force", "{Routers:[] Shutdown:false Force:false}"},
+		{"to a worse node by force", "failover --force", operated{failover: api.FailoverResult{Done: true}}, exitDone,
+			"", "", "{Routers:[] Shutdown:false Force:true}"},
 		{"brought back", "failback", operated{failover: api.FailoverResult{Done: true, Handovers: []api.Handover{{Router: "edge", Taken: true, Took: api.Of(400 * time.Millisecond)}}}}, exitDone, "edge: taken back in 400ms\n", "", "failback"},
-		{"no such router", "failover inner", operated{err: fmt.Errorf("%w: no inner", api.ErrInvalid)}, exitUsage, "", "haldir: invalid request: no inner\n", "{Routers:[inner] Shutdown:false}"},
+		{"no such router", "failover inner", operated{err: fmt.Errorf("%w: no inner", api.ErrInvalid)}, exitUsage, "", "haldir: invalid request: no inner\n", "{Routers:[inner] Shutdown:false Force:false}"},
 		{"on", "maintenance on --reason disk", operated{maintenance: api.MaintenanceResult{Done: true, Handovers: []api.Handover{handover}}}, exitDone,
 			"haldir failback\nin maintenance: this node will not become master until haldir maintenance off\n", "", "{On:true Reason:disk Force:false For:0 Node:}"},
 		{"on for a time", "maintenance on --for 2h", operated{maintenance: api.MaintenanceResult{Done: true}}, exitDone, "in maintenance", "", "{On:true Reason: Force:false For:7.2e+06 Node:}"},
@@ -66,6 +71,12 @@ func TestOperatorCommands(t *testing.T) {
 			"", "haldir: lvs2 refuses: it is still needed\n", "{On:true Reason: Force:false For:0 Node:lvs2}"},
 		{"still needed", "maintenance on", operated{maintenance: api.MaintenanceResult{Refused: "this node is still needed", Handovers: []api.Handover{stays}}}, exitProblem,
 			"edge: no other", "haldir: not in maintenance: this node is still needed (--force ignores that, and stops the service)\n", "{On:true Reason: Force:false For:0 Node:}"},
+		{"on, with a worse node", "maintenance on", operated{maintenance: api.MaintenanceResult{Refused: "no", Handovers: worse}}, exitProblem,
+			"edge: lvs2 cannot", "haldir: not in maintenance: no (--force ignores that, and clients", "{On:true Reason: Force:false For:0 Node:}"},
+		{"off, on a worse node", "maintenance off", operated{maintenance: api.MaintenanceResult{Refused: "no", Handovers: worse}}, exitProblem,
+			"edge: lvs2 cannot", "haldir: still in maintenance: no (--force ignores that)\n", "{On:false Reason: Force:false For:0 Node:}"},
+		{"off by force", "maintenance off --force", operated{maintenance: api.MaintenanceResult{Done: true}}, exitDone,
+			"maintenance ended", "", "{On:false Reason: Force:true For:0 Node:}"},
 		{"by force", "maintenance on --force", operated{maintenance: api.MaintenanceResult{Done: true}}, exitDone, "in maintenance", "", "{On:true Reason: Force:true For:0 Node:}"},
 		{"off", "maintenance off", operated{maintenance: api.MaintenanceResult{Done: true}}, exitDone, "maintenance ended: this node takes part in elections again\n", "", "{On:false Reason: Force:false For:0 Node:}"},
 		{"off, without one", "maintenance off", operated{maintenance: api.MaintenanceResult{Done: true, WasOff: true}}, exitDone, "this node was not in maintenance\n", "", "{On:false Reason: Force:false For:0 Node:}"},

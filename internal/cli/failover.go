@@ -2,11 +2,13 @@ package cli
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/cli/render"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // failoverCommand is haldir failover or haldir failback.
@@ -14,6 +16,8 @@ type failoverCommand struct {
 	output
 	daemonFlags
 }
+
+const forceUsage = "continue even if clients will be worse off"
 
 func newFailover(out output) *cobra.Command {
 	c := &failoverCommand{output: out}
@@ -27,6 +31,9 @@ ones. This node resigns, but continues to serve until its successor has announce
 the addresses. If no node takes over, it stays master and nothing is lost. If the
 successor does not answer for an address, this node takes it back where it can.
 With the key linger, open TCP connections finish on this node.
+
+It is refused if the other node would serve clients worse, for example because it
+reaches too few real servers, unless you use --force.
 
 Afterwards this node is a backup that does not preempt, even with the higher
 priority. It becomes master again only if the other node fails or hands back. After
@@ -46,6 +53,7 @@ Exit status 0: the successor is master and this node has removed the addresses.
 			return outcome
 		},
 	}, c.addSocket, c.addJSON)
+	cmd.Flags().BoolVar(&request.Force, "force", false, forceUsage)
 	cmd.Flags().BoolVar(&wait, "wait", false, "return only when no connection lingers on this node, even if it was not master")
 	cmd.Flags().BoolVar(&request.Shutdown, "shutdown", false, "the host is shutting down (for haldir-handover.service)")
 	return cmd
@@ -75,5 +83,15 @@ func (c *failoverCommand) printFailover(result api.FailoverResult, err error) er
 		return requestError(err)
 	}
 	text := render.Handovers(result.Handovers) + render.Lingers(result.Lingers)
-	return c.printResult(result, text, result.Done, cmp.Or(result.Refused, "the handover failed"))
+	failure := cmp.Or(result.Refused, "the handover failed")
+	if needsForce(result.Handovers) {
+		failure = "refused, because clients would be worse off (--force ignores that)"
+	}
+	return c.printResult(result, text, result.Done, failure)
+}
+
+// needsForce reports whether some virtual routers were not moved, and --force would move all of them.
+func needsForce(all []api.Handover) bool {
+	failed := slicesx.Filter(all, func(h api.Handover) bool { return h.Problem != "" })
+	return len(failed) > 0 && !slices.ContainsFunc(failed, func(h api.Handover) bool { return !h.NeedsForce })
 }

@@ -28,9 +28,10 @@ func newMaintenance(out output) *cobra.Command {
 		Short: "Keep a node from becoming master, across restarts and reboots",
 		Long: `"on" hands over all virtual routers, as haldir failover does, and then leaves the
 election: this node does not become master even if the other one fails. It is
-refused if no other node can take over, unless you use --force, which stops the
-service. Maintenance lasts across restarts and reboots, until "off" or until the
-time given by --for is over. Then this node takes part in elections again.
+refused if no other node can take over, or if that node would serve clients worse,
+unless you use --force. Maintenance lasts across restarts and reboots, until "off" or
+until the time given by --for is over. Then this node takes part in elections again.
+If it would become master and serve clients worse, only "off --force" ends it.
 
 With the key linger, "on" returns when the open TCP connections have finished.
 Anycast addresses are withdrawn without --force, and "on" returns after their linger.
@@ -52,9 +53,10 @@ reason.`,
 	on := &cobra.Command{Use: "on [NODE]", Short: "Hand over and leave the election", Example: `  haldir maintenance on --reason "new kernel"`, RunE: run}
 	on.Flags().StringVar(&request.Reason, "reason", "", "reason to show in haldir status")
 	on.Flags().DurationVar(&lasts, "for", 0, "end the maintenance after this time, such as 2h")
-	on.Flags().BoolVar(&request.Force, "force", false, "continue even if no other node takes over, which stops the service")
+	on.Flags().BoolVar(&request.Force, "force", false, forceUsage+", or no other node takes over")
 	on.Flags().BoolVar(&c.noWait, "no-wait", false, "do not wait for the connections that linger after the handover")
 	off := &cobra.Command{Use: "off [NODE]", Short: "Rejoin the election", Example: "  haldir maintenance off", RunE: run}
+	off.Flags().BoolVar(&request.Force, "force", false, forceUsage)
 	cmd.AddCommand(withFlags(on, c.addSocket, c.addJSON), withFlags(off, c.addSocket, c.addJSON))
 	return cmd
 }
@@ -81,6 +83,10 @@ func (c *maintenanceCommand) run(ctx context.Context, request api.MaintenanceReq
 		return fmt.Errorf("%s will follow when it can be reached: %s; %s replaces this request", node, result.Later, api.MaintenanceCommand(!request.On, node))
 	case result.Refused != "" && request.Node != "":
 		return fmt.Errorf("%s refuses: %s", node, strings.Replace(result.Refused, "this node", "it", 1))
+	case result.Refused != "" && !request.On:
+		return fmt.Errorf("still in maintenance: %s (--force ignores that)", result.Refused)
+	case result.Refused != "" && needsForce(result.Handovers):
+		return fmt.Errorf("not in maintenance: %s (--force ignores that, and clients will be worse off)", result.Refused)
 	case result.Refused != "":
 		return fmt.Errorf("not in maintenance: %s (--force ignores that, and stops the service)", result.Refused)
 	case !result.Done:
