@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
@@ -104,8 +105,8 @@ func (s *processCheck) search(ctx context.Context) healthcheck.Result {
 
 // matches reports whether the process in this directory of /proc matches and is alive.
 func (s Process) matches(folder string) bool {
-	comm, noComm := os.ReadFile(filepath.Join(folder, "comm"))
-	line, noLine := os.ReadFile(filepath.Join(folder, "cmdline"))
+	comm, noComm := readProc(filepath.Join(folder, "comm"))
+	line, noLine := readProc(filepath.Join(folder, "cmdline"))
 	if noComm != nil || noLine != nil {
 		return false // the process has ended
 	}
@@ -123,7 +124,28 @@ func (s Process) matches(folder string) bool {
 		return false
 	}
 	// Ignore zombies, and processes that have just ended.
-	stat, _ := os.ReadFile(filepath.Join(folder, "stat"))
+	stat, _ := readProc(filepath.Join(folder, "stat"))
 	_, rest, ok := bytes.Cut(stat[max(bytes.LastIndexByte(stat, ')'), 0):], []byte(") "))
 	return ok && len(rest) > 0 && rest[0] != 'Z' && rest[0] != 'X'
+}
+
+// readProc reads a file of /proc with three system calls. os.ReadFile needs ten.
+func readProc(path string) ([]byte, error) {
+	fd, err := syscall.Open(path, syscall.O_RDONLY|syscall.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer syscall.Close(fd)
+	var all []byte
+	for {
+		var part [1024]byte
+		n, err := syscall.Read(fd, part[:])
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, part[:n]...)
+		if n < len(part) {
+			return all, nil
+		}
+	}
 }

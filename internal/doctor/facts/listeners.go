@@ -35,7 +35,18 @@ func (h *Host) readListeners(protocols ...string) error {
 }
 
 // waitingSockets reads the sockets of a protocol in the thread's network namespace, sorted by address.
-func waitingSockets(protocol string) ([]socket, error) {
+func waitingSockets(protocol string) (all []socket, err error) {
+	if protocol == "tcp" {
+		all, err = listeningTCP()
+	}
+	if protocol != "tcp" || err != nil { // the kernel may lack the module tcp_diag
+		all, err = socketsInProc(protocol)
+	}
+	slices.SortFunc(all, func(a, b socket) int { return a.at.Compare(b.at) })
+	return all, err
+}
+
+func socketsInProc(protocol string) ([]socket, error) {
 	var all []socket
 	for _, family := range []string{"", "6"} {
 		data, err := readWaiting("/proc/thread-self/net/"+protocol+family, protocol)
@@ -48,7 +59,6 @@ func waitingSockets(protocol string) ([]socket, error) {
 		}
 		all = append(all, found...)
 	}
-	slices.SortFunc(all, func(a, b socket) int { return a.at.Compare(b.at) })
 	return all, nil
 }
 

@@ -4,6 +4,7 @@ package facts
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 
 	"github.com/haldir-lb/haldir/internal/linux/nftrace"
@@ -27,3 +28,5 @@ func LookAround(context.Context, Look) *Segment { return &Segment{} }
 
 // LookAtFirewall supports only Linux.
 func LookAtFirewall(context.Context, []nftrace.Packet) *Segment { return &Segment{} }
+
+func listeningTCP() ([]socket, error) { return nil, errors.ErrUnsupported }

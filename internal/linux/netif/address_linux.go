@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"sync/atomic"
 
-	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
@@ -17,16 +16,12 @@ import (
 
 // host is the kernel of the calling process's network namespace.
 type host struct {
-	// Both fields keep their socket open, because opening one takes as long as a request.
-	links   *netlink.Handle
+	// sockets keeps a socket open for changes, because opening one takes as long as a request. It may be nil.
 	sockets map[int]*nl.SocketHandle
 }
 
 func hostKernel() addressKernel {
-	h := host{links: &netlink.Handle{}}
-	if handle, err := netlink.NewHandle(unix.NETLINK_ROUTE); err == nil {
-		h.links = handle
-	}
+	var h host
 	if socket, err := nl.GetNetlinkSocketAt(netns.None(), netns.None(), unix.NETLINK_ROUTE); err == nil {
 		h.sockets = map[int]*nl.SocketHandle{unix.NETLINK_ROUTE: {Socket: socket}}
 	}
@@ -35,13 +30,13 @@ func hostKernel() addressKernel {
 
 // read lists links, then addresses. If an address belongs to an unknown link, it reads both
 // again.
-func (h host) read(ctx context.Context) (addressTable, error) {
+func (host) read(ctx context.Context) (addressTable, error) {
 	return nldump.Whole(ctx, func() (addressTable, error) {
-		links, err := linksBy(ctx, h.links)
+		links, err := Links(ctx)
 		if err != nil {
 			return addressTable{}, err
 		}
-		held, err := h.heldAddresses(ctx, links)
+		held, err := heldAddresses(ctx, links)
 		if err != nil {
 			return addressTable{}, err
 		}
@@ -53,22 +48,18 @@ func (h host) read(ctx context.Context) (addressTable, error) {
 	})
 }
 
-func (h host) heldAddresses(ctx context.Context, links []Link) ([]heldAddress, error) {
-	list, err := h.list(ctx, unix.RTM_GETADDR, unix.RTM_NEWADDR, unix.AF_UNSPEC, unix.SizeofIfAddrmsg)
+func heldAddresses(ctx context.Context, links []Link) ([]heldAddress, error) {
+	held, err := nldump.List(ctx, unix.RTM_GETADDR, make([]byte, unix.SizeofIfAddrmsg), decodeAddress)
 	if err != nil {
-		return nil, fmt.Errorf("listing addresses: %w", err)
+		return nil, fmt.Errorf("listing addresses: %w", explain(err))
 	}
 	names := namesOf(links)
-	held := make([]heldAddress, 0, len(list))
-	for _, m := range list {
-		a, ok := decodeAddress(m)
-		if !ok {
-			continue
-		}
-		if a.Interface, ok = names[a.index]; !ok {
+	for i := range held {
+		name, known := names[held[i].index]
+		if !known {
 			return nil, fmt.Errorf("listing interfaces and addresses: %w", nldump.ErrInterrupted)
 		}
-		held = append(held, a)
+		held[i].Interface = name
 	}
 	return nldump.Unique(held, heldAddress.key), nil
 }

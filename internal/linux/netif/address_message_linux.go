@@ -10,6 +10,8 @@ import (
 
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/util/nldump"
 )
 
 // The netlink library reads and writes addresses too, but without their metric, and its
@@ -32,34 +34,29 @@ func decodeAddress(data []byte) (heldAddress, bool) {
 	bits, flags, scope := int(data[1]), int(data[2]), int(data[3])
 	index := binary.NativeEndian.Uint32(data[4:])
 	body := data[unix.SizeofIfAddrmsg:]
-	// The parser assumes that the last attribute is padded.
-	if len(body)%unix.RTA_ALIGNTO != 0 || index > 1<<31-1 {
-		return heldAddress{}, false
-	}
-	attrs, err := nl.ParseRouteAttr(body)
-	if err != nil {
+	if index > 1<<31-1 {
 		return heldAddress{}, false
 	}
 	h := heldAddress{index: int(index)}
 	h.Scope = cmp.Or(scopeNames[scope], strconv.Itoa(scope))
 	h.has.Scope = h.Scope
 	var local, address netip.Addr
-	for _, a := range attrs {
+	for kind, value := range nldump.Attributes(body) {
 		switch {
-		case a.Attr.Type == unix.IFA_LOCAL:
-			local, _ = netip.AddrFromSlice(a.Value)
-		case a.Attr.Type == unix.IFA_ADDRESS:
-			address, _ = netip.AddrFromSlice(a.Value)
-		case a.Attr.Type == unix.IFA_BROADCAST:
-			h.has.Broadcast, _ = netip.AddrFromSlice(a.Value)
-		case a.Attr.Type == unix.IFA_LABEL:
-			h.has.Label = unix.ByteSliceToString(a.Value)
-		case a.Attr.Type == ifaProto && len(a.Value) == 1:
-			h.Proto = a.Value[0]
-		case a.Attr.Type == unix.IFA_RT_PRIORITY:
-			h.byMetric = slices.Equal(a.Value, ourMetric)
-		case a.Attr.Type == unix.IFA_FLAGS && len(a.Value) == 4:
-			flags = int(binary.NativeEndian.Uint32(a.Value))
+		case kind == unix.IFA_LOCAL:
+			local, _ = netip.AddrFromSlice(value)
+		case kind == unix.IFA_ADDRESS:
+			address, _ = netip.AddrFromSlice(value)
+		case kind == unix.IFA_BROADCAST:
+			h.has.Broadcast, _ = netip.AddrFromSlice(value)
+		case kind == unix.IFA_LABEL:
+			h.has.Label = unix.ByteSliceToString(value)
+		case kind == ifaProto && len(value) == 1:
+			h.Proto = value[0]
+		case kind == unix.IFA_RT_PRIORITY:
+			h.byMetric = slices.Equal(value, ourMetric)
+		case kind == unix.IFA_FLAGS && len(value) == 4:
+			flags = int(binary.NativeEndian.Uint32(value))
 		}
 	}
 	// If the address has a peer, the prefix length belongs to the peer, and the local address is a single address.

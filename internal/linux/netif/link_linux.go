@@ -1,15 +1,17 @@
 package netif
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/internal/util/nldump"
-	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // complete returns a list that no concurrent change interrupted.
@@ -19,16 +21,42 @@ func complete[T any](ctx context.Context, list func() ([]T, error)) ([]T, error)
 }
 
 // Links reads all interfaces of this network namespace, ordered by index.
-func Links(ctx context.Context) ([]Link, error) { return linksBy(ctx, &netlink.Handle{}) }
-
-func linksBy(ctx context.Context, handle *netlink.Handle) ([]Link, error) {
-	list, err := complete(ctx, handle.LinkList)
-	if err != nil {
-		return nil, fmt.Errorf("listing interfaces: %w", err)
+func Links(ctx context.Context) ([]Link, error) {
+	const skipStatistics = 1 << 3 // RTEXT_FILTER_SKIP_STATS
+	request := make([]byte, unix.SizeofIfInfomsg)
+	request = append(request, nl.NewRtAttr(unix.IFLA_EXT_MASK, nl.Uint32Attr(skipStatistics)).Serialize()...)
+	var malformed error
+	links, err := nldump.List(ctx, unix.RTM_GETLINK, request, func(body []byte) (Link, bool) {
+		link, err := decodeLink(body)
+		malformed = cmp.Or(malformed, err)
+		return link, true
+	})
+	if err = cmp.Or(err, malformed); err != nil {
+		return nil, fmt.Errorf("listing interfaces: %w", explain(err))
 	}
-	links := slicesx.Map(list, linkOf)
 	slices.SortFunc(links, func(a, b Link) int { return a.Index - b.Index })
 	return links, nil
+}
+
+// decodeLink reads the body of RTM_NEWLINK and RTM_DELLINK. The library gets a copy with only the attributes that Link
+// needs, a tenth of the message.
+func decodeLink(body []byte) (Link, error) {
+	if len(body) < unix.SizeofIfInfomsg {
+		return Link{}, errors.New("the message about an interface is too short")
+	}
+	needed := slices.Clone(body[:unix.SizeofIfInfomsg])
+	for kind, value := range nldump.Attributes(body[unix.SizeofIfInfomsg:]) {
+		switch kind {
+		case unix.IFLA_IFNAME, unix.IFLA_ADDRESS, unix.IFLA_MTU, unix.IFLA_MASTER, unix.IFLA_LINK, unix.IFLA_GROUP,
+			unix.IFLA_LINKINFO:
+			needed = append(needed, nl.NewRtAttr(int(kind), value).Serialize()...)
+		}
+	}
+	link, err := netlink.LinkDeserialize(nil, needed)
+	if err != nil {
+		return Link{}, err
+	}
+	return linkOf(link), nil
 }
 
 // virtual reports whether haldir added a link.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"syscall"
 
-	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
@@ -58,7 +57,7 @@ func watchOnce(ctx context.Context, buffer int, t *tracker, sink func(Event)) (r
 		}
 	}
 	// Read after subscribing, so that no change is missed.
-	table, err := host{links: &netlink.Handle{}}.read(ctx)
+	table, err := host{}.read(ctx)
 	if err != nil {
 		return false, err
 	}
@@ -88,15 +87,14 @@ func (t *tracker) message(m syscall.NetlinkMessage) []Event {
 		if len(m.Data) < unix.SizeofIfInfomsg || m.Data[0] != unix.AF_UNSPEC {
 			return nil
 		}
-		header := unix.NlMsghdr(m.Header)
-		link, err := netlink.LinkDeserialize(&header, m.Data)
+		link, err := decodeLink(m.Data)
 		if err != nil {
 			return nil
 		}
 		if m.Header.Type == unix.RTM_DELLINK {
-			return t.linkGone(link.Attrs().Index)
+			return t.linkGone(link.Index)
 		}
-		return t.link(linkOf(link))
+		return t.link(link)
 	case unix.RTM_NEWADDR, unix.RTM_DELADDR:
 		h, ok := decodeAddress(m.Data)
 		if !ok {

@@ -12,8 +12,8 @@ import (
 
 // The netlink library keeps a whole list in memory, and cannot make the kernel filter it. A router has a million routes.
 
-// dumpBuffer is the size of the largest part of a list that the kernel sends.
-const dumpBuffer = 32 << 10
+// dumpBuffer has room for one part of a list. Only a link with very many names needs more than 32 KiB.
+const dumpBuffer = 68 << 10
 
 var errMalformed = errors.New("the kernel sent a malformed list")
 
@@ -21,8 +21,17 @@ var errMalformed = errors.New("the kernel sent a malformed list")
 // the fields of the request, but only since Linux 4.20, so keep has to check them too. It must not retain the body of
 // a message.
 func List[T any](ctx context.Context, kind uint16, request []byte, keep func(body []byte) (T, bool)) ([]T, error) {
+	return list(ctx, unix.NETLINK_ROUTE, kind, request, keep)
+}
+
+// Sockets is like List for a request of sock_diag(7).
+func Sockets[T any](ctx context.Context, request []byte, keep func(body []byte) (T, bool)) ([]T, error) {
+	return list(ctx, unix.NETLINK_SOCK_DIAG, unix.SOCK_DIAG_BY_FAMILY, request, keep)
+}
+
+func list[T any](ctx context.Context, protocol int, kind uint16, request []byte, keep func([]byte) (T, bool)) ([]T, error) {
 	return Whole(ctx, func() (kept []T, err error) {
-		err = dumpOnce(kind, request, func(body []byte) {
+		err = dumpOnce(protocol, kind, request, func(body []byte) {
 			if entry, ok := keep(body); ok {
 				kept = append(kept, entry)
 			}
@@ -31,8 +40,8 @@ func List[T any](ctx context.Context, kind uint16, request []byte, keep func(bod
 	})
 }
 
-func dumpOnce(kind uint16, request []byte, each func(body []byte)) error {
-	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_ROUTE)
+func dumpOnce(protocol int, kind uint16, request []byte, each func(body []byte)) error {
+	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, protocol)
 	if err != nil {
 		return os.NewSyscallError("socket", err)
 	}
