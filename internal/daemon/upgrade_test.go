@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"errors"
+	"io"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -76,7 +77,8 @@ func TestNextProgramThatLeavesAProcessBehindIsNotWaitedFor(t *testing.T) {
 	if err := os.WriteFile(program, []byte("#!/bin/sh\nsleep 2 &\n"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := new(Daemon).examineNext(t.Context(), program); !errors.Is(err, exec.ErrWaitDelay) || !strings.Contains(err.Error(), program) {
+	d := Daemon{Log: OpenLog(io.Discard, "supervisor")}
+	if err := d.examineNext(t.Context(), program); !errors.Is(err, exec.ErrWaitDelay) || !strings.Contains(err.Error(), program) {
 		t.Errorf("examining it = %v, want %v", err, exec.ErrWaitDelay)
 	}
 }
