@@ -194,7 +194,9 @@ func joined(pages []*Message) Message {
 	m := *pages[0]
 	m.MoreUnserved, m.Unchecked = nil, nil
 	m.Routers, m.Alike, m.Heard, m.NotUp, m.Orders, m.Events, m.Addresses = nil, nil, nil, nil, nil, nil, nil
+	m.Lingers = nil
 	for _, p := range pages {
+		m.Lingers = append(m.Lingers, p.Lingers...)
 		m.Unserved = slices.Concat(m.Unserved, p.MoreUnserved)
 		m.Unchecked = append(m.Unchecked, p.Unchecked...)
 		m.Routers = append(m.Routers, p.Routers...)

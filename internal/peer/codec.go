@@ -50,6 +50,7 @@ func Encode(m Message) ([][]byte, error) {
 	p := &packer{head: m}
 	p.head.Unchecked = nil
 	p.head.Routers, p.head.Heard, p.head.NotUp, p.head.Orders, p.head.Events, p.head.Addresses = nil, nil, nil, nil, nil, nil
+	p.head.Lingers = nil
 	p.room = pageSize - slack - size(page{Version: Version, Message: p.head})
 	p.begin()
 	put(p, groupAlike(m.Routers), func(page *Message) *[]Alike { return &page.Alike })
@@ -57,6 +58,7 @@ func Encode(m Message) ([][]byte, error) {
 	put(p, m.Routers, func(page *Message) *[]Router { return &page.Routers })
 	put(p, m.Unchecked[:min(len(m.Unchecked), maxUnserved)], func(page *Message) *[]string { return &page.Unchecked })
 	put(p, m.Heard, func(page *Message) *[]Heard { return &page.Heard })
+	put(p, m.Lingers, func(page *Message) *[]Linger { return &page.Lingers })
 	put(p, m.Orders, func(page *Message) *[]Order { return &page.Orders })
 	put(p, m.NotUp, func(page *Message) *[]NotUp { return &page.NotUp })
 	put(p, m.Events, func(page *Message) *[]Event { return &page.Events })

@@ -32,6 +32,8 @@ type Message struct {
 	// for some of its entries.
 	Alike []Alike `json:"alike,omitempty"`
 	Heard []Heard `json:"heard,omitempty"`
+	// Lingers has an entry for each virtual address that has a linger on the sender.
+	Lingers []Linger `json:"lingers,omitempty"`
 	// Serves lists those of the sender's own addresses that are configured as real servers, at most MaxServes.
 	Serves []netip.Addr `json:"serves,omitempty"`
 	// Addresses are the virtual addresses in the sender's configuration, at most MaxAddresses. They are sent only while

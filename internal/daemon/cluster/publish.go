@@ -72,6 +72,7 @@ type Own struct {
 	Moves    map[string]pair.Moved
 	Units    map[string]string // see peer.Router
 	Clients  map[string]evidence.Finding
+	Lingers  []peer.Linger // never changed, only replaced
 	// Events returns the events of the journal since a time.
 	Events func(since time.Time) []journal.Event
 }
@@ -121,6 +122,9 @@ func (t *Table) urgent(v node.View, own *Own) bool {
 	if sent.Config != v.Config.Digest() || len(sent.Routers) != len(v.Routers) || sent.Wants == 0 && !t.out.wants.IsZero() {
 		return true
 	}
+	if !slices.Equal(sent.Lingers, own.Lingers) {
+		return true
+	}
 	for i := range sent.Routers {
 		told := &sent.Routers[i]
 		// If our successor was already master, the end of our mastership makes it announce its addresses again. Once the master knows that
@@ -152,7 +156,7 @@ func (t *Table) message(v node.View, own *Own, at time.Time, room peer.Message) 
 		Node: v.Config.Node, Run: t.run, Seq: t.out.seq, Release: own.Release, Config: v.Config.Digest(),
 		Routers: slices.Grow(room.Routers[:0], len(v.Routers)), Heard: slices.Grow(room.Heard[:0], len(own.Claims)),
 		Targets: len(own.Probes.Users) - len(own.Probes.Reached), Serves: servesOf(v, own.Present), Orders: own.Orders.PeerOrders(),
-		DropsReceived: own.Firewall.In, DropsSent: own.Firewall.Out,
+		DropsReceived: own.Firewall.In, DropsSent: own.Firewall.Out, Lingers: own.Lingers,
 	}
 	for i := range v.Routers {
 		m.Routers = append(m.Routers, routerOf(v, own, &v.Routers[i], at))

@@ -63,6 +63,7 @@ func (d *Director) syncPeers(v node.View) {
 		Release: d.Release, Probes: d.health.probes, Health: d.health.verdicts, Claims: d.roles.claims, Orders: d.orders.Active(),
 		Present: h.outcome.Addresses.Present, Firewall: d.speaker.drops(), Count: d.cluster.count,
 		Examined: h.examined(), Lacking: d.lacking(v), Moves: d.resources.Moves(), Units: d.resources.Units(), Clients: d.clients.findings,
+		Lingers: d.lingers.Report,
 		Events: func(since time.Time) []journal.Event {
 			events, _ := d.journal.After(0, since)
 			return events

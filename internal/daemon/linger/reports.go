@@ -28,7 +28,7 @@ func readReports(v node.View) map[netip.Addr][]report {
 		if replaced || node.Reached(expires, v.Now) || p.Node == v.Config.Node {
 			continue
 		}
-		for _, l := range []peer.Linger(nil) {
+		for _, l := range p.Lingers {
 			reports[l.Address] = append(reports[l.Address], report{Linger: l, node: p.Node, expires: expires})
 		}
 	}
