@@ -52,9 +52,13 @@ func TestTextsOfEarlierReleases(t *testing.T) {
 }
 
 func TestKindOutweighsText(t *testing.T) {
-	sent := Router{BarText: "haldir is stopped", Bar: hindrance.Of(hindrance.Tracker, "a")}
-	if got := translate(sent).Bar; got != sent.Bar.Described(sent.BarText) {
-		t.Errorf("read as %#v", got)
+	bar := hindrance.Of(hindrance.Tracker, "a")
+	lack := hindrance.Of(hindrance.UnitFailed, "a.service")
+	for _, text := range []string{"", oldNothing, oldStopped, oldNotLeader, "b is down", "b.service was stopped"} {
+		got := translate(Router{Bar: bar, BarText: text, Lack: lack, LackText: text})
+		if got.Bar != bar.Described(text) || got.Lack != lack.Described(text) {
+			t.Errorf("with the text %q, read as %#v", text, got)
+		}
 	}
 }
 

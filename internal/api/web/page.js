@@ -172,15 +172,15 @@ function renderVerdict() {
 // Virtual routers.
 
 const roles = { master: "good", backup: "idle", leaving: "idle", replica: "idle", unknown: "unknown" };
-const hindered = { "haldir is stopped": "stopped", "not the leader": "replica" };
+const hindered = { stopped: "stopped", "not-leader": "replica" };
 
 // roleOf returns the word of haldir status for the role of a node.
 function roleOf(node) {
   if (node.state === "master") return node.state;
-  if (node.hindrance === "haldir is stopped" && !node.maintenance) return "stopped";
+  if (node.hindrance_kind === "stopped" && !node.maintenance) return "stopped";
   if (node.state === "unknown") return node.state;
   if (node.maintenance) return "maintenance";
-  return hindered[node.hindrance] ?? (node.state !== "init" ? node.state : node.hindrance ? "ineligible" : "starting");
+  return hindered[node.hindrance_kind] ?? (node.state !== "init" ? node.state : node.hindrance ? "ineligible" : "starting");
 }
 
 // nodeNotes returns what is remarkable about a node, for one virtual router.
@@ -196,7 +196,7 @@ function nodeNotes(router, node) {
   const reason = here ? status.maintenance?.reason : other?.maintenance_reason;
   return together(
     node.maintenance && roleOf(node) !== "maintenance" && "in maintenance",
-    node.maintenance ? reason : !hindered[node.hindrance] && (node.hindrance || (here && router.priority_reason)),
+    node.maintenance ? reason : !hindered[node.hindrance_kind] && (node.hindrance || (here && router.priority_reason)),
     node.silent_ms && `silent for ${duration(node.silent_ms)}`,
     missing.length && `does not have ${missing.join(", ")}`,
     here && router.split_brain && `${router.split_brain.with} has the address too`,
