@@ -10,8 +10,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// whyNotFollowed returns why a node that is away would not get the next configuration when it returns, or "" if it would. That node
-// last ran the configuration with the digest theirs. The argument replaced lists the digests from which a node may follow.
+// whyNotFollowed returns why a node that is away would not get the next configuration when it returns, or "" if it
+// would. That node last ran the configuration with the digest theirs. The argument replaced lists the digests from
+// which a node may follow.
 //
 // No accepted change alters how the nodes hear each other, so no series of such changes does.
 func whyNotFollowed(running, next *config.Config, theirs string, replaced []string) string {
@@ -19,11 +20,13 @@ func whyNotFollowed(running, next *config.Config, theirs string, replaced []stri
 	const alone = later + ", or change each node with haldir reload"
 	switch {
 	case len(desired.Deaf(running, next)) > 0 || !slices.Equal(channels(running), channels(next)):
-		return "it is away, and would return as a second master, because this change alters how the nodes hear each other (remedy: " + later + ")"
+		return "it is away, and would return as a second master, " +
+			"because this change alters how the nodes hear each other (remedy: " + later + ")"
 	case running.Digest() == next.Digest() && len(load.Changes(running, next)) > 0:
 		return "it is away, and would not notice a change of only [api] or [checks] (remedy: " + alone + ")"
 	case theirs != next.Digest() && !slices.Contains(replaced, theirs):
-		return "it is away, and would not follow, because it is not known to run a configuration that this change replaces (remedy: " + alone + ")"
+		return "it is away, and would not follow, " +
+			"because it is not known to run a configuration that this change replaces (remedy: " + alone + ")"
 	}
 	return ""
 }

@@ -21,12 +21,16 @@ const (
 	ExchangeInterval = 5 * time.Second
 	// exchangeTimeout is how long the other directors may take to answer.
 	exchangeTimeout = 3 * time.Second
-	// operatorTimeout is how long an operator waits for an exchange. It allows for an earlier exchange that is still running.
+	// operatorTimeout is how long an operator waits for an exchange. It allows for an earlier exchange that is still
+	// running.
 	operatorTimeout = 2*exchangeTimeout + time.Second
 )
 
-// The problems of a director that is away, and of one whose exchange has not ended in time.
-const silent, notAsked = api.PartnerSilent, "it has not been asked yet"
+// Two problems that a partner can have.
+const (
+	silent   = api.PartnerSilent           // it is away
+	notAsked = "it has not been asked yet" // its exchange has not ended in time
+)
 
 // Run exchanges records with the other directors after each call of Wake and from time to time, until ctx ends.
 func (p *Pair) Run(ctx context.Context) {
@@ -47,7 +51,8 @@ func (p *Pair) Run(ctx context.Context) {
 	}
 }
 
-// ExchangeAll exchanges records with all other directors, and returns the result for each. Without a key there are no results.
+// ExchangeAll exchanges records with all other directors, and returns the result for each. Without a key there are no
+// results.
 func (p *Pair) ExchangeAll(ctx context.Context) []api.Partnership {
 	if p.link == nil {
 		return nil
@@ -103,6 +108,7 @@ func (o *outcome) excuse(before *outcome) {
 func (p *Pair) exchangeWithAll(ctx context.Context, o *outcome) {
 	began := time.Now()
 	o.unreached = make(map[string]time.Time)
+	known := p.configs.state().partners
 	var others []peer.Peer
 	problems := make(map[string]string) // by node
 	err := p.node.Visit(ctx, func(v node.View, _ *override.Book) error {
@@ -110,8 +116,9 @@ func (p *Pair) exchangeWithAll(ctx context.Context, o *outcome) {
 			problems[name] = silent
 		}
 		for _, other := range v.Heard {
-			if len(v.Nodes) == 0 && p.configs.known.all()[other.Node].Address.IsValid() && pair.Concerns(v.Config, v.Masters, other) {
-				problems[other.Node] = silent // no priority names it, but it has proven the key before
+			hasProvenKey := known[other.Node].Address.IsValid()
+			if len(v.Nodes) == 0 && hasProvenKey && pair.Concerns(v.Config, v.Masters, other) {
+				problems[other.Node] = silent // although no priority names it
 			}
 		}
 		delete(problems, v.Config.Node)
@@ -164,7 +171,7 @@ func (p *Pair) exchangeWith(ctx context.Context, other peer.Peer) error {
 	if err := p.merge(ctx, other.Node, theirs, true); err != nil {
 		return err
 	}
-	p.configs.known.update(other.Node, func(a *acquaintance) { a.Interface, a.Address = other.Interface, other.From })
+	p.configs.handle(answeredAt{node: other.Node, iface: other.Interface, address: other.From})
 	return nil
 }
 

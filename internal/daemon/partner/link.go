@@ -14,8 +14,8 @@ import (
 
 // Link carries the requests between directors that have the same pair key.
 type Link interface {
-	// UseKeys makes the link accept only directors with one of the keys, and ends all that was opened with other keys. Without keys it
-	// refuses every director. UseKeys and Close are called by one goroutine at a time.
+	// UseKeys makes the link accept only directors with one of the keys, and ends all that was opened with other
+	// keys. Without keys it refuses every director. UseKeys and Close are called by one goroutine at a time.
 	UseKeys(keys []secret.Key) error
 	// Close stops listening until UseKeys gets a key.
 	Close()
@@ -28,8 +28,8 @@ type Link interface {
 // Connector returns a link that passes the requests of other directors to server.
 type Connector func(server api.Partner, env node.Env) Link
 
-// useKeys reads the key file, so that a new file takes effect by itself. If the file cannot be read, this node keeps listening but
-// refuses each connection, and the other directors report that it has no usable key.
+// useKeys reads the key file, so that a new file takes effect by itself. If the file cannot be read, this node keeps
+// listening but refuses each connection, and the other directors report that it has no usable key.
 func (p *Pair) useKeys() error {
 	keys, err := p.Keys()
 	if err == nil {

@@ -33,27 +33,30 @@ func (o orders) Merge(ctx context.Context, theirs api.Exchange, _ bool) error {
 		drains := slicesx.Filter(theirs.Orders, func(o desired.Override) bool { return o.What == api.OverrideDrain })
 		o.pair.drains.Store(theirs.Node, desired.Overrides(drains).Received(v.Config, theirs.At.Sub(v.Now)))
 		events, maintenance := b.Merge(v, theirs)
-		if o.pair.record(events); maintenance {
+		o.pair.record(events)
+		if maintenance {
 			o.pair.followMaintenance(v, b)
 		}
 		return nil
 	})
 }
 
-// DrainElsewhere returns how far the partners are with a drain, for a node that does not have the connections. It also returns the
-// result of the last exchange with each partner.
+// DrainElsewhere returns how far the partners are with a drain, for a node that does not have the connections. It
+// also returns the result of the last exchange with each partner.
 func (p *Pair) DrainElsewhere(drain desired.Override) (api.Override, []api.Partnership) {
 	others := p.last.Load().results
 	if drain.Here || len(others) == 0 {
 		return drain.Override, nil
 	}
-	drain.Ended, drain.Left = time.Time{}, 0
+	drain.Ended = time.Time{}
+	drain.Left = 0
 	for _, other := range others {
 		stored, _ := p.drains.Load(other.Node)
 		theirs, _ := stored.(desired.Overrides)
 		for _, o := range theirs {
 			if o.Service == drain.Service && o.Real == drain.Real && o.Stamp >= drain.Stamp && !o.Ended.IsZero() {
-				drain.Ended, drain.Left = o.Ended, max(drain.Left, o.Left)
+				drain.Ended = o.Ended
+				drain.Left = max(drain.Left, o.Left)
 			}
 		}
 	}
@@ -62,8 +65,10 @@ func (p *Pair) DrainElsewhere(drain desired.Override) (api.Override, []api.Partn
 
 // OrderMaintenance passes an order on to another node. That node decides whether it follows the order, because only it
 // knows whether another node can take over. If that node cannot be reached, it gets the most recent order later.
-func (p *Pair) OrderMaintenance(ctx context.Context, request api.MaintenanceRequest) (result api.MaintenanceResult, err error) {
-	if request, err = handover.Validate(request); err != nil {
+func (p *Pair) OrderMaintenance(ctx context.Context, request api.MaintenanceRequest) (api.MaintenanceResult, error) {
+	var result api.MaintenanceResult
+	request, err := handover.Validate(request)
+	if err != nil {
 		return result, err
 	}
 	var stamp int64
@@ -73,7 +78,8 @@ func (p *Pair) OrderMaintenance(ctx context.Context, request api.MaintenanceRequ
 		case v.Stopping:
 			return node.ErrStopping
 		case !p.Keyed():
-			return api.Invalid("the command has to be run on %s, because %s", request.Node, p.whyNoKey("this node has no pair key"))
+			why := p.whyNoKey("this node has no pair key")
+			return api.Invalid("the command has to be run on %s, because %s", request.Node, why)
 		case request.Force:
 			return api.Invalid("force is possible only on %s itself", request.Node)
 		case !slices.Contains(v.Nodes, request.Node):
@@ -107,10 +113,16 @@ func (p *Pair) OrderMaintenance(ctx context.Context, request api.MaintenanceRequ
 	if err != nil {
 		return result, fmt.Errorf("waiting for %s: %w", request.Node, err)
 	}
-	if result.Done = answer.Revoked != request.On; !result.Done {
+	result.Done = answer.Revoked != request.On
+	if !result.Done {
 		result.Refused = answer.Reason
 	} else if request.On {
-		result.Maintenance = &api.Maintenance{Since: answer.At, By: api.Caller{User: by}, Reason: answer.Reason, Until: answer.Until}
+		result.Maintenance = &api.Maintenance{
+			Since:  answer.At,
+			By:     api.Caller{User: by},
+			Reason: answer.Reason,
+			Until:  answer.Until,
+		}
 	}
 	return result, nil
 }
@@ -120,7 +132,8 @@ func (p *Pair) awaitAnswer(ctx context.Context, name string, stamp int64) (answe
 	for err == nil {
 		var seen node.View
 		err = p.node.Visit(ctx, func(v node.View, b *override.Book) error {
-			answer, seen.Changed = b.MaintenanceOf(name), v.Changed
+			answer = b.MaintenanceOf(name)
+			seen.Changed = v.Changed
 			return nil
 		})
 		if err != nil || answer.Stamp > stamp {
@@ -136,13 +149,13 @@ func (p *Pair) resumeMaintenance(v node.View, b *override.Book) {
 	switch o := b.MaintenanceOf(v.Config.Node); {
 	case o.Waits(): // a crash has prevented it
 		p.followMaintenance(v, b)
-	case o.Followed() != (v.Maintenance != nil): // an operator created or removed the maintenance file while haldir was down
+	case o.Followed() != (v.Maintenance != nil): // an operator created or removed its file while haldir was down
 		p.answer(v, b, api.Override{})
 	}
 }
 
-// followMaintenance follows an order that was given on another node, or that this node has lost with its state directory. It runs in
-// Node.Visit.
+// followMaintenance follows an order that was given on another node, or that this node has lost with its state
+// directory. It runs in Node.Visit.
 func (p *Pair) followMaintenance(v node.View, b *override.Book) {
 	o := b.MaintenanceOf(v.Config.Node)
 	if !o.Waits() && o.Followed() == (v.Maintenance != nil) {
@@ -170,7 +183,9 @@ func (p *Pair) followMaintenance(v node.View, b *override.Book) {
 			result.Refused += fmt.Sprintf(" (%s: %s)", stays.Router, stays.Problem)
 		}
 		p.env.Log.Warn("maintenance refused", "by", o.By, "reason", result.Refused)
-		p.env.Record(journal.Event{Kind: journal.KindOperator, Subject: "maintenance", To: "refused", By: o.By, Detail: result.Refused})
+		p.env.Record(journal.Event{
+			Kind: journal.KindOperator, Subject: "maintenance", To: "refused", By: o.By, Detail: result.Refused,
+		})
 		_ = p.node.Visit(p.env.Background, func(v node.View, b *override.Book) error {
 			p.answer(v, b, api.Override{By: o.By, Reason: result.Refused})
 			return nil
@@ -180,7 +195,8 @@ func (p *Pair) followMaintenance(v node.View, b *override.Book) {
 
 // answer tells the other directors whether this node is in maintenance.
 func (p *Pair) answer(v node.View, b *override.Book, o api.Override) {
-	o.At, o.Ended = v.Now, v.Now
+	o.At = v.Now
+	o.Ended = v.Now
 	b.RecordMaintenance(v.Config.Node, v.Maintenance != nil, o)
 	p.Wake()
 }

@@ -1,6 +1,6 @@
-// Package partner connects directors that have the same pair key. They exchange stamped records, of which the newest wins: the orders
-// of operators, and the configuration that was last confirmed for the pair. They also reload, confirm and roll back together. The
-// procedures wait for the network, so they run outside the director's loop.
+// Package partner connects directors that have the same pair key. They exchange stamped records, of which the newest
+// wins: the orders of operators, and the configuration that was last confirmed for the pair. They also reload,
+// confirm and roll back together. The procedures wait for the network, so they run outside the director's loop.
 package partner
 
 import (
@@ -23,7 +23,8 @@ import (
 
 // Node is what the procedures need of the director.
 type Node interface {
-	// Visit runs a function on the director's loop, and returns its error. The function must neither block nor keep its arguments.
+	// Visit runs a function on the director's loop, and returns its error. The function must neither block nor keep
+	// its arguments.
 	Visit(ctx context.Context, f func(node.View, *override.Book) error) error
 	// RereadAdvertKeys makes the speaker use a changed key file.
 	RereadAdvertKeys(ctx context.Context)
@@ -31,10 +32,11 @@ type Node interface {
 
 // Shared is one kind of records in the exchange.
 type Shared interface {
-	// Export adds the records of this node to a message. The argument theirs is the request that the message answers. If the message is
-	// itself a request, theirs has only the name of the node.
+	// Export adds the records of this node to a message. The argument theirs is the request that the message answers.
+	// If the message is itself a request, theirs has only the name of the node.
 	Export(ctx context.Context, to *api.Exchange, theirs api.Exchange) error
-	// Merge adopts the newer records of another node. The argument answered is true if that node has answered a request of this one.
+	// Merge adopts the newer records of another node. The argument answered is true if that node has answered a
+	// request of this one.
 	Merge(ctx context.Context, theirs api.Exchange, answered bool) error
 }
 
@@ -118,7 +120,7 @@ func (p *Pair) Report() Report {
 	r := Report{Partners: p.last.Load().shown, KeyProblem: p.whyNoKey(""), Different: make(map[string][]string)}
 	for name, other := range p.configs.others() {
 		r.Different[name] = other.differences
-		r.OtherWaits = r.OtherWaits || p.configs.known.all()[name].Waits
+		r.OtherWaits = r.OtherWaits || p.configs.state().partners[name].Waits
 	}
 	return r
 }

@@ -41,7 +41,7 @@ func fakePair(t *testing.T) (*Pair, fakeNode) {
 	log := slog.New(slog.DiscardHandler)
 	n := fakeNode{node.View{Index: node.NewIndex(configtest.Pair("lvs1")), Now: time.Now()}, override.NewBook(nil, nil, log)}
 	env := node.Env{Background: t.Context(), Go: func(f func()) { f() }, Record: func(journal.Event) {}, Log: log}
-	return &Pair{node: n, env: env}, n
+	return &Pair{node: n, env: env, configs: &configs{}}, n
 }
 
 func TestReinstalledNodeReturnsToItsMaintenance(t *testing.T) {
@@ -80,7 +80,8 @@ func TestChangeThatAnAbsentNodeWouldMissIsRefused(t *testing.T) {
 		testenv.Must(t, err)
 		return c
 	}
-	running, moved := parse(file), strings.Replace(file, "2.1/", "2.2/", 1)
+	running := parse(file)
+	moved := strings.Replace(file, "2.1/", "2.2/", 1)
 	for _, test := range []struct{ next, theirs, want string }{
 		{moved, running.Digest(), ""},
 		{moved, "", "not known to run"},
@@ -102,7 +103,8 @@ func TestConnectionEndsWithItsKey(t *testing.T) {
 	near, far := net.Pipe()
 	defer near.Close()
 	go func() { _, _ = far.Write([]byte("ab")) }()
-	conn, data := keyedConn{near, &current, current.Load()}, make([]byte, 1)
+	conn := keyedConn{near, &current, current.Load()}
+	data := make([]byte, 1)
 	_, err := conn.Read(data)
 	testenv.Must(t, err)
 	current.Store(&tls.Config{})
@@ -114,7 +116,8 @@ func TestConnectionEndsWithItsKey(t *testing.T) {
 func TestDirectorThatNoPriorityNamesGetsNoOrders(t *testing.T) {
 	p, n := fakePair(t)
 	from := netip.MustParseAddr("192.0.2.9")
-	n.view.Masters, n.view.Heard = []netip.Addr{from}, []peer.Peer{{Message: peer.Message{Node: "lvs9"}, From: from, Last: n.view.Now}}
+	n.view.Masters = []netip.Addr{from}
+	n.view.Heard = []peer.Peer{{Message: peer.Message{Node: "lvs9"}, From: from, Last: n.view.Now}}
 	p.node = n
 	var o outcome
 	p.exchangeWithAll(t.Context(), &o)
@@ -125,10 +128,13 @@ func TestDirectorThatNoPriorityNamesGetsNoOrders(t *testing.T) {
 
 func TestSilentPartnerIsNamedEvenIfNoPriorityNamesIt(t *testing.T) {
 	p, n := fakePair(t)
-	from, long := netip.MustParseAddr("192.0.2.2"), n.view.Now.Add(-time.Minute)
-	n.view.Nodes, n.view.Masters = nil, []netip.Addr{from}
+	from := netip.MustParseAddr("192.0.2.2")
+	long := n.view.Now.Add(-time.Minute)
+	n.view.Nodes = nil
+	n.view.Masters = []netip.Addr{from}
 	n.view.Heard = []peer.Peer{{Message: peer.Message{Node: "lvs2"}, From: from, Last: long}, {Message: peer.Message{Node: "without a key"}, From: from, Last: long}}
-	p.node, p.configs = n, &configs{known: &acquaintances{byNode: map[string]acquaintance{"lvs2": {Address: from}}}}
+	p.node = n
+	p.configs.sync.partners = map[string]acquaintance{"lvs2": {Address: from}}
 	var o outcome
 	p.exchangeWithAll(t.Context(), &o)
 	if !slices.Equal(o.results, []api.Partnership{{Node: "lvs2", Problem: silent}}) {

@@ -122,15 +122,18 @@ func reason(err error) string {
 		}
 	}
 	if lostOnTheWay(err) {
-		return fmt.Sprintf("it does not answer on TCP port %d (remedy: haldir check --director on both nodes tests their firewalls)", peer.Port)
+		const remedy = "haldir check --director on both nodes tests their firewalls"
+		return fmt.Sprintf("it does not answer on TCP port %d (remedy: %s)", peer.Port, remedy)
 	}
 	return cmp.Or(errors.Unwrap(err), err).Error()
 }
 
-// lostOnTheWay reports whether a request has failed without an answer of the other node, as it does while a link is down.
+// lostOnTheWay reports whether a request has failed without an answer of the other node, as it does while a link is
+// down.
 func lostOnTheWay(err error) bool {
 	causes := []error{
-		context.DeadlineExceeded, os.ErrDeadlineExceeded, syscall.EHOSTUNREACH, syscall.ENETUNREACH, syscall.ENETDOWN, syscall.EADDRNOTAVAIL,
+		context.DeadlineExceeded, os.ErrDeadlineExceeded,
+		syscall.EHOSTUNREACH, syscall.ENETUNREACH, syscall.ENETDOWN, syscall.EADDRNOTAVAIL,
 	}
 	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
 }
@@ -148,7 +151,8 @@ func (l *tlsLink) Client(other peer.Peer, by string) api.Partner {
 			return nil, err
 		}
 		if err != nil {
-			return nil, fmt.Errorf("it does not accept connections on TCP port %d (remedy: if it runs, copy the pair key there, and open the port in its firewall)", peer.Port)
+			const remedy = "if it runs, copy the pair key there, and open the port in its firewall"
+			return nil, fmt.Errorf("it does not accept connections on TCP port %d (remedy: %s)", peer.Port, remedy)
 		}
 		secured := tls.Client(conn, config)
 		if err := secured.HandshakeContext(ctx); err != nil {

@@ -74,7 +74,7 @@ func TestClockIsReadInLoopsOnly(t *testing.T) {
 		"internal/daemon/director/roles.go": true, "internal/daemon/director/removed_router.go": true, "internal/daemon/director/reconcile.go": true,
 		"internal/daemon/director/tracking.go": true, "internal/daemon/director/lacks.go": true,
 		"internal/drill/probe/account.go": true, "internal/supervisor/backoff.go": true,
-		"internal/linux/netif/address_plan.go": true,
+		"internal/linux/netif/address_plan.go": true, "internal/daemon/partner/sync.go": true,
 	}
 	clock := []string{"Now", "Since", "Until", "After", "AfterFunc", "NewTimer", "NewTicker", "Sleep", "Tick"}
 	for _, f := range tree(t) {

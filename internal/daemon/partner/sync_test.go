@@ -1,0 +1,196 @@
+package partner
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/api"
+)
+
+// In these tests, this node runs "old". While it was away, an operator has confirmed "new" on its partner.
+var (
+	noon     = time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
+	oldOffer = api.Confirmed{Stamp: 10, Digest: "old", Replaced: []string{"first"}}
+	newOffer = api.Confirmed{Stamp: 20, Digest: "new", Replaced: []string{"first", "old"}}
+	runsOld  = localConfig{digest: "old", settled: "old"}
+)
+
+// answer returns the answer of a partner that offers "new", after a change.
+func answer(change func(*heard)) heard {
+	h := heard{Exchange: api.Exchange{Node: "lvs2", Digest: "new", Confirmed: newOffer}, isAnswer: true, haveFiles: true}
+	if change != nil {
+		change(&h)
+	}
+	return h
+}
+
+func wantActions(t *testing.T, got []action, want ...action) {
+	t.Helper()
+	got = slices.DeleteFunc(got, func(a action) bool {
+		_, always := a.(savePartners)
+		return always
+	})
+	if !slices.EqualFunc(got, want, func(a, b action) bool { return reflect.DeepEqual(a, b) }) {
+		t.Errorf("got %#v, want %#v", got, want)
+	}
+}
+
+func TestOfferOfAPartner(t *testing.T) {
+	withdrawal := api.Confirmed{Stamp: 20}
+	for _, test := range []struct {
+		name  string
+		local localConfig
+		heard heard
+		want  []action
+		keeps api.Confirmed
+	}{
+		{
+			name:  "a missed change is followed",
+			local: runsOld, heard: answer(nil),
+			want: []action{follow{from: "lvs2", offer: newOffer}}, keeps: oldOffer,
+		},
+		{
+			name:  "an offer that is not newer is ignored",
+			local: runsOld, heard: answer(func(h *heard) { h.Confirmed.Stamp = oldOffer.Stamp }),
+			keeps: oldOffer,
+		},
+		{
+			name:  "a change of a single node ends the offer of this one",
+			local: runsOld, heard: answer(func(h *heard) { h.Confirmed = withdrawal }),
+			want: []action{saveConfirmed{}}, keeps: withdrawal,
+		},
+		{
+			name:  "a request has no files, so this node asks",
+			local: runsOld, heard: answer(func(h *heard) { h.isAnswer = false }),
+			want: []action{ask{}}, keeps: oldOffer,
+		},
+		{
+			name:  "the partner no longer runs its offer",
+			local: runsOld, heard: answer(func(h *heard) { h.Digest = "newer" }),
+			keeps: oldOffer,
+		},
+		{
+			name:  "a change waits on the partner",
+			local: runsOld, heard: answer(func(h *heard) { h.Waits = true }),
+			keeps: oldOffer,
+		},
+		{
+			name:  "this node has reloaded during the comparison",
+			local: runsOld, heard: answer(func(h *heard) { h.overtaken = true }),
+			keeps: oldOffer,
+		},
+		{
+			name:  "the files have not arrived",
+			local: runsOld, heard: answer(func(h *heard) { h.haveFiles = false }),
+			keeps: oldOffer,
+		},
+		{
+			name:  "only the confirmation was missed",
+			local: localConfig{digest: "new", settled: "old", waits: true, waitsOnPair: true}, heard: answer(nil),
+			want: []action{confirm{as: "lvs2"}}, keeps: oldOffer,
+		},
+		{
+			name:  "the same files wait here, but replace another configuration",
+			local: localConfig{digest: "new", settled: "other", waits: true, waitsOnPair: true}, heard: answer(nil),
+			keeps: oldOffer,
+		},
+		{
+			name:  "another change of the pair waits here",
+			local: localConfig{digest: "other", settled: "old", waits: true, waitsOnPair: true}, heard: answer(nil),
+			keeps: oldOffer,
+		},
+		{
+			name:  "a change of this node alone waits",
+			local: localConfig{digest: "old", settled: "old", waits: true}, heard: answer(nil),
+			keeps: oldOffer,
+		},
+		{
+			name:  "this node runs the offer already",
+			local: localConfig{digest: "new", settled: "new"}, heard: answer(nil),
+			want: []action{saveConfirmed{}}, keeps: newOffer,
+		},
+		{
+			name:  "the offer does not replace what this node runs",
+			local: localConfig{digest: "other", settled: "other"}, heard: answer(nil),
+			keeps: oldOffer,
+		},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			s := configSync{confirmed: oldOffer}
+			wantActions(t, s.step(noon, test.local, test.heard), test.want...)
+			if !reflect.DeepEqual(s.confirmed, test.keeps) {
+				t.Errorf("the intention is %+v, want %+v", s.confirmed, test.keeps)
+			}
+		})
+	}
+}
+
+func TestFailedOfferIsTriedAgainAfterAPause(t *testing.T) {
+	s := configSync{confirmed: oldOffer}
+	s.step(noon, runsOld, answer(nil))
+
+	request := answer(func(h *heard) { h.isAnswer = false })
+	wantActions(t, s.step(noon, runsOld, request))
+	wantActions(t, s.step(noon.Add(retryFollow-time.Second), runsOld, answer(nil)))
+	wantActions(t, s.step(noon.Add(retryFollow), runsOld, answer(nil)), follow{"lvs2", newOffer, true})
+
+	wantActions(t, s.step(noon, runsOld, followed{newOffer}), saveConfirmed{}, ask{})
+	wantActions(t, s.step(noon.Add(time.Hour), runsOld, answer(nil)))
+}
+
+func TestConfirmedChangeIsOfferedToPartnersThatMissedIt(t *testing.T) {
+	s := configSync{confirmed: oldOffer}
+	s.step(noon, runsOld, heard{Exchange: api.Exchange{Node: "away", Digest: "old"}})
+	s.step(noon, runsOld, heard{Exchange: api.Exchange{Node: "stranger", Digest: "other"}})
+	s.step(noon, runsOld, heard{Exchange: api.Exchange{Node: "waiting", Digest: "its own"}})
+	s.step(noon, runsOld, heard{Exchange: api.Exchange{Node: "waiting", Digest: "new", Waits: true}})
+
+	change := installed{digest: "new", before: "old"}
+	wantActions(t, s.step(noon, runsOld, change), saveConfirmed{}, ask{})
+	wantActions(t, s.step(noon, runsOld, change))
+	if want := []string{"first", "old", "its own"}; !slices.Equal(s.confirmed.Replaced, want) {
+		t.Errorf("the offer replaces %q, want %q", s.confirmed.Replaced, want)
+	}
+	for name, want := range map[string]bool{"away": true, "waiting": true, "stranger": false} {
+		if s.offersTo(name) != want || s.missedBy(name) != want {
+			t.Errorf("%s: offered %v and missed %v, want %v", name, s.offersTo(name), s.missedBy(name), want)
+		}
+	}
+
+	wantActions(t, s.step(noon, runsOld, changedAlone{}), saveConfirmed{}, ask{})
+	if s.offersTo("away") {
+		t.Error("the offer has outlived a change of this node alone")
+	}
+}
+
+func TestNewIntentionWinsAgainstAPartnerWhoseClockIsAhead(t *testing.T) {
+	var s configSync
+	ahead := api.Confirmed{Stamp: noon.Add(time.Hour).UnixMilli(), Digest: "other"}
+	s.step(noon, runsOld, heard{Exchange: api.Exchange{Node: "lvs2", Confirmed: ahead}})
+	s.step(noon, runsOld, changedAlone{})
+	if s.confirmed.Stamp <= ahead.Stamp {
+		t.Errorf("the stamp is %d, want more than %d", s.confirmed.Stamp, ahead.Stamp)
+	}
+}
+
+func TestStartWithOtherFilesEndsTheOffer(t *testing.T) {
+	if s := newConfigSync(oldOffer, nil, runsOld); !reflect.DeepEqual(s.confirmed, oldOffer) {
+		t.Errorf("with the same files, the intention is %+v", s.confirmed)
+	}
+	if s := newConfigSync(newOffer, nil, runsOld); !reflect.DeepEqual(s.confirmed, api.Confirmed{Stamp: newOffer.Stamp}) {
+		t.Errorf("with other files, the intention is %+v", s.confirmed)
+	}
+}
+
+func TestOnlyTheLatestConfigurationsAreRemembered(t *testing.T) {
+	var s configSync
+	for i := range maxReplaced + 1 {
+		s.step(noon, runsOld, installed{digest: fmt.Sprint(i + 1), before: fmt.Sprint(i)})
+	}
+	if got := s.confirmed.Replaced; len(got) != maxReplaced || got[0] != "1" {
+		t.Errorf("the offer replaces %q, want the last %d", got, maxReplaced)
+	}
+}
