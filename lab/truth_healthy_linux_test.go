@@ -16,8 +16,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netns"
+
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/osthread"
 	"github.com/haldir-lb/haldir/internal/util/rawip"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
@@ -70,10 +73,12 @@ func TestVerdictIgnoresOrdinaryTraffic(t *testing.T) {
 	}
 	y.watch(time.Minute)
 
+	trying, giveUp := context.WithCancel(ctx)
+	defer giveUp()
 	for i, mode := range yardModes {
 		to := y.listens[mode+"-kept"]
 		y.drop(y.Node(realName(i)), fmt.Sprintf("tcp dport %d tcp flags syn", to.Port()))
-		y.try(ctx, to)
+		y.try(trying, to)
 	}
 	y.expect("only open connections work", func(status api.Status) error {
 		if !status.Pair.Served {
@@ -84,6 +89,7 @@ func TestVerdictIgnoresOrdinaryTraffic(t *testing.T) {
 		}
 		return nil
 	})
+	giveUp()
 	outage := func(what, want string) {
 		y.expect(what, func(status api.Status) error {
 			if status.Pair.Served || !strings.Contains(status.Pair.Text+status.Pair.Remedy, want) {
@@ -270,10 +276,12 @@ func throughProxy(to netip.AddrPort) netip.AddrPort {
 	return netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), to.Port())
 }
 
+// dial connects from the client. It has its own thread, so that it does not delay other clients.
 func (y *yard) dial(protocol string, to netip.AddrPort, timeout time.Duration) (conn net.Conn, err error) {
-	err = y.Node(Client).Do(func() (err error) {
-		conn, err = net.DialTimeout(protocol, to.String(), timeout)
-		return err
+	osthread.Do(func() {
+		if err = netns.Set(y.Node(Client).ns.fd); err == nil {
+			conn, err = net.DialTimeout(protocol, to.String(), timeout)
+		}
 	})
 	return conn, err
 }
