@@ -90,9 +90,10 @@ func (s *service) countAll(now time.Time, dests []ipvsctl.LiveDest) {
 		sum.inPackets += d.Stats.InPackets
 		sum.outPackets += d.Stats.OutPackets
 		sum.active += d.ActiveConns
+		sum.inactive += d.InactiveConns
 		s.nat = d.Forward == ipvsctl.NAT
 	}
-	if sum.inPackets > s.sum.inPackets {
+	if sum.inPackets > s.sum.inPackets || sum.inactive > s.sum.inactive { // the counters of packets lag
 		s.asked = now
 	}
 	if sum.outPackets > s.sum.outPackets {

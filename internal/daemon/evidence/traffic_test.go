@@ -248,6 +248,21 @@ func TestFullServers(t *testing.T) {
 	expect("below the lower limit", 10, calm)
 }
 
+// The numbers of connections show the last clients up to two seconds before the counters of packets do.
+func TestFullServersAreNoOutageWhileClientsGetAnswers(t *testing.T) {
+	for pause := 10; pause < 20; pause++ {
+		k := newKernel(ipvsctl.TCP, ipvsctl.NAT, 0)
+		k.dests[0].Upper = 1
+		k.dests[1].Upper = 1
+		k.run(pause)
+		k.open(alice, 0).request()
+		k.open(alice, 1).request()
+		if got := k.run(4); got != warning {
+			t.Errorf("after a pause of %d s: got %v, want %v", pause, got, warning)
+		}
+	}
+}
+
 func TestOnlyNewCompleteConnectionsAreEvidence(t *testing.T) {
 	k := newKernel(ipvsctl.TCP, ipvsctl.DR, 0)
 	k.open(alice, 0).connect()
