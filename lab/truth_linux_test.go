@@ -196,6 +196,11 @@ func (s *site) agree(what string, c *asker, want share) {
 			someThrough: status.Pair.Served && strings.Contains(problems, rs2) && !strings.Contains(problems, rs1+":") && !strings.Contains(problems, rs1+"]"),
 			noneThrough: !status.Pair.Served && status.Pair.Remedy != "",
 		}
+		if s.protocol == "udp" { // datagrams may need no answer, so they cause only a warning
+			both := strings.Contains(problems, rs1) && strings.Contains(problems, rs2)
+			unproven := strings.Contains(status.Pair.Text, "d1 has the address")
+			agrees[noneThrough] = status.Pair.Served && unproven && both && strings.Contains(problems, "need no answer")
+		}
 		if got != want || !agrees[got] {
 			return fmt.Errorf("the client gets %q of its requests through, want %s and a status that agrees", got, want)
 		}
@@ -208,6 +213,9 @@ func (s *site) agree(what string, c *asker, want share) {
 func (s *site) monitor(what string, got share) {
 	s.t.Helper()
 	want := map[share]string{allThrough: "0 OK: d1 serves", someThrough: "1 Warning: d1 serves", noneThrough: "2 Not served: "}[got]
+	if s.protocol == "udp" && got == noneThrough {
+		want = "1 Warning: d1 has the address"
+	}
 	s.await(what+": status --check", func(ctx context.Context) error {
 		out, err := s.d1.Haldir(ctx, "status", "--check", "--run-dir", s.d1.RunDir())
 		code := 0
