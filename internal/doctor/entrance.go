@@ -41,6 +41,13 @@ type Entrance struct {
 	// What describes the state. If that is Doubtful, it begins with "whether".
 	What   string
 	Remedy string
+	// Target is that of the tracker of a tracked server.
+	Target string
+	// Missed is where the server listens, if that is at a virtual address and not where its tracker asks.
+	Missed netip.AddrPort
+	// Untested is a virtual address of this host at which only a UDP socket on all addresses listens. Only a request
+	// shows whether the server answers from that address.
+	Untested netip.AddrPort
 }
 
 // EntranceProtocols returns the protocols whose sockets Inspect has to know. The result needed is false if there is no entrance.
@@ -110,7 +117,9 @@ func Inspect(in Input) Inspection {
 		case b.OnlyEnds:
 			unclosed = append(unclosed, b)
 		default:
-			found.Entrances = append(found.Entrances, Entrance{router.Name, b.Service, b.Listen, Closed, b.What, b.Remedy})
+			found.Entrances = append(found.Entrances, Entrance{
+				Router: router.Name, Service: b.Service, Listen: b.Listen, State: Closed, What: b.What, Remedy: b.Remedy,
+			})
 		}
 	}
 	found.Entrances = append(found.Entrances, p.serverEntrances()...)
@@ -147,8 +156,8 @@ func (p *examination) serverEntrances() (all []Entrance) {
 
 // trackedServer is a server on this host that a tracker checks at a loopback address.
 type trackedServer struct {
-	name, protocol string
-	at             netip.AddrPort
+	name, target, protocol string
+	at                     netip.AddrPort
 }
 
 // trackedServers returns the tracked servers of a block. A block with services has none, because its clients are
@@ -156,13 +165,13 @@ type trackedServer struct {
 // asks the manager of a cluster, which clients do not use.
 func trackedServers(c *config.Config, v config.VRRP) (all []trackedServer) {
 	trackers := slicesx.Filter(c.Trackers(v), func(t config.Tracker) bool {
-		return v.Priority != 0 && t.Kind == config.TrackCheck && t.OfServer() && t.Check.Port != 0
+		return v.Priority != 0 && t.Kind == config.TrackCheck && c.DecidesService(v, t) && t.Check.Port != 0
 	})
 	if others := slicesx.Filter(trackers, func(t config.Tracker) bool { return !t.Leader }); len(others) > 0 {
 		trackers = others
 	}
 	for _, t := range trackers {
-		s := trackedServer{t.Name(), "tcp", netip.AddrPortFrom(t.Address, t.Check.Port)}
+		s := trackedServer{t.Name(), t.Target(), "tcp", netip.AddrPortFrom(t.Address, t.Check.Port)}
 		if t.Check.Type == "udp" || t.Check.Type == "dns" {
 			s.protocol = "udp"
 		}
@@ -272,13 +281,22 @@ type examined struct {
 
 // entrance judges a tracked server.
 func (p *examination) entrance(v config.VRRP, s trackedServer, refusals map[request]refusal) examined {
-	e, vips := examined{Entrance: Entrance{Router: v.Name}}, p.clientAddresses(v)
+	e, vips := examined{Entrance: Entrance{Router: v.Name, Target: s.target}}, p.clientAddresses(v)
 	tracked, others := p.offered(v, s)
+	if len(tracked) > 0 && !p.listens(s.protocol, s.at) {
+		e.Missed = tracked[0].to
+	}
 	passes := func(r request) bool { return refusals[r] == refusal{} }
 	switch open, deaf := slices.IndexFunc(tracked, passes), p.deafFamily(v, s); {
 	case open >= 0 && deaf.IsValid():
 		e.id, e.evidence, e.State = "not-listening", p.listenersAt(s.protocol, deaf.Port()), Closed
 		e.What, e.Remedy = fmt.Sprintf("nothing listens on %s %s", s.protocol, deaf), fmt.Sprintf("let the server that %s checks listen on IPv4 and IPv6", s.name)
+		return e
+	case open >= 0 && s.protocol == "udp" && !slices.Contains(p.Host.Listeners, facts.Listener{Protocol: "udp", At: tracked[open].to}):
+		e.What = "it listens on all addresses, and may answer from the wrong one"
+		if to := tracked[open].to; len(p.Host.Has(to.Addr())) > 0 {
+			e.Untested = to
+		}
 		return e
 	case open >= 0:
 		e.State, e.What = Open, fmt.Sprintf("a server listened on %s", tracked[open].to)

@@ -1,6 +1,8 @@
 package doctor
 
 import (
+	"net"
+	"net/netip"
 	"strings"
 	"testing"
 )
@@ -73,5 +75,29 @@ func TestEntrancesForTheDaemon(t *testing.T) {
 				t.Errorf("got %+v, want state %d and %q", got, c.want, c.what)
 			}
 		})
+	}
+}
+
+func TestSocketsThatAreNotEnoughEvidence(t *testing.T) {
+	native(t)
+	vip := netip.MustParseAddrPort("192.0.2.100:80")
+
+	w := master(t, "dr")
+	proxy("", vip.String())(w)
+	if got := w.inspect().Entrances; len(got) != 1 || got[0].State != Open || got[0].Missed != vip {
+		t.Errorf("a server on only the virtual address: %+v", got)
+	}
+
+	w = master(t, "dr")
+	w.cfg = load(t, "d1", strings.Replace(trackerText, "port = 80", `type = "dns", port = 80, name = "example.org"`, 1))
+	w.do(func() error {
+		conn, err := net.ListenPacket("udp4", ":80")
+		if err == nil {
+			t.Cleanup(func() { _ = conn.Close() })
+		}
+		return err
+	})
+	if got := w.inspect().Entrances; len(got) != 1 || got[0].State != Doubtful || got[0].Untested != vip {
+		t.Errorf("a UDP socket on all addresses: %+v", got)
 	}
 }

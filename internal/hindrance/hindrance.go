@@ -30,6 +30,7 @@ const (
 	ServerNeverUp Kind = "server-never-up" // the same, if none of these trackers has ever been up
 	UnitFailed    Kind = "unit-failed"     // the subject is the unit
 	UnitStopped   Kind = "unit-stopped"    // the subject is a unit that an operator has stopped
+	UnitElsewhere Kind = "unit-elsewhere"  // the subject is the node on which a unit has not stopped, if it is known
 	FailedBefore  Kind = "failed-before"   // the last attempt to get a resource failed; the subject is the unit, if any
 )
 
@@ -81,7 +82,7 @@ func (h Hindrance) Bars() bool {
 
 // Harms reports whether clients fail, or might, while a node with the hindrance is master.
 func (h Hindrance) Harms() bool {
-	return h.Is(Host, ServerDown, ServerNeverUp, UnitFailed, UnitStopped, FailedBefore, Address, Pools, Unchecked)
+	return h.Is(Host, ServerDown, ServerNeverUp, UnitFailed, UnitStopped, UnitElsewhere, FailedBefore, Address, Pools, Unchecked)
 }
 
 // String describes the hindrance for people, without the name of its node. It is empty for the zero value.

@@ -67,6 +67,8 @@ type Factor struct {
 	// Server is true if the tracker shows whether a server on this host answers clients. NeverUp is true if the tracker
 	// has never been up on this host.
 	Server, NeverUp bool
+	// Misdirected is true if the server listens for clients, but not where the tracker asks.
+	Misdirected bool
 	// Follows is true if the tracker is down only because another node is the leader, or none is. That is no fault.
 	Follows bool
 }
@@ -254,6 +256,9 @@ func namesOf(factors []Factor, matches func(Factor) bool) (names []string) {
 func (f Factor) state() string {
 	if f.Reads && f.Status == Up {
 		return fmt.Sprintf("contains %d", f.Number)
+	}
+	if f.Misdirected && f.Status == Down {
+		return "asks the wrong address"
 	}
 	return f.Status.String()
 }

@@ -68,7 +68,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 		name: "preempt", kind: boolean{}, preset: "true", in: in(func(v *config.VRRP) *bool { return &v.Preempt }),
 		value: valueOf(func(v *config.VRRP) any { return v.Preempt || v.LeaderStays }), // 0.4.0 must compute the same digest
 		parts: valueOf(func(v *config.VRRP) any { return v.Preempt }),
-		help:  "Whether a node with a higher priority takes over from a working master.",
+		help:  "Whether a node with a higher priority takes over from a working master. With a tracker that has leader = true, the default is false.",
 	},
 	key{
 		name: "preempt_delay", kind: span{high: time.Hour}, preset: `"0s"`, sample: `"30s"`, traits: brief | implied, in: in(func(v *config.VRRP) *time.Duration { return &v.PreemptDelay }),

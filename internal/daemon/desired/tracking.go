@@ -22,6 +22,8 @@ type TrackerStates struct {
 	Pools   map[ipvsctl.ServiceKey]Pool
 	// Proven holds the IDs of the trackers that have been up on this node since they were configured.
 	Proven map[string]bool
+	// Misdirected holds the targets of the trackers whose servers listen only at a virtual address.
+	Misdirected map[string]bool
 	// Late is true once the trackers have had enough time for a first result. From then on, a weighted tracker counts
 	// as failed while its state is unknown.
 	Late bool
@@ -66,7 +68,8 @@ func EffectivePriorities(c *config.Config, routers []config.VRRP, r TrackerState
 func (r TrackerStates) Factor(c *config.Config, v config.VRRP, t config.Tracker) track.Factor {
 	f := t.Factor()
 	f.Status, f.Number = r.status(c, t)
-	f.Server = c.DecidesService(v, t)
+	f.Misdirected = len(r.Misdirected) > 0 && r.Misdirected[t.Target()]
+	f.Server = c.DecidesService(v, t) && !f.Misdirected
 	f.NeverUp = !r.Proven[t.ID()]
 	f.LastResort = f.NeverUp && t.OnlyFindsServer() && !c.IsAnycast(v.Name) || c.KeepsIfAllDown(v)
 	if t.Leader {

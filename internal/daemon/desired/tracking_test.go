@@ -181,6 +181,19 @@ func TestWeightedTrackerDoesNotDecideNextToOneWithoutAWeight(t *testing.T) {
 	}
 }
 
+func TestMisdirectedTrackerShowsNoOutage(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	proxy := config.Tracker{Kind: config.TrackCheck, Subject: "proxy", Address: netip.MustParseAddr("127.0.0.1"), Check: &config.Check{Type: "tcp"}}
+	c.VRRP[0].Track = []config.Tracker{proxy}
+	r := TrackerStates{
+		Health:      map[string]healthcheck.Verdict{proxy.Target(): {Status: healthcheck.Down}},
+		Misdirected: map[string]bool{proxy.Target(): true},
+	}
+	if got := EffectivePriorities(c, c.VRRP, r, nil)["edge"]; got.Servers.Exists() || got.Why != "proxy asks the wrong address" {
+		t.Errorf("%+v", got)
+	}
+}
+
 // A tracker is forgotten when it leaves the configuration.
 func TestProvenTrackersAreThoseOfTheConfiguration(t *testing.T) {
 	c := configtest.Pair("lvs1")

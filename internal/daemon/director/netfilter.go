@@ -21,6 +21,7 @@ var (
 // netfilter to the loop.
 func inspectHost(d *Director) func(context.Context, time.Time, *config.Config) []doctor.Entrance {
 	var last desired.Firewall
+	var mistaken bool
 	return func(ctx context.Context, now time.Time, c *config.Config) []doctor.Entrance {
 		found := d.Inspect(ctx, now, c)
 		d.env.Problems.Set(unclosedConnections, found.Unclosed)
@@ -31,6 +32,10 @@ func inspectHost(d *Director) func(context.Context, time.Time, *config.Config) [
 				d.host.firewall = found.Firewall
 				d.touch()
 			})
+		}
+		if mistaken || len(found.Mistakes) > 0 {
+			mistaken = len(found.Mistakes) > 0
+			_ = d.do(ctx, func() { d.recordMistakes(found.Mistakes) })
 		}
 		return found.Entrances
 	}

@@ -18,6 +18,8 @@ type tracking struct {
 	// reboot. It is replaced, never changed.
 	proven map[string]bool
 	proofs uint64 // how often proven has changed
+	// misdirected is the value of TrackerStates.Misdirected. It is replaced, never changed.
+	misdirected map[string]bool
 
 	loaded time.Time // when the running configuration was loaded
 	stale  bool      // the applier has met or lost a trouble
@@ -69,6 +71,7 @@ func (d *Director) trackerStates(now time.Time) (r desired.TrackerStates, next t
 	r = desired.TrackerStates{
 		Health: d.health.verdicts, Pools: d.host.desired.Pools, Numbers: d.health.numbers, Proven: t.proven, Late: now.Sub(t.loaded) >= firstCheckTimeout,
 	}
+	r.Misdirected = t.misdirected
 	r.Links, next = t.readLinks(now, d.index.Config, &d.links)
 	return r, next
 }

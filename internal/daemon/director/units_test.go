@@ -298,6 +298,11 @@ func TestMasterStopsUnitsBeforeItYields(t *testing.T) {
 		if got, want := p.verdicts(), "but wg.service, which has not stopped on lvs1, cannot start there."; !strings.Contains(got, want) {
 			t.Errorf("verdict %q, want %q in it", got, want)
 		}
+		for name, n := range p.nodes {
+			if got, err := n.director.backend.Status(t.Context()); err != nil || !strings.HasPrefix(got.Pair.Remedy, "end the unit on lvs1") {
+				t.Errorf("the remedy on %s is %q (%v)", name, got.Pair.Remedy, err)
+			}
+		}
 		s.mu.Lock()
 		s.stuck = ""
 		s.mu.Unlock()

@@ -54,6 +54,7 @@ const (
 
 // Inspector examines the sockets and the firewall of this host. The zero value is ready to use.
 type Inspector struct {
+	servers    localServers
 	packets    []nftrace.Packet // of the last test of the firewall
 	result     *facts.Segment
 	generation uint32 // of the rules after that test
@@ -66,6 +67,7 @@ type Inspector struct {
 // Inspection is the result of an Inspector.
 type Inspection struct {
 	Entrances []doctor.Entrance
+	Mistakes  []Mistake
 	Firewall  desired.Firewall // its map is never changed
 	// Unclosed reports that the firewall drops the ends of connections, and Full that the conntrack table is full.
 	Unclosed, Full error
@@ -102,6 +104,7 @@ func (i *Inspector) Inspect(ctx context.Context, now time.Time, c *config.Config
 		Entrances: found.Entrances, Unclosed: found.Unclosed,
 		Firewall: desired.Firewall{Exempt: i.exempt, TracksIPVS: found.TracksIPVS},
 	}
+	result.Mistakes = i.servers.examine(ctx, c, result.Entrances)
 	if len(c.Services) > 0 {
 		result.Full = conntrack.Read().Full()
 	}

@@ -77,6 +77,11 @@ func tryTrackers(ctx context.Context, cfg *config.Config, wanted func(config.Tra
 	return failed
 }
 
+// Misdirected returns the line about a tracker whose server listens only at a different address.
+func Misdirected(t config.Tracker, server facts.Server) string {
+	return describeFailure(t, healthcheck.Result{Reason: healthcheck.ReasonRefused}, []facts.Server{server})
+}
+
 // describeFailure returns a line about a tracker that failed.
 func describeFailure(t config.Tracker, r healthcheck.Result, servers []facts.Server) string {
 	reason, remedy := explainFailure(t, r, servers)

@@ -125,7 +125,7 @@ func (b *block) lack(v node.View) hindrance.Hindrance {
 	if r := b.first(Exclusive, func(r *resource) bool { return waits && r.Goal() == Away }); r != nil {
 		other := cmp.Or(b.others.runsOn, "the other node")
 		detail := fmt.Sprintf("%s, which has not stopped on %s, cannot start", r.spec.Name, other)
-		return hindrance.Of(hindrance.Host).Described(detail)
+		return hindrance.Of(hindrance.UnitElsewhere, b.others.runsOn).Described(detail)
 	}
 	for _, r := range b.resources {
 		if r.failed.Exists() && r.Goal() == Away && !role.State.Holds() && v.Now.Sub(r.failedAt) < failureMemory {

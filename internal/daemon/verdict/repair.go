@@ -88,6 +88,9 @@ func repairResource(on pair.On) string {
 	switch {
 	case on.Lack.Is(hindrance.UnitStopped):
 		return fmt.Sprintf("run systemctl start %s on %s", unit, on.Node)
+	case on.Lack.Is(hindrance.UnitElsewhere):
+		other := cmp.Or(on.Lack.Subjects.First(), "the other node")
+		return fmt.Sprintf("end the unit on %s with systemctl kill, or switch %s off", other, other)
 	case on.Lack.Is(hindrance.UnitFailed):
 		return fmt.Sprintf("systemctl status %s on %s shows the cause", unit, on.Node)
 	case on.Lack.Is(hindrance.FailedBefore) && unit != "":

@@ -1,0 +1,38 @@
+package director
+
+import (
+	"errors"
+	"log/slog"
+	"maps"
+	"strings"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/daemon/evidence"
+	"github.com/haldir-lb/haldir/internal/util/problems"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+var mistakenServer = problems.Kind{Log: "a server on this node is set up wrongly", Level: slog.LevelWarn}
+
+// recordMistakes records what is wrong with the tracked servers of this host.
+func (d *Director) recordMistakes(all []evidence.Mistake) {
+	misdirected := make(map[string]bool)
+	var texts []string
+	for _, m := range all {
+		if m.Misdirected {
+			misdirected[m.Target] = true
+		}
+		if !m.Misdirected || d.health.verdicts[m.Target].Status == healthcheck.Down {
+			texts = slicesx.Include(texts, m.Text)
+		}
+	}
+	if !maps.Equal(misdirected, d.tracking.misdirected) {
+		d.tracking.misdirected = misdirected
+		d.tracking.stale = true
+	}
+	var err error
+	if len(texts) > 0 {
+		err = errors.New(strings.Join(texts, "; "))
+	}
+	d.env.Problems.Set(mistakenServer, err)
+}

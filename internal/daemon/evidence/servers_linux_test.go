@@ -1,0 +1,65 @@
+package evidence
+
+import (
+	"net"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// tracking returns a configuration with one tracker of a port on loopback.
+func tracking(kind string, options healthcheck.Options, port uint16) (*config.Config, config.Tracker) {
+	t := config.Tracker{
+		Kind: config.TrackCheck, Subject: "local", Address: netip.MustParseAddr("127.0.0.1"),
+		Check: &config.Check{Type: kind, Options: options, Port: port},
+	}
+	c := configtest.Pair("lvs1")
+	c.VRRP[0].Track = []config.Tracker{t}
+	return c, t
+}
+
+// 127.0.0.2 stands for the virtual address.
+func TestUDPServerMustAnswerFromTheVirtualAddress(t *testing.T) {
+	for bound, right := range map[string]bool{"0.0.0.0:0": false, "127.0.0.2:0": true} {
+		conn, err := net.ListenPacket("udp4", bound)
+		testenv.Must(t, err)
+		defer conn.Close()
+		go func() {
+			for {
+				_, from, err := conn.ReadFrom(make([]byte, 16))
+				if err != nil {
+					return
+				}
+				_, _ = conn.WriteTo([]byte("a"), from)
+			}
+		}()
+		vip := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.2"), uint16(conn.LocalAddr().(*net.UDPAddr).Port))
+		c, tracker := tracking("udp", `{"send_hex":"61","expect_hex":"61"}`, vip.Port())
+		var s localServers
+		var mistakes []Mistake
+		var found []doctor.Entrance
+		testenv.Await(t, "a result for "+bound, func() bool {
+			found = []doctor.Entrance{{Target: tracker.Target(), Untested: vip}}
+			mistakes = s.examine(t.Context(), c, found)
+			return len(mistakes) > 0 || found[0].State == doctor.Open
+		})
+		if open := found[0].State == doctor.Open; open != right || (len(mistakes) == 0) != right {
+			t.Errorf("on %s: %+v, with the mistakes %+v", bound, found[0], mistakes)
+		}
+	}
+}
+
+func TestMisdirectedTrackerGetsTheSentenceOfCheck(t *testing.T) {
+	c, tracker := tracking("tcp", "", 80)
+	found := []doctor.Entrance{{Target: tracker.Target(), Missed: netip.MustParseAddrPort("192.0.2.100:80")}}
+	got := new(localServers).examine(t.Context(), c, found)
+	if len(got) != 1 || !got[0].Misdirected || !strings.Contains(got[0].Text, "listens only on 192.0.2.100:80") {
+		t.Errorf("mistakes %+v", got)
+	}
+}
