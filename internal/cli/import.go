@@ -59,7 +59,8 @@ standard input. Save the table with numeric addresses: ipvsadm-save -n.`,
 }
 
 func (c *importCommand) importIPVS(args []string) error {
-	name, from := "standard input", io.Reader(os.Stdin)
+	name := "standard input"
+	var from io.Reader = os.Stdin
 	if len(args) > 0 && args[0] != "-" {
 		file, err := os.Open(args[0])
 		if err != nil {
@@ -79,7 +80,8 @@ func (c *importCommand) importKeepalived(args []string) error {
 			node, file = "", arg
 		}
 		if node == "" && len(args) > 1 {
-			return usagef("%s: which node does this file belong to? With several files use NODE=FILE, as in lvs1=%s", arg, arg)
+			return usagef(
+				"%s: which node does this file belong to? With several files use NODE=FILE, as in lvs1=%s", arg, arg)
 		}
 		if n, err := strconv.ParseUint(file, 10, 8); err == nil && n > 0 && node != "" {
 			sources[i] = keepalived.Source{Node: node, Priority: int(n)}
@@ -89,7 +91,13 @@ func (c *importCommand) importKeepalived(args []string) error {
 		if err != nil {
 			return usage(err)
 		}
-		sources[i] = keepalived.Source{Node: node, Path: path, Name: file, Here: addressesOf, Refused: script.SafeCommand}
+		sources[i] = keepalived.Source{
+			Node:    node,
+			Path:    path,
+			Name:    file,
+			Here:    addressesOf,
+			Refused: script.SafeCommand,
+		}
 	}
 	return c.printImport(keepalived.Import(os.DirFS("/"), sources))
 }

@@ -9,8 +9,11 @@ import (
 // addresses translates the virtual addresses, and the excluded ones, which adverts do not list.
 func (t *translator) addresses(s *statement, r *router) (listed, excluded []string) {
 	for _, a := range s.entries("virtual_ipaddress") {
-		if p, ok := prefix(a.name); ok && len(r.addresses) > 0 && p.Addr().Is6() != r.addresses[0].Addr().Is6() {
-			t.notes.do(a.Place, a.name, "keepalived ignores it, because the first address has a different family: move it to virtual_ipaddress_excluded, or to the key `also` of haldir")
+		p, ok := prefix(a.name)
+		if ok && len(r.addresses) > 0 && p.Addr().Is6() != r.addresses[0].Addr().Is6() {
+			t.notes.do(a.Place, a.name,
+				"keepalived ignores it, because the first address has a different family: "+
+					"move it to virtual_ipaddress_excluded, or to the key `also` of haldir")
 			continue
 		}
 		listed = append(listed, t.address(a, r)...)
@@ -38,7 +41,8 @@ func (t *translator) address(a *statement, r *router) []string {
 			switch device := words.next(); device {
 			case r.ifname, r.mac:
 			case "lo":
-				t.notes.differs(a.Place, "dev lo", "the address is on the interface of the virtual router, because haldir puts none on lo")
+				t.notes.differs(a.Place, "dev lo",
+					"the address is on the interface of the virtual router, because haldir puts none on lo")
 			default:
 				text += " dev " + device
 				elsewhere = true
@@ -70,8 +74,9 @@ func (t *translator) address(a *statement, r *router) []string {
 // noTrack adds a note if an address or a route on another interface has no_track.
 func (t *translator) noTrack(s *statement) {
 	if slices.Contains(s.args, "no_track") {
-		t.notes.do(s.Place, "no_track", "haldir has no such option, so a node that loses this address or route with its "+
-			"interface hands over to one that has it: if it must not, remove the address or route from the result")
+		t.notes.do(s.Place, "no_track",
+			"haldir has no such option, so a node that loses this address or route with its "+
+				"interface hands over to one that has it: if it must not, remove the address or route from the result")
 	}
 }
 
@@ -95,7 +100,7 @@ func (t *translator) routes(s *statement, r *router) {
 // destination.
 func (t *translator) route(s *statement, r *router) string {
 	const oneHop = "haldir uses only the first next hop of a route"
-	kind, to, rest, onlink := "", "", "", ""
+	var kind, to, rest, onlink string
 	hops := 0
 	for words := s.words(); len(words) > 0; {
 		switch word := words.next(); word {
@@ -105,7 +110,8 @@ func (t *translator) route(s *statement, r *router) string {
 			to = words.next()
 		case "via", "gw":
 			gateway := words.next()
-			if hops++; hops == 1 {
+			hops++
+			if hops == 1 {
 				rest += " via " + gateway
 			}
 		case "or":
@@ -134,11 +140,13 @@ func (t *translator) route(s *statement, r *router) string {
 			words.next()
 		case "inet", "inet6", "no_track":
 		default:
-			if _, ok := prefix(word); ok && to == "" || word == "default" {
+			_, isPrefix := prefix(word)
+			if (isPrefix && to == "") || word == "default" {
 				to = word
 				continue
 			}
-			t.notes.differs(s.Place, strings.TrimSpace(word+" "+words.next()), "a route can have only a destination, via, dev, src, metric, table and onlink")
+			t.notes.differs(s.Place, strings.TrimSpace(word+" "+words.next()),
+				"a route can have only a destination, via, dev, src, metric, table and onlink")
 		}
 	}
 	if p, ok := prefix(to); ok && p.Bits() == 0 {
@@ -157,7 +165,8 @@ func (t *translator) route(s *statement, r *router) string {
 // rule returns a routing rule in the syntax of the ip command. A rule without a priority gets the priority that
 // keepalived would assign.
 func (t *translator) rule(s *statement) string {
-	text, has := "", false
+	text := ""
+	hasPriority := false
 	for words := s.words(); len(words) > 0; {
 		switch word := words.next(); word {
 		case "from", "to", "iif", "fwmark":
@@ -166,13 +175,14 @@ func (t *translator) rule(s *statement) string {
 			text += " lookup " + words.next()
 		case "priority", "preference", "pref", "order":
 			text += " priority " + words.next()
-			has = true
+			hasPriority = true
 		case "inet", "inet6", "no_track":
 		default:
-			t.notes.differs(s.Place, strings.TrimSpace(word+" "+words.next()), "a rule can have only from, to, iif, fwmark, lookup and priority")
+			t.notes.differs(s.Place, strings.TrimSpace(word+" "+words.next()),
+				"a rule can have only from, to, iif, fwmark, lookup and priority")
 		}
 	}
-	if !has {
+	if !hasPriority {
 		text += " priority " + strconv.Itoa(16384-t.ordered)
 		t.ordered++
 	}

@@ -24,7 +24,8 @@ func (t *translator) checkChangeover(r *router, others []Source) {
 				"haldir advertises a placeholder, and each program drops the adverts of the other. "+
 				"Stop keepalived on the backup and then on the master, before you start haldir on the master")
 		}
-		at, about := own.item("priority").Place, fmt.Sprint("priority ", own.priority)
+		at := own.item("priority").Place
+		about := fmt.Sprint("priority ", own.priority)
 		if own.priority >= takeoverPriority || own.priority+raise >= maxWeighted {
 			t.notes.do(at, about, "is too high for the switch, in which the other node takes over with %d: "+
 				"first lower the priorities in keepalived, so that they stay below that with their weights, "+

@@ -12,6 +12,11 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
+// checkers are the keywords of the checks that are translated.
+var checkers = []string{
+	"TCP_CHECK", "HTTP_GET", "SSL_GET", "SMTP_CHECK", "DNS_CHECK", "MISC_CHECK", "PING_CHECK", "UDP_CHECK",
+}
+
 // real is a real_server as a [[service.real]] table.
 type real struct {
 	*block
@@ -34,26 +39,32 @@ func (t *translator) real(vs, s *statement, v *service) *real {
 	server := serverAddress(a, port, v.forward)
 	if t.isItsOnlyRealServer(vs) {
 		server = "local"
-		t.notes.do(s.Place, s.text(), "differs between the nodes, and became \"local\", the node itself: if it is not, list the real servers of all nodes instead")
+		t.notes.do(s.Place, s.text(),
+			"differs between the nodes, and became \"local\", the node itself: "+
+				"if it is not, list the real servers of all nodes instead")
 	}
 	r.text(s.Place, "address", server)
 	w := cmp.Or(s.get("weight"), vs.get("weight"))
 	r.weight = t.number(w, 0, 0, 65535, 1)
 	dynamic := firstOf(s.all("MISC_CHECK"), func(c *statement) bool { return c.get("misc_dynamic").truth() })
-	switch at := dynamic.get("misc_dynamic"); {
+	at := dynamic.get("misc_dynamic")
+	switch {
 	case at != nil && r.weight != 100:
 		r.number(at.Place, "weight", 100)
-		t.notes.differs(at.Place, at.name, "the exit status sets a share of the weight. The weight is now 100, so that a status has the same meaning: 52 is weight 50. After status 0 the weight is 100, not %d", r.weight)
+		t.notes.differs(at.Place, at.name,
+			"the exit status sets a share of the weight. "+
+				"The weight is now 100, so that a status has the same meaning: 52 is weight 50. "+
+				"After status 0 the weight is 100, not %d", r.weight)
 	case r.weight != 1:
 		r.number(w.Place, "weight", r.weight)
 	}
-	for _, limit := range [][2]string{{"upper", "uthreshold"}, {"lower", "lthreshold"}} {
-		l := s.get(limit[1])
+	for _, limit := range []struct{ key, keyword string }{{"upper", "uthreshold"}, {"lower", "lthreshold"}} {
+		l := s.get(limit.keyword)
 		if n := t.number(l, 0, 0, 1<<31-1, 0); n > 0 {
-			r.number(l.Place, limit[0], n)
+			r.number(l.Place, limit.key, n)
 		}
 	}
-	for _, c := range s.all("TCP_CHECK", "HTTP_GET", "SSL_GET", "SMTP_CHECK", "DNS_CHECK", "MISC_CHECK", "PING_CHECK", "UDP_CHECK") {
+	for _, c := range s.all(checkers...) {
 		for _, one := range hosts(c) {
 			r.checks = append(r.checks, t.check(one, s, vs, port, v)...)
 		}
@@ -76,7 +87,8 @@ func hosts(c *statement) []*statement {
 func (t *translator) check(c, rs, vs *statement, port string, v *service) []*block {
 	lookup := func(name string) *statement { return cmp.Or(c.get(name), rs.get(name), vs.get(name)) }
 	b := newBlock(c.Place, "[service.check]")
-	retries, pause := 1, second // the default values of keepalived
+	retries := 1 // the default values of keepalived
+	pause := second
 	switch c.name {
 	case "TCP_CHECK":
 		b.text(c.Place, "type", "tcp")
@@ -88,7 +100,8 @@ func (t *translator) check(c, rs, vs *statement, port string, v *service) []*blo
 	case "HTTP_GET", "SSL_GET":
 		pause = 3 * second
 	case "DNS_CHECK":
-		retries, pause = 3, 0 // no different interval after a failure
+		retries = 3
+		pause = 0 // no different interval after a failure
 		b.text(c.Place, "type", "dns")
 		t.notes.differs(c.Place, c.name, "also fails if the answer has no record of the requested type")
 		if n := c.get("name"); n != nil && n.arg(0) != "." {
@@ -129,7 +142,8 @@ func (t *translator) check(c, rs, vs *statement, port string, v *service) []*blo
 	delay, every := t.positive("delay_loop", time.Minute, c, rs, vs)
 	every = t.within(delay, every, 100*time.Millisecond, time.Hour, time.Millisecond)
 	pause = cmp.Or(pause, every)
-	name, wait := "connect_timeout", 5*second
+	name := "connect_timeout"
+	wait := 5 * second
 	if c.name == "MISC_CHECK" {
 		name, wait = "misc_timeout", every
 	}
@@ -139,7 +153,8 @@ func (t *translator) check(c, rs, vs *statement, port string, v *service) []*blo
 	b.duration(c.Place, "every", every)
 	if fall > 1 {
 		doubt := lookup("delay_before_retry")
-		b.duration(c.Place, "every_doubt", t.within(doubt, t.seconds(doubt, 0, pause), 100*time.Millisecond, time.Hour, time.Millisecond))
+		pause = t.seconds(doubt, 0, pause)
+		b.duration(c.Place, "every_doubt", t.within(doubt, pause, 100*time.Millisecond, time.Hour, time.Millisecond))
 	}
 	b.duration(c.Place, "timeout", timeout)
 	b.number(c.Place, "fall", fall)
@@ -155,7 +170,8 @@ func (t *translator) check(c, rs, vs *statement, port string, v *service) []*blo
 		one := newBlock(u.Place, b.head)
 		t.page(c, u, lookup("virtualhost"), one)
 		for _, it := range b.items {
-			one.items = append(one.items, new(*it)) // a copy, because haldir might refuse the key in only one of the checks
+			// A copy, because haldir might refuse the key in only one of the checks.
+			one.items = append(one.items, new(*it))
 		}
 		return one
 	})
@@ -261,17 +277,12 @@ func (t *translator) misc(c *statement, b *block) bool {
 // shareChecks moves the checks that most real servers share into the service. The other real servers keep
 // their own.
 func (v *service) shareChecks() {
-	count, most := map[string]int{}, -1
-	for i, r := range v.real {
-		k := rendered(r.checks)
-		host, _, _ := strings.Cut(r.value("address"), ":")
-		if count[k]++; len(r.checks) > 0 && !strings.Contains(k, "\naddress = ") && !strings.Contains(k, strings.Trim(host, `"`)) && (most < 0 || count[k] > count[rendered(v.real[most].checks)]) {
-			most = i
-		}
-	}
 	var shared []*block
-	if most >= 0 && !slices.ContainsFunc(v.real, func(r *real) bool { return !inherits(r.checks, v.real[most].checks) }) {
-		shared = v.real[most].checks
+	if most := v.commonChecks(); most != nil {
+		cannotInherit := func(r *real) bool { return !inherits(r.checks, most) }
+		if !slices.ContainsFunc(v.real, cannotInherit) {
+			shared = most
+		}
 	}
 	v.ownChecks(shared)
 	for _, c := range shared {
@@ -280,6 +291,24 @@ func (v *service) shareChecks() {
 		}
 		v.tables = append(v.tables, c)
 	}
+}
+
+// commonChecks returns the checks that most real servers have, or nil. Checks that name an address do not count.
+func (v *service) commonChecks() (most []*block) {
+	count := map[string]int{}
+	for _, r := range v.real {
+		text := rendered(r.checks)
+		count[text]++
+		host, _, _ := strings.Cut(r.value("address"), ":")
+		namesAddress := strings.Contains(text, "\naddress = ") || strings.Contains(text, strings.Trim(host, `"`))
+		if len(r.checks) == 0 || namesAddress {
+			continue
+		}
+		if most == nil || count[text] > count[rendered(most)] {
+			most = r.checks
+		}
+	}
+	return most
 }
 
 // rendered returns the text of checks, which is the same for equal checks.
@@ -313,7 +342,8 @@ func (v *service) ownChecks(shared []*block) {
 		}
 		inherited := func(it *item) bool { return alike(r.checks, shared) && shared[0].value(it.key) == it.value() }
 		for _, c := range r.checks {
-			own := &block{Place: c.Place, head: "[service.real.check]", items: slices.DeleteFunc(slices.Clone(c.items), inherited)}
+			own := newBlock(c.Place, "[service.real.check]")
+			own.items = slices.DeleteFunc(slices.Clone(c.items), inherited)
 			if len(r.checks) > 1 {
 				own.head = "[[service.real.check]]"
 			}

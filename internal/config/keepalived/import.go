@@ -57,7 +57,9 @@ func Import(files fs.FS, sources []Source) (*Result, error) {
 				t.Node = nameOf(name)
 				nodes = append(nodes, t)
 			}
-			ns.do(Place{File: s.Name}, strings.Join(conditions, ", "), "are used as the names of the nodes, because they follow @: if they are not the host names, set [node] name")
+			ns.do(Place{File: s.Name}, strings.Join(conditions, ", "),
+				"are used as the names of the nodes, because they follow @: "+
+					"if they are not the host names, set [node] name")
 			continue
 		}
 		if len(conditions) > 0 && !slices.Contains(conditions, s.Node) {
@@ -91,28 +93,36 @@ func Import(files fs.FS, sources []Source) (*Result, error) {
 
 // finish completes an import. The parameter program names the origin of the file: keepalived or ipvsadm.
 func finish(program, file string, blocks []*block, ns *notes) (*Result, error) {
-	text, err := legal("# From "+file+", by `haldir import "+program+"`. `haldir check` shows the effect on each node.", blocks, ns)
+	head := "# From " + file + ", by `haldir import " + program + "`. `haldir check` shows the effect on each node."
+	text, err := legal(head, blocks, ns)
 	return &Result{Text: text, Notes: ns.sorted()}, err
 }
 
-// translateSource reads a node's file and builds its tree. If a variable is undefined, it also returns the names after @,
-// because a line for one of these nodes might define the variable.
+// translateSource reads a node's file and builds its tree. If a variable is undefined, it also returns the names
+// after @, because a line for one of these nodes might define the variable.
 func translateSource(files fs.FS, s Source, id string, ns *notes) (*translator, []string, error) {
 	r := &reader{files: files, id: id, notes: ns, variables: map[string]string{}, names: map[string]bool{}}
 	if err := r.read(s.Path, s.Name); err != nil {
 		return nil, nil, err
 	}
+	conditions := slices.Sorted(maps.Keys(r.names))
 	for _, l := range r.lines {
 		if isTemplate(l.text) {
-			return nil, nil, fmt.Errorf("%v: this is a template, for example of Ansible or Helm: import the file that is generated from it", l.Place)
+			return nil, nil, fmt.Errorf(
+				"%v: this is a template, for example of Ansible or Helm: import the file that is generated from it",
+				l.Place)
 		}
 		text := inQuotes().ReplaceAllString(l.text, "")
 		if _, rest, ok := strings.Cut(text, "${"); ok {
 			name, _, _ := strings.Cut(rest, "}")
-			return nil, slices.Sorted(maps.Keys(r.names)), fmt.Errorf("%v: ${%s} is not defined, and keepalived ignores everything after it: import the file in which it is replaced", l.Place, shorten(name))
+			return nil, conditions, fmt.Errorf(
+				"%v: ${%s} is not defined, and keepalived ignores everything after it: "+
+					"import the file in which it is replaced", l.Place, shorten(name))
 		}
 		if name := variable().FindString(text); name != "" {
-			ns.do(l.Place, strings.TrimSpace(name), "is not defined, so keepalived reads it as text: if a program replaces it first, import the resulting file")
+			ns.do(l.Place, strings.TrimSpace(name),
+				"is not defined, so keepalived reads it as text: "+
+					"if a program replaces it first, import the resulting file")
 		}
 	}
 	root := parse(r.lines, ns)
@@ -126,7 +136,7 @@ func translateSource(files fs.FS, s Source, id string, ns *notes) (*translator, 
 	if isSample(root) {
 		return nil, nil, fmt.Errorf("%s: %w", s.Name, ErrSample)
 	}
-	return &translator{files: files, Source: s, notes: ns, root: root}, slices.Sorted(maps.Keys(r.names)), nil
+	return &translator{files: files, Source: s, notes: ns, root: root}, conditions, nil
 }
 
 // inQuotes matches quoted text, which may contain variables of a shell.
@@ -136,24 +146,26 @@ var inQuotes = lazyregexp.New(`"[^"]*"|'[^']*'`)
 func isTemplate(text string) bool {
 	opened := false
 	for _, w := range split(text) {
-		if opened && (w.brace && w.text == "{" || strings.HasPrefix(w.text, "%")) {
+		opens := w.brace && w.text == "{"
+		if opened && (opens || strings.HasPrefix(w.text, "%")) {
 			return true
 		}
-		opened = w.brace && w.text == "{"
+		opened = opens
 	}
 	return false
 }
 
 // isSample recognises the sample file of the keepalived package by the addresses that all versions of the file contain.
 func isSample(root *statement) bool {
-	instances, servers := root.named("vrrp_instance"), root.named("virtual_server")
+	instances := root.named("vrrp_instance")
+	servers := root.named("virtual_server")
+	otherAddress := func(a *statement) bool { return !strings.HasPrefix(a.name, "192.168.200.1") }
 	for _, i := range instances {
-		if slices.ContainsFunc(i.joined("virtual_ipaddress").block, func(a *statement) bool { return !strings.HasPrefix(a.name, "192.168.200.1") }) {
+		if slices.ContainsFunc(i.joined("virtual_ipaddress").block, otherAddress) {
 			return false
 		}
 	}
 	known := []string{"192.168.200.100 443", "10.10.10.2 1358", "10.10.10.3 1358"}
-	return len(instances) > 0 && len(servers) > 0 && !slices.ContainsFunc(servers, func(s *statement) bool {
-		return !slices.Contains(known, strings.Join(s.args, " "))
-	})
+	otherServer := func(s *statement) bool { return !slices.Contains(known, strings.Join(s.args, " ")) }
+	return len(instances) > 0 && len(servers) > 0 && !slices.ContainsFunc(servers, otherServer)
 }

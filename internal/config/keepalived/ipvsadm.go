@@ -51,14 +51,20 @@ func ImportIPVS(name string, table io.Reader) (*Result, error) {
 		}
 	}
 	if len(services) == 0 {
-		return nil, cmp.Or(named, fmt.Errorf("%s: not a table saved by ipvsadm-save: it has no line such as -A -t 192.0.2.100:80 -s wlc", name))
+		if named != nil {
+			return nil, named
+		}
+		return nil, fmt.Errorf(
+			"%s: not a table saved by ipvsadm-save: it has no line such as -A -t 192.0.2.100:80 -s wlc", name)
 	}
 	for _, s := range services {
 		t.virtualServer(s)
 	}
 	t.nameServices()
 	t.holdAll()
-	t.notes.do(Place{File: name}, "health checks", "are not part of the table: add a [service.check] to each service, otherwise its real servers are always in the pool")
+	t.notes.do(Place{File: name}, "health checks",
+		"are not part of the table: "+
+			"add a [service.check] to each service, otherwise its real servers are always in the pool")
 	return finish("ipvsadm", name, merge([]*translator{t}, nil, t.notes), t.notes)
 }
 
@@ -68,22 +74,42 @@ func (t *translator) addReal(service, s *statement) {
 	if first := service.get("lvs_method"); first == nil {
 		service.block = append(service.block, method)
 	} else if first.arg(0) != method.arg(0) {
-		t.notes.differs(s.Place, s.arg(0), "used %s: all real servers of a service now use the same method, %s", method.arg(0), first.arg(0))
+		t.notes.differs(s.Place, s.arg(0),
+			"used %s: all real servers of a service now use the same method, %s", method.arg(0), first.arg(0))
 	}
 	service.block = append(service.block, s)
 }
 
 // longOptions maps the long options of ipvsadm to their short forms.
 var longOptions = map[string]string{
-	"--add-service": "-A", "--add-server": "-a", "--tcp-service": "-t", "--udp-service": "-u", "--fwmark-service": "-f",
-	"--scheduler": "-s", "--persistent": "-p", "--netmask": "-M", "--real-server": "-r", "--gatewaying": "-g", "--ipip": "-i", "--masquerading": "-m",
-	"--weight": "-w", "--u-threshold": "-x", "--l-threshold": "-y", "--ops": "-o", "--sched-flags": "-b", "--ipv6": "-6",
+	"--add-service":    "-A",
+	"--add-server":     "-a",
+	"--tcp-service":    "-t",
+	"--udp-service":    "-u",
+	"--fwmark-service": "-f",
+	"--scheduler":      "-s",
+	"--persistent":     "-p",
+	"--netmask":        "-M",
+	"--real-server":    "-r",
+	"--gatewaying":     "-g",
+	"--ipip":           "-i",
+	"--masquerading":   "-m",
+	"--weight":         "-w",
+	"--u-threshold":    "-x",
+	"--l-threshold":    "-y",
+	"--ops":            "-o",
+	"--sched-flags":    "-b",
+	"--ipv6":           "-6",
 }
 
 // optionKeywords maps the ipvsadm options that take a value to keepalived keywords.
 var optionKeywords = map[string]string{
-	"-s": "lvs_sched", "-M": "persistence_granularity", "--pe": "persistence_engine",
-	"-w": "weight", "-x": "uthreshold", "-y": "lthreshold",
+	"-s":   "lvs_sched",
+	"-M":   "persistence_granularity",
+	"--pe": "persistence_engine",
+	"-w":   "weight",
+	"-x":   "uthreshold",
+	"-y":   "lthreshold",
 }
 
 // entry translates the options of one line, short or long, to a virtual_server or real_server. It also returns
@@ -113,7 +139,8 @@ func entry(at Place, words queue) (s *statement, service string, err error) {
 			method = append(method, strings.TrimPrefix(option, "--tun-"), words.next())
 		case "-f":
 			mark := words.next()
-			service, listen = "mark "+mark, []string{"fwmark", mark}
+			service = "mark " + mark
+			listen = []string{"fwmark", mark}
 		case "-t", "-u", "--sctp-service":
 			protocol := map[string]string{"-t": "TCP", "-u": "UDP", "--sctp-service": "SCTP"}[option]
 			add("protocol", protocol)
@@ -158,8 +185,9 @@ func endpoint(text string) ([]string, error) {
 	if err != nil {
 		host = strings.Trim(text, "[]")
 	}
-	_, wrong := netip.ParseAddr(host)
-	if _, err := strconv.Atoi(cmp.Or(port, "0")); err != nil || wrong != nil {
+	_, wrongHost := netip.ParseAddr(host)
+	_, wrongPort := strconv.Atoi(cmp.Or(port, "0"))
+	if wrongHost != nil || wrongPort != nil {
 		return nil, fmt.Errorf("%s: %w", shorten(text), errNames)
 	}
 	return []string{host, port}, nil

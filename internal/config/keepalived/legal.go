@@ -17,7 +17,9 @@ import (
 var ErrNothing = errors.New("haldir supports no part of this configuration: the result contains only comments")
 
 // essential lists the keys that a table cannot do without.
-var essential = []string{"name", "interface", "router_id", "addresses", "priority", "listen", "address", "members", "fwmark", "type", "id"}
+var essential = []string{
+	"name", "interface", "router_id", "addresses", "priority", "listen", "address", "members", "fwmark", "type", "id",
+}
 
 // legal renders the blocks as a configuration that haldir accepts. It comments out each part that haldir refuses, and
 // adds the reason.
@@ -55,7 +57,7 @@ const leftOut = "is only a comment in the result: %s"
 // refuse turns the subject of e into a comment.
 func (w *written) refuse(e config.Diagnostic, ns *notes) bool {
 	o := w.owner[e.Line]
-	if o.top == nil || o.top.out != "" || o.table.out != "" || o.item != nil && o.item.out != "" {
+	if o.top == nil || o.isLeftOut() {
 		return false
 	}
 	why := e.Message
@@ -69,14 +71,10 @@ func (w *written) refuse(e config.Diagnostic, ns *notes) bool {
 		}
 		return line
 	})
-	if o.item != nil && o.item.list && len(o.item.values) > 1 {
-		if m := regexp.MustCompile(`\b` + o.item.key + `\[(\d+)\]`).FindStringSubmatch(e.Path); m != nil {
-			if i, _ := strconv.Atoi(m[1]); i < len(o.item.values) {
-				ns.do(o.item.Place, o.item.key+" "+o.item.values[i], leftOut, why)
-				o.item.values = slices.Delete(slices.Clone(o.item.values), i, i+1)
-				return true
-			}
-		}
+	if i, ok := o.item.elementAt(e.Path); ok {
+		ns.do(o.item.Place, o.item.key+" "+o.item.values[i], leftOut, why)
+		o.item.values = slices.Delete(slices.Clone(o.item.values), i, i+1)
+		return true
 	}
 	if o.item != nil && !slices.Contains(essential, o.item.key) {
 		ns.do(o.item.Place, o.item.key+" = "+o.item.value(), leftOut, why)
@@ -86,4 +84,22 @@ func (w *written) refuse(e config.Diagnostic, ns *notes) bool {
 	ns.do(o.table.Place, o.table.head, leftOut, why)
 	o.table.out = why
 	return true
+}
+
+// isLeftOut reports whether the line is already a comment.
+func (o owner) isLeftOut() bool {
+	return o.top.out != "" || o.table.out != "" || (o.item != nil && o.item.out != "")
+}
+
+// elementAt returns the index that the path of a diagnostic names, if the item is a list of several values.
+func (it *item) elementAt(path string) (index int, ok bool) {
+	if it == nil || !it.list || len(it.values) < 2 {
+		return 0, false
+	}
+	m := regexp.MustCompile(`\b` + it.key + `\[(\d+)\]`).FindStringSubmatch(path)
+	if m == nil {
+		return 0, false
+	}
+	index, _ = strconv.Atoi(m[1])
+	return index, index < len(it.values)
 }

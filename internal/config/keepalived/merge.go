@@ -33,7 +33,8 @@ func merge(nodes []*translator, others []Source, ns *notes) []*block {
 		if r.instance == "" && first.Node == "" {
 			continue // its comment asks the user to set the priorities
 		}
-		r.track = mergeTrackers(slicesx.Map(r.all, func(r *router) []*tracker { return r.track }), r.nodes(), ns)
+		tracks := slicesx.Map(r.all, func(r *router) []*tracker { return r.track })
+		r.track = mergeTrackers(tracks, r.nodes(), ns)
 		first.checkChangeover(r, others)
 		first.preemption(r)
 		r.mergeHooks(slicesx.Map(r.all, func(r *router) *block { return r.block }), r.nodes(), ns)
@@ -56,15 +57,20 @@ func mergePrograms(nodes []*translator, ns *notes) {
 		for _, g := range t.groups {
 			if !seen[g.key()] {
 				seen[g.key()] = true
-				all := slicesx.Map(nodes, func(o *translator) *group { return cmp.Or(o.sameGroup(g), &group{block: &block{}}) })
-				g.track = mergeTrackers(slicesx.Map(all, func(o *group) []*tracker { return o.track }), names, ns)
+				all := slicesx.Map(nodes, func(o *translator) *group {
+					return cmp.Or(o.sameGroup(g), &group{block: &block{}})
+				})
+				tracks := slicesx.Map(all, func(o *group) []*tracker { return o.track })
+				g.track = mergeTrackers(tracks, names, ns)
 				g.mergeHooks(slicesx.Map(all, func(o *group) *block { return o.block }), names, ns)
 			}
 		}
 		for _, v := range t.services {
 			if len(nodes) > 1 && !seen[v.key()] {
 				seen[v.key()] = true
-				all := slicesx.Map(nodes, func(o *translator) *block { return cmp.Or(o.sameService(v), &service{block: &block{}}).block })
+				all := slicesx.Map(nodes, func(o *translator) *block {
+					return cmp.Or(o.sameService(v), &service{block: &block{}}).block
+				})
 				v.mergeHooks(all, names, ns)
 			}
 		}
@@ -98,12 +104,15 @@ func (t *translator) priorities(r *router, others []Source) {
 	for _, o := range others {
 		list = append(list, fmt.Sprintf("%s = %d", o.Node, o.Priority))
 		if len(t.routers) > 1 {
-			t.notes.do(Place{File: o.Node}, fmt.Sprint("priority ", o.Priority), "was used for all virtual routers: correct those that this node should serve")
+			t.notes.do(Place{File: o.Node}, fmt.Sprint("priority ", o.Priority),
+				"was used for all virtual routers: correct those that this node should serve")
 		}
 	}
 	p := r.item("priority")
 	if len(list) == 1 && !t.separated(r) {
-		t.notes.do(Place{File: p.File}, "priority", "is known for only one node: import all nodes together, each with its file or its priority (lvs1=FILE lvs2=100)")
+		t.notes.do(Place{File: p.File}, "priority",
+			"is known for only one node: "+
+				"import all nodes together, each with its file or its priority (lvs1=FILE lvs2=100)")
 	}
 	if r.node == "" {
 		p.comment = "only of this node; for all nodes: { lvs1 = 150, lvs2 = 100 }"
@@ -132,8 +141,9 @@ func (t *translator) separated(r *router) bool {
 			what = "names for " + a.addresses[i].Addr().String()
 		}
 		for _, one := range []*router{a, b} {
-			t.notes.do(one.item("router_id").Place, fmt.Sprint("virtual_router_id ", one.id), "%s and %s have different IDs and %s, so neither takes over from the other: "+
-				"correct this in keepalived, and import the files again", a.node, b.node, what)
+			t.notes.do(one.item("router_id").Place, fmt.Sprint("virtual_router_id ", one.id),
+				"%s and %s have different IDs and %s, so neither takes over from the other: "+
+					"correct this in keepalived, and import the files again", a.node, b.node, what)
 		}
 		return true
 	}
@@ -143,10 +153,14 @@ func (t *translator) separated(r *router) bool {
 // isSame reports whether r and other are the same virtual router, and so can be merged. Two instances of one node are
 // never merged.
 func (r *router) isSame(other *router) bool {
-	named := other.instance == r.instance
-	holding := len(r.addresses) > 0 && slices.Contains(other.addresses, r.addresses[0])
-	same := other.six == r.six && (named && holding || other.id == r.id && (named || slices.Equal(other.addresses, r.addresses)))
-	return same && !slices.Contains(other.nodes(), r.node)
+	if other.six != r.six || slices.Contains(other.nodes(), r.node) {
+		return false
+	}
+	sameName := other.instance == r.instance
+	if other.id == r.id {
+		return sameName || slices.Equal(other.addresses, r.addresses)
+	}
+	return sameName && len(r.addresses) > 0 && slices.Contains(other.addresses, r.addresses[0])
 }
 
 // preemption sets preempt and preempt_delay, which in haldir apply to all nodes. keepalived sets them for each node.
@@ -162,7 +176,8 @@ func (t *translator) preemption(r *router) {
 	}
 	for _, key := range []string{"preempt", "preempt_delay"} {
 		it := top.item(key)
-		if r.remove(key); it != nil {
+		r.remove(key)
+		if it != nil {
 			r.items = append(r.items, it)
 		}
 	}
@@ -170,12 +185,16 @@ func (t *translator) preemption(r *router) {
 		return
 	}
 	r.remove("preempt")
-	const only = "only %s has nopreempt, but haldir has one setting for all nodes. It was left out, because weights move the addresses only with preemption. "
+	const only = "only %s has nopreempt, but haldir has one setting for all nodes. " +
+		"It was left out, because weights move the addresses only with preemption. "
 	if !stays {
-		t.notes.differs(r.Place, r.instance, only+"The node with the highest priority always takes over", strings.Join(without, ", "))
+		t.notes.differs(r.Place, r.instance,
+			only+"The node with the highest priority always takes over", strings.Join(without, ", "))
 		return
 	}
-	t.notes.do(r.Place, r.instance, only+"So the addresses return to %s after its recovery. If they must not, set preempt = false, and remove the weights", strings.Join(without, ", "), top.node)
+	t.notes.do(r.Place, r.instance,
+		only+"So the addresses return to %s after its recovery. "+
+			"If they must not, set preempt = false, and remove the weights", strings.Join(without, ", "), top.node)
 }
 
 // weighted reports whether a tracker can change the priority of a router.
@@ -205,7 +224,8 @@ func (r *router) mergeRouter(other *router, ns *notes) {
 			r.names = append(r.names, nameOf(r.ifname), nameOf(other.ifname))
 			slices.Sort(r.names)
 			r.names = slices.Compact(r.names)
-			own.values[0] = fmt.Sprintf(`'{{ GetAllInterfaces | include "name" "^(%s)$" | attr "name" }}'`, strings.Join(r.names, "|"))
+			const byName = `'{{ GetAllInterfaces | include "name" "^(%s)$" | attr "name" }}'`
+			own.values[0] = fmt.Sprintf(byName, strings.Join(r.names, "|"))
 		}
 		other.remove("interface")
 	}
@@ -213,8 +233,9 @@ func (r *router) mergeRouter(other *router, ns *notes) {
 		r.add(peers.Place, "peers", peers.values...)
 	}
 	if other.id != r.id {
-		ns.differs(other.item("router_id").Place, fmt.Sprint("router_id = ", other.id), "is different on %s: %d now applies to all nodes. "+
-			"In keepalived the nodes ignore each other, so each of them is master", other.node, r.id)
+		ns.differs(other.item("router_id").Place, fmt.Sprint("router_id = ", other.id),
+			"is different on %s: %d now applies to all nodes. "+
+				"In keepalived the nodes ignore each other, so each of them is master", other.node, r.id)
 	}
 	merged := []string{"name", "router_id", "priority", "preempt", "preempt_delay", "peers"}
 	other.remove(merged...)
@@ -240,7 +261,8 @@ func (b *block) adopt(other *block, node string, ns *notes, except ...string) {
 			b.add(it.Place, it.key, it.values...)
 			ns.differs(it.Place, it.key, "is different on %s, and now contains the values of all nodes", node)
 		default:
-			ns.differs(it.Place, it.key+" = "+it.value(), "is different on %s: %s now applies to all nodes", node, own.value())
+			ns.differs(it.Place, it.key+" = "+it.value(),
+				"is different on %s: %s now applies to all nodes", node, own.value())
 		}
 	}
 	for _, table := range b.tables {
@@ -308,7 +330,8 @@ func (t *translator) mergeRest(other *translator) {
 			t.groups = append(t.groups, g)
 		}
 	}
-	t.sync, t.timeouts = cmp.Or(t.sync, other.sync), cmp.Or(t.timeouts, other.timeouts)
+	t.sync = cmp.Or(t.sync, other.sync)
+	t.timeouts = cmp.Or(t.timeouts, other.timeouts)
 }
 
 // checkPeers ensures that the list of peers contains the addresses of all nodes, or reports that some might be missing.
@@ -324,9 +347,13 @@ func (t *translator) checkPeers(r *router, nodes int) {
 	case own.IsValid():
 		r.add(it.Place, "peers", quote(own.String()))
 		r.sortPeers()
-		t.notes.do(it.Place, "unicast_peer", "peers must contain the address of each node: %s was added, which this machine has on %s. Correct it if the file is from a different machine", own, r.ifname)
+		t.notes.do(it.Place, "unicast_peer",
+			"peers must contain the address of each node: %s was added, which this machine has on %s. "+
+				"Correct it if the file is from a different machine", own, r.ifname)
 	default:
-		t.notes.do(it.Place, "unicast_peer", "peers must contain the address of each node: add this node's if it is missing, because the file has no unicast_src_ip")
+		t.notes.do(it.Place, "unicast_peer",
+			"peers must contain the address of each node: "+
+				"add this node's if it is missing, because the file has no unicast_src_ip")
 	}
 }
 
@@ -336,8 +363,10 @@ func (t *translator) addressHere(r *router, peers *item) netip.Addr {
 	if t.Here == nil {
 		return netip.Addr{}
 	}
+	addresses := slicesx.Map(peers.values, peerAddress)
 	own, _ := slicesx.Find(t.Here(r.ifname), func(p netip.Prefix) bool {
-		return !slices.Contains(peers.values, quote(p.Addr().String())) && slices.ContainsFunc(slicesx.Map(peers.values, peerAddress), p.Contains)
+		listed := slices.Contains(peers.values, quote(p.Addr().String()))
+		return !listed && slices.ContainsFunc(addresses, p.Contains)
 	})
 	return own.Addr()
 }
@@ -363,7 +392,10 @@ func (t *translator) blocks() (all []*block) {
 		g.addTrack(g.track)
 		all = append(all, g.block)
 	}
-	all = slices.Concat(all, slicesx.Map(t.services, func(v *service) *block { return v.block }), []*block{t.sync, t.timeouts})
+	for _, v := range t.services {
+		all = append(all, v.block)
+	}
+	all = append(all, t.sync, t.timeouts)
 	all = slices.DeleteFunc(all, func(b *block) bool { return b == nil })
 	for _, b := range all {
 		b.sort(keyOrder[b.head])
@@ -379,10 +411,11 @@ func (t *translator) blocks() (all []*block) {
 // The usual order of keys.
 var (
 	keyOrder = map[string][]string{
-		"[[vrrp]]": strings.Fields(`name interface router_id version checksum authentication hmac priority interval preempt preempt_delay peers min_ttl vmac
-			without_carrier obey_firewall addresses also routes rules track`),
-		"[[service]]": strings.Fields(`name listen fwmark protocol scheduler forward scheduler_flags persistence persistence_mask persistence_prefix
-			persistence_engine one_packet quorum hysteresis sorry on_failure load`),
+		"[[vrrp]]": strings.Fields(`name interface router_id version checksum authentication hmac priority interval
+			preempt preempt_delay peers min_ttl vmac without_carrier obey_firewall addresses also routes rules track`),
+		"[[service]]": strings.Fields(`name listen fwmark protocol scheduler forward scheduler_flags persistence
+			persistence_mask persistence_prefix persistence_engine one_packet quorum hysteresis sorry on_failure
+			load`),
 	}
 	hookOrder = strings.Fields("master backup fault stop any quorum_lost quorum_regained real_down real_up user timeout")
 )

@@ -73,13 +73,15 @@ func (ns *notes) add(kind Kind, at Place, about, format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	i := slices.IndexFunc(*ns, func(n Note) bool { return n.Kind == kind && n.Text == text })
 	if i < 0 {
-		i, *ns = len(*ns), append(*ns, Note{Kind: kind, Text: text})
+		i = len(*ns)
+		*ns = append(*ns, Note{Kind: kind, Text: text})
 	}
 	n := &(*ns)[i]
 	if !slices.Contains(n.Places, at) {
 		n.Places = append(n.Places, at)
 	}
-	if about = shorten(about); !slices.Contains(n.About, about) {
+	about = shorten(about)
+	if !slices.Contains(n.About, about) {
 		n.About = append(n.About, about)
 	}
 }
@@ -95,7 +97,11 @@ func (ns *notes) differs(at Place, about, format string, args ...any) {
 // sorted returns the report in the order of kinds, files and lines.
 func (ns *notes) sorted() []Note {
 	return slices.SortedStableFunc(slices.Values(*ns), func(a, b Note) int {
-		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Places[0].File, b.Places[0].File), cmp.Compare(a.Places[0].Line, b.Places[0].Line))
+		return cmp.Or(
+			cmp.Compare(a.Kind, b.Kind),
+			cmp.Compare(a.Places[0].File, b.Places[0].File),
+			cmp.Compare(a.Places[0].Line, b.Places[0].Line),
+		)
 	})
 }
 

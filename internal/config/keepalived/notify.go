@@ -18,8 +18,15 @@ type hook struct {
 
 // notify translates the programs that keepalived runs when an instance or a group changes its state.
 func (t *translator) notify(s *statement, b *block, head string) {
-	of := func(key, keyword string) hook { return hook{key, cmp.Or(s.all(keyword)...)} } // keepalived uses only the first line
-	t.hooks(s.Place, b, head, of("master", "notify_master"), of("backup", "notify_backup"), of("fault", "notify_fault"), of("stop", "notify_stop"), of("any", "notify"))
+	// keepalived uses only the first line with a keyword.
+	of := func(key, keyword string) hook { return hook{key, cmp.Or(s.all(keyword)...)} }
+	t.hooks(s.Place, b, head,
+		of("master", "notify_master"),
+		of("backup", "notify_backup"),
+		of("fault", "notify_fault"),
+		of("stop", "notify_stop"),
+		of("any", "notify"),
+	)
 }
 
 // hooks adds a notify table, whose programs all run as one user.
@@ -32,18 +39,26 @@ func (t *translator) hooks(at Place, b *block, head string, all ...hook) {
 			continue
 		}
 		if who := h.line.arg(1); who != "" && t.onNode && !t.hasUser(who) {
-			t.notes.do(h.line.Place, h.line.text(), "keepalived reads %s as a user, which this machine does not have, and does not run the program: quote a command with its arguments", shorten(who))
+			t.notes.do(h.line.Place, h.line.text(),
+				"keepalived reads %s as a user, which this machine does not have, and does not run the program: "+
+					"quote a command with its arguments", shorten(who))
 			continue
 		}
 		who := t.user(h.line, 1)
-		if words = t.runnable(h.line, words, who); words == nil {
+		words = t.runnable(h.line, words, who)
+		if words == nil {
 			continue
 		}
-		if h.key != "quorum_lost" && h.key != "real_down" && (stopping().MatchString(strings.Join(words, " ")) || stopping().Match(t.read(words[0]))) {
-			t.notes.do(h.line.Place, path.Base(words[0]), "stops keepalived, which no longer moves the addresses: to move them, use a tracker")
+		stops := stopping().MatchString(strings.Join(words, " ")) || stopping().Match(t.read(words[0]))
+		becomesTracker := h.key == "quorum_lost" || h.key == "real_down"
+		if stops && !becomesTracker {
+			t.notes.do(h.line.Place, path.Base(words[0]),
+				"stops keepalived, which no longer moves the addresses: to move them, use a tracker")
 		}
-		if user = cmp.Or(user, who); who != user {
-			t.notes.differs(h.line.Place, h.line.text(), "runs as %s, because all programs of a notify table run as the same user", user)
+		user = cmp.Or(user, who)
+		if who != user {
+			t.notes.differs(h.line.Place, h.line.text(),
+				"runs as %s, because all programs of a notify table run as the same user", user)
 		}
 		n.Place = h.line.Place
 		n.set(h.line.Place, h.key, quoted(words)).command = words
@@ -69,7 +84,8 @@ func (b *block) mergeHooks(own []*block, on []string, ns *notes) {
 		tables[i] = cmp.Or(tables[i], &block{})
 	}
 	merged := b.table(some.Place, some.head)
-	for _, it := range slices.Concat(slicesx.Map(tables, func(t *block) []*item { return t.items })...) {
+	items := slicesx.Map(tables, func(t *block) []*item { return t.items })
+	for _, it := range slices.Concat(items...) {
 		if first := merged.item(it.key); first != nil {
 			if it.key == "user" && it.value() != first.value() {
 				ns.differs(it.Place, "user = "+it.value(), "the programs now run as %s on all nodes", first.value())
@@ -80,7 +96,8 @@ func (b *block) mergeHooks(own []*block, on []string, ns *notes) {
 		if it.command == nil {
 			continue // user or timeout
 		}
-		commands, differ := make([][]string, len(own)), false
+		commands := make([][]string, len(own))
+		differ := false
 		for i, table := range tables {
 			if theirs := table.item(it.key); theirs != nil {
 				commands[i] = theirs.command

@@ -54,8 +54,10 @@ func parse(lines []line, ns *notes) *statement {
 				continue
 			}
 			end()
-			switch top := stack[len(stack)-1]; {
-			case t.text == "{" && last != nil && !last.open && top.hasBlock(last.name):
+			top := stack[len(stack)-1]
+			awaitsBlock := last != nil && !last.open && top.hasBlock(last.name)
+			switch {
+			case t.text == "{" && awaitsBlock:
 				last.open = true
 				if last.name != "track_file" || top == root {
 					last.known = keywords[last.name]
@@ -79,7 +81,8 @@ func parse(lines []line, ns *notes) *statement {
 func (s *statement) unknown(c *statement, ns *notes) {
 	for _, known := range keywords {
 		if _, ok := known[c.name]; ok {
-			ns.do(c.Place, c.name, "keepalived ignores this here: it is in the wrong block, or an earlier brace ended its block")
+			ns.do(c.Place, c.name,
+				"keepalived ignores this here: it is in the wrong block, or an earlier brace ended its block")
 			return
 		}
 	}
@@ -125,7 +128,11 @@ func markUsed(all []*statement) []*statement {
 
 // joined returns one statement with the contents of all blocks with the given name.
 func (s *statement) joined(name string) *statement {
-	return &statement{block: slices.Concat(slicesx.Map(s.all(name), func(c *statement) []*statement { return c.block })...)}
+	all := &statement{}
+	for _, c := range s.all(name) {
+		all.block = append(all.block, c.block...)
+	}
+	return all
 }
 
 // entries returns the lines of all lists with the given name.

@@ -11,7 +11,12 @@ import (
 )
 
 // stopping matches commands that stop keepalived.
-var stopping = lazyregexp.New(`\b(?:systemctl\s+(?:-\S+\s+)*stop\s+keepalived|service\s+keepalived\s+stop|init\.d/keepalived\s+stop|(?:killall|pkill)\s+(?:-\S+\s+)*keepalived|kill\s.*keepalived)`)
+var stopping = lazyregexp.New(`\b(?:` +
+	`systemctl\s+(?:-\S+\s+)*stop\s+keepalived|` +
+	`service\s+keepalived\s+stop|` +
+	`init\.d/keepalived\s+stop|` +
+	`(?:killall|pkill)\s+(?:-\S+\s+)*keepalived|` +
+	`kill\s.*keepalived)`)
 
 // comments matches the comments of a script.
 var comments = lazyregexp.New(`(?m)^\s*#.*$`)
@@ -29,7 +34,9 @@ func (t *translator) stopsKeepalived(line *statement) bool {
 	}
 	text := t.read(script)
 	if text == nil && path.IsAbs(script) && !slices.Contains(directories, path.Dir(script)) {
-		t.notes.do(line.Place, path.Base(script), "could not be read here: if it stops keepalived, import the file on its node, or copy the script next to it")
+		t.notes.do(line.Place, path.Base(script),
+			"could not be read here: if it stops keepalived, import the file on its node, "+
+				"or copy the script next to it")
 	}
 	return stopping().MatchString(strings.Join(words, " ")) || stopping().Match(comments().ReplaceAll(text, nil))
 }
@@ -37,7 +44,8 @@ func (t *translator) stopsKeepalived(line *statement) bool {
 // read returns the content of a file of the node, or nil if it is not on this machine.
 func (t *translator) read(name string) []byte {
 	for _, c := range []string{locate(t.Path, name), name} {
-		if info, err := fs.Stat(t.files, inside(c)); err == nil && info.Mode().IsRegular() && info.Size() <= 1<<20 {
+		info, err := fs.Stat(t.files, inside(c))
+		if err == nil && info.Mode().IsRegular() && info.Size() <= 1<<20 {
 			data, _ := fs.ReadFile(t.files, inside(c))
 			return data
 		}
@@ -66,8 +74,9 @@ func (t *translator) runnable(line *statement, words []string, user string) []st
 			program = ""
 		}
 	}
-	if program == "" || original(t.Path) && !t.exists(program) {
-		t.notes.do(line.Place, words[0], "there is no such program, so keepalived ignores the line, and it was left out")
+	if program == "" || (original(t.Path) && !t.exists(program)) {
+		t.notes.do(line.Place, words[0],
+			"there is no such program, so keepalived ignores the line, and it was left out")
 		return nil
 	}
 	words = append([]string{program}, words[1:]...)
@@ -102,18 +111,23 @@ var searchedProcess = lazyregexp.New(`^(?:\S*/)?(killall -0|pidof|pgrep -x) ([A-
 // processes of all users with killall.
 func processOf(words []string, user string) string {
 	m := searchedProcess().FindStringSubmatch(strings.Join(words, " "))
-	if m == nil || m[1] == "killall -0" && user != "root" {
+	if m == nil || (m[1] == "killall -0" && user != "root") {
 		return ""
 	}
 	return m[2]
 }
 
-// reportPidof adds a note if pidof is a link to killall5, as on Debian. keepalived then runs killall5, which always fails.
+// reportPidof adds a note if pidof is a link to killall5, as on Debian. keepalived then runs killall5,
+// which always fails.
 func (t *translator) reportPidof(line *statement, words []string) {
+	if path.Base(words[0]) != "pidof" {
+		return
+	}
 	for _, dir := range directories {
-		name := path.Join(dir, "pidof")
-		if to, err := fs.ReadLink(t.files, inside(name)); err == nil && path.Base(to) == "killall5" && path.Base(words[0]) == "pidof" {
-			t.notes.differs(line.Place, "pidof", "always fails in keepalived, which runs killall5 instead on this machine: haldir finds the process")
+		to, err := fs.ReadLink(t.files, inside(path.Join(dir, "pidof")))
+		if err == nil && path.Base(to) == "killall5" {
+			t.notes.differs(line.Place, "pidof",
+				"always fails in keepalived, which runs killall5 instead on this machine: haldir finds the process")
 			return
 		}
 	}
@@ -123,11 +137,14 @@ func (t *translator) reportPidof(line *statement, words []string) {
 // or else keepalived_script if it exists, or else root. A group may follow the user.
 func (t *translator) user(s *statement, i int) string {
 	if s.arg(i) == "" {
-		s, i = t.global.get("script_user"), 0
+		s = t.global.get("script_user")
+		i = 0
 	}
 	if name := s.arg(i); name != "" {
 		if group := s.arg(i + 1); group != "" && group != name {
-			t.notes.do(s.Place, group, "haldir runs a program with the groups of its user: if the program needs this group, add %s to it", shorten(name))
+			t.notes.do(s.Place, group,
+				"haldir runs a program with the groups of its user: if the program needs this group, add %s to it",
+				shorten(name))
 		}
 		return name
 	}
@@ -136,7 +153,9 @@ func (t *translator) user(s *statement, i int) string {
 		return own
 	}
 	if !t.onNode {
-		t.notes.do(Place{File: t.Name}, "script_user", "is not set, so scripts run as root: if the nodes have a user %s, set user, because keepalived runs them as that user", own)
+		t.notes.do(Place{File: t.Name}, "script_user",
+			"is not set, so scripts run as root: "+
+				"if the nodes have a user %s, set user, because keepalived runs them as that user", own)
 	}
 	return "root"
 }

@@ -44,7 +44,8 @@ func (t *translator) virtualServer(s *statement) {
 	v.protocol = strings.ToLower(s.get("protocol").arg(0))
 	if v.protocol == "" && !v.mark {
 		v.protocol = "udp"
-		t.notes.do(s.Place, s.text(), "has no protocol, so keepalived uses UDP: if clients use TCP, remove protocol = \"udp\"")
+		t.notes.do(s.Place, s.text(),
+			"has no protocol, so keepalived uses UDP: if clients use TCP, remove protocol = \"udp\"")
 	}
 	if v.protocol != "tcp" && v.protocol != "" {
 		v.text(s.Place, "protocol", v.protocol)
@@ -57,14 +58,19 @@ func (t *translator) virtualServer(s *statement) {
 		}
 	}
 	t.pool(s, v, reals)
-	lost, down := s.get("quorum_down"), t.common(reals, "notify_down")
+	lost := s.get("quorum_down")
+	down := t.common(reals, "notify_down")
 	for _, program := range []*statement{lost, down} {
 		if t.stopsKeepalived(program) {
 			v.vital = program
 		}
 	}
-	t.hooks(s.Place, v.block, "[service.notify]", hook{"quorum_lost", lost}, hook{"quorum_regained", s.get("quorum_up")},
-		hook{"real_down", down}, hook{"real_up", t.common(reals, "notify_up")})
+	t.hooks(s.Place, v.block, "[service.notify]",
+		hook{"quorum_lost", lost},
+		hook{"quorum_regained", s.get("quorum_up")},
+		hook{"real_down", down},
+		hook{"real_up", t.common(reals, "notify_up")},
+	)
 	v.shareChecks()
 	v.tables = append(v.tables, slicesx.Map(v.real, func(r *real) *block { return r.block })...)
 	t.services = append(t.services, v)
@@ -113,17 +119,22 @@ func (t *translator) listenGroup(s *statement, v *service) {
 			t.marked(m, m.arg(0), v)
 			continue
 		}
-		t.notes.do(m.Place, m.text(), "this file does not show which addresses and ports have the mark: add them to listen")
+		t.notes.do(m.Place, m.text(),
+			"this file does not show which addresses and ports have the mark: add them to listen")
 	}
 }
 
 // marked translates a service for packets with a firewall mark.
 func (t *translator) marked(s *statement, mark string, v *service) {
-	v.mark, v.label = true, cmp.Or(v.label, "mark-"+mark)
+	v.mark = true
+	v.label = cmp.Or(v.label, "mark-"+mark)
 	v.set(s.Place, "fwmark", mark)
 	v.out = "write into listen the addresses and ports to which your firewall gives mark " + mark
 	v.add(s.Place, "listen", `"ADDRESS:PORT"`)
-	t.notes.do(s.Place, "fwmark "+mark, "is a comment in the result, because this file does not show which addresses and ports have the mark: write them into listen, as shown by iptables-save or nft list ruleset. haldir sets the mark itself, so remove your rule at the switch")
+	t.notes.do(s.Place, "fwmark "+mark,
+		"is a comment in the result, because this file does not show which addresses and ports have the mark: "+
+			"write them into listen, as shown by iptables-save or nft list ruleset. "+
+			"haldir sets the mark itself, so remove your rule at the switch")
 }
 
 // listener adds an address, or a range of them, with its port.
@@ -241,7 +252,8 @@ func (t *translator) tunnel(m *statement, v *service) {
 		case "port":
 			tunnel.set(m.Place, "port", words.next())
 		case "nocsum", "csum", "remcsum":
-			tunnel.text(m.Place, "checksum", map[string]string{"nocsum": "none", "csum": "full", "remcsum": "remote"}[word])
+			checksums := map[string]string{"nocsum": "none", "csum": "full", "remcsum": "remote"}
+			tunnel.text(m.Place, "checksum", checksums[word])
 		default:
 			t.notes.do(m.Place, word, "unknown to keepalived, which ignores it")
 		}
@@ -249,7 +261,8 @@ func (t *translator) tunnel(m *statement, v *service) {
 }
 
 func (t *translator) persistence(s *statement, v *service) {
-	p, mask := s.get("persistence_timeout"), s.get("persistence_granularity")
+	p := s.get("persistence_timeout")
+	mask := s.get("persistence_granularity")
 	d := time.Duration(0)
 	if p != nil || mask != nil || v.port == allPorts { // keepalived requires persistence for all ports
 		d = 6 * time.Minute
@@ -261,7 +274,8 @@ func (t *translator) persistence(s *statement, v *service) {
 		v.duration(s.Place, "persistence", d)
 	}
 	if mask != nil {
-		if n, err := strconv.Atoi(mask.arg(0)); err == nil && n > 0 && (v.mark || len(v.holds) > 0 && v.holds[0].Is6()) {
+		takesPrefix := v.mark || (len(v.holds) > 0 && v.holds[0].Is6())
+		if n, err := strconv.Atoi(mask.arg(0)); err == nil && n > 0 && takesPrefix {
 			v.number(mask.Place, "persistence_prefix", n)
 		} else {
 			v.text(mask.Place, "persistence_mask", mask.arg(0))
@@ -299,7 +313,8 @@ func (t *translator) pool(s *statement, v *service, reals []*statement) {
 		}
 	}
 	inhibited := slicesx.Map(reals, func(r *statement) bool { return r.get("inhibit_on_failure").truth() })
-	if all := s.get("inhibit_on_failure").truth(); all || slices.Contains(inhibited, true) {
+	all := s.get("inhibit_on_failure").truth()
+	if all || slices.Contains(inhibited, true) {
 		v.text(s.Place, "on_failure", "quiesce")
 		if !all && slices.Contains(inhibited, false) {
 			t.notes.differs(s.Place, "inhibit_on_failure", "applies to all real servers of a service")
@@ -317,7 +332,9 @@ func (t *translator) common(reals []*statement, name string) *statement {
 		case first == nil:
 			first = line
 		case !slices.Equal(line.args, first.args):
-			t.notes.do(line.Place, line.text(), "was left out, because all real servers of a service share one program, that of line %d: HALDIR_REAL contains the address of the server", first.Line)
+			t.notes.do(line.Place, line.text(),
+				"was left out, because all real servers of a service share one program, that of line %d: "+
+					"HALDIR_REAL contains the address of the server", first.Line)
 		}
 	}
 	return first
@@ -336,8 +353,27 @@ func serverAddress(a netip.Addr, port, forward string) string {
 
 // portNames are names for services with a well-known port.
 var portNames = map[string]string{
-	"21": "ftp", "22": "ssh", "25": "smtp", "53": "dns", "80": "web", "110": "pop3", "143": "imap", "389": "ldap", "443": "https", "465": "smtps", "514": "syslog",
-	"587": "submission", "636": "ldaps", "993": "imaps", "995": "pop3s", "1812": "radius", "3306": "mysql", "5432": "postgresql", "5672": "amqp", "6379": "redis", "6443": "kubernetes",
+	"21":   "ftp",
+	"22":   "ssh",
+	"25":   "smtp",
+	"53":   "dns",
+	"80":   "web",
+	"110":  "pop3",
+	"143":  "imap",
+	"389":  "ldap",
+	"443":  "https",
+	"465":  "smtps",
+	"514":  "syslog",
+	"587":  "submission",
+	"636":  "ldaps",
+	"993":  "imaps",
+	"995":  "pop3s",
+	"1812": "radius",
+	"3306": "mysql",
+	"5432": "postgresql",
+	"5672": "amqp",
+	"6379": "redis",
+	"6443": "kubernetes",
 }
 
 // nameServices names each service after its port. If several services have the same port, it appends the address or the
@@ -363,7 +399,8 @@ func (t *translator) nameServices() {
 		if taken[name] && v.protocol != "" {
 			name += "-" + v.protocol
 		}
-		for n, base := 2, name; taken[name]; n++ {
+		base := name
+		for n := 2; taken[name]; n++ {
 			name = base + "-" + strconv.Itoa(n)
 		}
 		taken[name] = true
@@ -379,8 +416,10 @@ func (t *translator) holdAll() {
 			return
 		}
 		t.routers = []*router{holder(t.services[0].Place)}
-		t.notes.do(t.services[0].Place, "addresses", "belong to no vrrp_instance, so they are in a new [[vrrp]] table, and only one node at a time has them: see its comment. "+
-			"If routes (OSPF, BGP) lead clients to several nodes today, use [[anycast]] instead (docs/anycast.md)")
+		t.notes.do(t.services[0].Place, "addresses",
+			"belong to no vrrp_instance, so they are in a new [[vrrp]] table, "+
+				"and only one node at a time has them: see its comment. "+
+				"If routes (OSPF, BGP) lead clients to several nodes today, use [[anycast]] instead (docs/anycast.md)")
 		for _, v := range t.services {
 			if t.root != nil {
 				v.text(v.Place, "load", "always").comment = loaded
@@ -406,7 +445,9 @@ func (t *translator) holdAll() {
 				continue
 			}
 			r.add(v.Place, "also", text)
-			t.notes.do(v.Place, a.String(), "belongs to no vrrp_instance, and now moves with the others: remove it from the network configuration of the hosts")
+			t.notes.do(v.Place, a.String(),
+				"belongs to no vrrp_instance, and now moves with the others: "+
+					"remove it from the network configuration of the hosts")
 		}
 	}
 }
@@ -427,7 +468,8 @@ func (r *router) keyForNext(a netip.Addr) string {
 // holder returns a new virtual router for addresses that belong to no instance.
 func holder(at Place) *router {
 	r := &router{block: newBlock(at, "[[vrrp]]"), id: 51, priority: 100}
-	r.comment = "This table is new. Set the interface, a router_id that no other virtual router of this\nnetwork uses, and priorities, such as { lvs1 = 150, lvs2 = 100 }."
+	r.comment = "This table is new. Set the interface, a router_id that no other virtual router of this\n" +
+		"network uses, and priorities, such as { lvs1 = 150, lvs2 = 100 }."
 	r.text(at, "name", "addresses")
 	r.set(at, "interface", `'{{ GetDefaultInterfaces | attr "name" }}'`)
 	r.number(at, "router_id", r.id)

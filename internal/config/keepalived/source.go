@@ -77,14 +77,17 @@ func (r *reader) read(name, shown string) error {
 	defer func() { r.open = r.open[:len(r.open)-1] }()
 	lines := decode(data)
 	for i := 0; i < len(lines); i++ {
-		at, text := Place{shown, i + 1}, strings.TrimSpace(uncomment(lines[i]))
+		at := Place{shown, i + 1}
+		text := strings.TrimSpace(uncomment(lines[i]))
 		for definition().MatchString(text) && strings.HasSuffix(text, `\`) && i+1 < len(lines) {
 			i++
 			text = strings.TrimSuffix(text, `\`) + "\n" + strings.TrimSpace(uncomment(lines[i]))
 		}
 		if bare := inQuotes().ReplaceAllString(text, ""); strings.ContainsFunc(bare, isInvisible) {
 			c, _ := slicesx.Find([]rune(bare), isInvisible)
-			r.notes.do(at, text, "contains the invisible character %U, which keepalived reads as part of a word: replace it by a space or remove it, and import again", c)
+			r.notes.do(at, text,
+				"contains the invisible character %U, which keepalived reads as part of a word: "+
+					"replace it by a space or remove it, and import again", c)
 		}
 		if err := r.line(at, text, 0); err != nil {
 			return err
@@ -136,7 +139,8 @@ func (r *reader) line(at Place, text string, depth int) error {
 	if r.full || text == "" {
 		return nil
 	}
-	if r.bytes += 8 + len(text); r.bytes > maxBytes || depth > maxDepth || len(text) > maxLine {
+	r.bytes += 8 + len(text)
+	if r.bytes > maxBytes || depth > maxDepth || len(text) > maxLine {
 		r.full = true
 		r.notes.do(at, text, "its variables and includes make the configuration too large: the rest was not read")
 		return nil
@@ -152,9 +156,13 @@ func (r *reader) line(at Place, text string, depth int) error {
 	}
 	if rest, ok := strings.CutPrefix(text, "@"); ok {
 		name, rest, _ := strings.Cut(strings.ReplaceAll(rest, "\t", " "), " ")
-		name, not := strings.CutPrefix(name, "^")
+		name, negated := strings.CutPrefix(name, "^")
 		r.names[name] = true
-		if (name == r.id) == not {
+		forThisNode := name == r.id
+		if negated {
+			forThisNode = !forThisNode
+		}
+		if !forThisNode {
 			return nil
 		}
 		return r.line(at, strings.TrimSpace(rest), depth)
@@ -200,7 +208,8 @@ func (r *reader) withoutEnvironment(at Place, text string) (string, error) {
 	const unknown = "keepalived takes this from its environment, which the import cannot read"
 	if words := queue(strings.Fields(text)); words.peek() != "key" {
 		if use := environment().FindString(inQuotes().ReplaceAllString(text, "")); use != "" {
-			return "", fmt.Errorf("%v: %s: %s: write the value into a copy of the file, and import that", at, shorten(use), unknown)
+			return "", fmt.Errorf(
+				"%v: %s: %s: write the value into a copy of the file, and import that", at, shorten(use), unknown)
 		}
 		for _, m := range environment().FindAllStringSubmatch(text, -1) {
 			r.notes.do(at, m[0], "%s: replace <%s> in the result by the value", unknown, shorten(m[1]))
@@ -215,7 +224,12 @@ func (r *reader) substitute(text string) string {
 		name := strings.Trim(use, "${} \t\n")
 		value, ok := r.variables[name]
 		if !ok {
-			builtIn := map[string]string{"_PWD": "/" + inside(path.Dir(r.open[len(r.open)-1])), "_INSTANCE": r.id, "_HASH": "#", "_BANG": "!"}
+			builtIn := map[string]string{
+				"_PWD":      "/" + inside(path.Dir(r.open[len(r.open)-1])),
+				"_INSTANCE": r.id,
+				"_HASH":     "#",
+				"_BANG":     "!",
+			}
 			if value, ok = builtIn[name]; !ok {
 				return use
 			}
@@ -244,11 +258,17 @@ func (r *reader) include(at Place, pattern string) error {
 		names = append(names, found...)
 	}
 	if len(names) == 0 {
-		if info, err := fs.Stat(r.files, inside(path.Dir(located))); original(r.open[0]) || err == nil && info.IsDir() && path.Dir(located) != path.Dir(r.open[0]) {
+		dir := path.Dir(located)
+		info, err := fs.Stat(r.files, inside(dir))
+		dirWasCopied := err == nil && info.IsDir() && dir != path.Dir(r.open[0])
+		if original(r.open[0]) || dirWasCopied {
 			r.notes.do(at, pattern, "keepalived ignores this include, because there is no such file")
 			return nil
 		}
-		return fmt.Errorf("%v: the included files are missing here (%s): copy the whole folder %s of the node, and import the keepalived.conf in the copy", at, shorten(pattern), folder)
+		return fmt.Errorf(
+			"%v: the included files are missing here (%s): "+
+				"copy the whole folder %s of the node, and import the keepalived.conf in the copy",
+			at, shorten(pattern), folder)
 	}
 	slices.Sort(names)
 	for _, name := range names {
@@ -304,12 +324,15 @@ func (r *reader) repeat(at Place, text string, depth int) error {
 		if m[1] != "" {
 			format = "%x"
 		}
-		names, rest = []string{m[2]}, text[len(m[0]):]
+		names = []string{m[2]}
+		rest = text[len(m[0]):]
 		for _, n := range progression(m[3]) {
 			values = append(values, []string{fmt.Sprintf(format, n)})
 		}
 	} else if m := choices().FindStringSubmatch(text); m != nil {
-		names, values, rest = fieldsOf(m[1]), listOf(m[2]), text[len(m[0]):]
+		names = fieldsOf(m[1])
+		values = listOf(m[2])
+		rest = text[len(m[0]):]
 	}
 	if len(values) == 0 {
 		r.notes.do(at, text, "has no values, so keepalived ignores the line")
@@ -355,16 +378,21 @@ func progression(s string) (all []int64) {
 		}
 		n = append(n, v)
 	}
-	first, step, last := int64(1), int64(1), int64(0)
+	var first, last int64
+	step := int64(1)
 	switch len(n) {
 	case 1:
-		if last = n[0]; last <= 0 {
+		first = 1
+		last = n[0]
+		if last <= 0 {
 			first = -1
 		}
 	case 2:
 		first, last = n[0], n[1]
 	case 3:
-		first, step, last = n[0], n[1], n[2]
+		first = n[0]
+		step = n[1]
+		last = n[2]
 	default:
 		return nil
 	}
@@ -374,7 +402,7 @@ func progression(s string) (all []int64) {
 	if step == 0 || (last-first)/step > 1<<17 {
 		return nil
 	}
-	for v := first; step > 0 && v <= last || step < 0 && v >= last; v += step {
+	for v := first; (step > 0 && v <= last) || (step < 0 && v >= last); v += step {
 		all = append(all, v)
 	}
 	return all

@@ -33,16 +33,16 @@ func (k *tracker) String() string {
 		}
 	}
 	if k.every > 0 {
-		every, fall, rise := `"1s"`, "1", "1" // the default values
+		standard := tracker{every: second, fall: 1, rise: 1}
 		if strings.HasPrefix(k.subject, "script") {
-			every, fall, rise = `"2s"`, "3", "2"
+			standard = tracker{every: 2 * second, fall: 3, rise: 2}
 		}
-		add("every", quote(readable(k.every)), every)
+		add("every", quote(readable(k.every)), quote(readable(standard.every)))
 		if k.user != "" {
 			add("timeout", quote(readable(k.timeout)), quote(readable(min(second, k.every))))
 		}
-		add("fall", strconv.Itoa(k.fall), fall)
-		add("rise", strconv.Itoa(k.rise), rise)
+		add("fall", strconv.Itoa(k.fall), strconv.Itoa(standard.fall))
+		add("rise", strconv.Itoa(k.rise), strconv.Itoa(standard.rise))
 		if k.user != "" {
 			add("user", quote(k.user), `"nobody"`)
 		}
@@ -53,9 +53,11 @@ func (k *tracker) String() string {
 
 // run makes the tracker run a command.
 func (k *tracker) run(command ...string) {
-	k.command, k.subject = command, "script = "+quoted(command)
+	k.command = command
+	k.subject = "script = " + quoted(command)
 	if k.user == "" {
-		k.user, k.timeout = "root", k.every
+		k.user = "root"
+		k.timeout = k.every
 	}
 }
 
@@ -86,7 +88,11 @@ func (b *block) addTrack(all []*tracker) {
 }
 
 // definitions maps each kind of tracker to the keywords that define it.
-var definitions = map[string][]string{"script": {"vrrp_script"}, "process": {"vrrp_track_process"}, "file": {"track_file", "vrrp_track_file"}}
+var definitions = map[string][]string{
+	"script":  {"vrrp_script"},
+	"process": {"vrrp_track_process"},
+	"file":    {"track_file", "vrrp_track_file"},
+}
 
 // tracker translates one line of a track_ list. It returns nil if haldir needs no tracker for it.
 func (t *translator) tracker(s *statement, kind string, use *statement, own string) *tracker {
@@ -116,7 +122,8 @@ func (t *translator) tracker(s *statement, kind string, use *statement, own stri
 		}
 		return t.weigh(s, kind, k, use, nil)
 	}
-	d := firstOf(t.root.named(definitions[kind]...), func(d *statement) bool { return d.arg(0) == use.name }) // keepalived ignores the others
+	// keepalived ignores further definitions with the same name.
+	d := firstOf(t.root.named(definitions[kind]...), func(d *statement) bool { return d.arg(0) == use.name })
 	if d == nil || d.order > s.order {
 		t.notes.do(use.Place, use.name, "keepalived ignores it, because no such %s is defined before it", kind)
 		return nil
@@ -139,8 +146,14 @@ func (t *translator) tracker(s *statement, kind string, use *statement, own stri
 // inGroup reports whether another member of the instance's group has the interface, and tracks it.
 func (t *translator) inGroup(s *statement, ifname string) bool {
 	g := t.grouped[s.arg(0)]
-	return g != nil && s.name == "vrrp_instance" && slices.ContainsFunc(t.root.named("vrrp_instance"), func(other *statement) bool {
-		return other != s && t.grouped[other.arg(0)] == g && other.get("interface").arg(0) == ifname && other.get("dont_track_primary") == nil
+	if g == nil || s.name != "vrrp_instance" {
+		return false
+	}
+	return slices.ContainsFunc(t.root.named("vrrp_instance"), func(other *statement) bool {
+		if other == s || t.grouped[other.arg(0)] != g {
+			return false
+		}
+		return other.get("interface").arg(0) == ifname && other.get("dont_track_primary") == nil
 	})
 }
 
@@ -161,14 +174,18 @@ func (t *translator) unweighted(s *statement) bool {
 	return s.name == "vrrp_instance" && g != nil && g.get("sync_group_tracking_weight", "global_tracking") == nil
 }
 
-const noWeight = "keepalived ignores this tracker, because its weight does not count in a member of a vrrp_sync_group: track it in the [[sync_group]] if you need it"
+const noWeight = "keepalived ignores this tracker, " +
+	"because its weight does not count in a member of a vrrp_sync_group: " +
+	"track it in the [[sync_group]] if you need it"
 
 // weigh sets the weight of a tracker. It returns nil if keepalived ignores the tracker, or if haldir
 // does not support its weight.
 func (t *translator) weigh(s *statement, kind string, k *tracker, use, definition *statement) *tracker {
 	at, weight, reverse := t.weight(use, definition, 0)
 	if weight == 0 && strings.HasPrefix(k.subject, "process = ") {
-		t.notes.differs(k.Place, use.name, "until this was up once on a node, its failure may be a mistake in the tracker, so the node still serves if no better one can. With keepalived, no node would have the addresses")
+		t.notes.differs(k.Place, use.name,
+			"until this was up once on a node, its failure may be a mistake in the tracker, "+
+				"so the node still serves if no better one can. With keepalived, no node would have the addresses")
 	}
 	switch {
 	case weight == 0 || t.stopsKeepalived(definition.get("script")):
@@ -176,7 +193,9 @@ func (t *translator) weigh(s *statement, kind string, k *tracker, use, definitio
 		t.notes.do(at.Place, at.text(), noWeight)
 		return nil
 	case reverse:
-		t.notes.do(at.Place, at.text(), "haldir does not support reverse, so the tracker was left out: change the sign of the weight, and adjust the priorities")
+		t.notes.do(at.Place, at.text(),
+			"haldir does not support reverse, so the tracker was left out: "+
+				"change the sign of the weight, and adjust the priorities")
 		return nil
 	default:
 		k.weight = weight
@@ -190,23 +209,29 @@ func (t *translator) script(d *statement, k *tracker) bool {
 	words := line.command()
 	interval, every := t.positive("interval", second, d)
 	k.every = t.within(interval, every, 100*time.Millisecond, time.Hour, time.Millisecond)
-	k.fall, k.rise = t.number(d.get("fall"), 0, 1, 100, 1), t.number(d.get("rise"), 0, 1, 100, 1)
+	k.fall = t.number(d.get("fall"), 0, 1, 100, 1)
+	k.rise = t.number(d.get("rise"), 0, 1, 100, 1)
 	user := t.user(d.get("user"), 0)
 	if name := processOf(words, user); name != "" {
-		k.subject, k.command = "process = "+quote(name), words
+		k.subject = "process = " + quote(name)
+		k.command = words
 		t.reportPidof(line, words)
 		return true
 	}
 	if t.stopsKeepalived(line) {
 		k.fall = 1
-		t.notes.do(line.Place, path.Base(words[0]), "stops keepalived, which no longer moves the addresses: the script must exit with a status other than 0 in this case. When it succeeds again, the node rejoins the election")
+		t.notes.do(line.Place, path.Base(words[0]),
+			"stops keepalived, which no longer moves the addresses: "+
+				"the script must exit with a status other than 0 in this case. "+
+				"When it succeeds again, the node rejoins the election")
 	}
-	if words = t.runnable(line, words, user); words == nil {
+	words = t.runnable(line, words, user)
+	if words == nil {
 		return false
 	}
 	limit, timeout := t.positive("timeout", k.every, d)
-	timeout = t.within(limit, timeout, 10*time.Millisecond, time.Hour, time.Millisecond)
-	k.user, k.timeout = user, timeout
+	k.timeout = t.within(limit, timeout, 10*time.Millisecond, time.Hour, time.Millisecond)
+	k.user = user
 	k.run(words...)
 	return true
 }
@@ -215,14 +240,19 @@ func (t *translator) script(d *statement, k *tracker) bool {
 func (t *translator) process(d *statement, k *tracker) {
 	words := d.get("process").command()
 	checks := func(delay *statement) int { return min(100, 1+int(t.seconds(delay, 0, 0)/second)) }
-	k.every, k.fall, k.rise = second, checks(d.get("terminate_delay", "delay")), checks(d.get("fork_delay", "delay"))
-	name, least := path.Base(words[0]), t.number(d.get("quorum"), 0, 1, 65535, 1)
+	k.every = second
+	k.fall = checks(d.get("terminate_delay", "delay"))
+	k.rise = checks(d.get("fork_delay", "delay"))
+	name := path.Base(words[0])
+	least := t.number(d.get("quorum"), 0, 1, 65535, 1)
 	if limit := d.get("quorum_max"); limit != nil { // haldir's tracker has no upper limit
 		most := t.number(limit, 0, 0, 65535, 0)
-		k.run("/bin/sh", "-c", "n=$(pgrep -cx "+shellWord(name)+"); [ $n -ge "+strconv.Itoa(min(least, most))+" ] && [ $n -le "+strconv.Itoa(most)+" ]")
+		const count = "n=$(pgrep -cx %s); [ $n -ge %d ] && [ $n -le %d ]"
+		k.run("/bin/sh", "-c", fmt.Sprintf(count, shellWord(name), min(least, most), most))
 		return
 	}
-	k.subject, k.command = "process = "+quote(name), []string{"pgrep", "-x", name}
+	k.subject = "process = " + quote(name)
+	k.command = []string{"pgrep", "-x", name}
 	if len(words) > 1 {
 		k.options = append(k.options, "arguments = "+quote(strings.Join(words[1:], " ")))
 	}
@@ -245,14 +275,18 @@ func (t *translator) file(s, d, use *statement, k *tracker) *tracker {
 		weight = 0
 	}
 	if weight == 0 {
-		k.every, k.fall, k.rise = second, 1, 1
+		k.every = second
+		k.fall = 1
+		k.rise = 1
 		k.run("/bin/sh", "-c", `! grep -qs '[1-9]' "$0"`, name)
 		return k
 	}
 	if weight != 1 || reverse {
-		t.notes.do(at.Place, at.text(), "haldir adds the number in the file to the priority without a weight: write the product into the file")
+		t.notes.do(at.Place, at.text(),
+			"haldir adds the number in the file to the priority without a weight: write the product into the file")
 	}
-	k.subject, k.options = "file = "+quote(name), []string{"number = true"}
+	k.subject = "file = " + quote(name)
+	k.options = []string{"number = true"}
 	return k
 }
 
@@ -264,7 +298,8 @@ func mergeTrackers(tracks [][]*tracker, nodes []string, ns *notes) (all []*track
 			if find(all, k.id) != nil {
 				continue
 			}
-			commands, differ := make([][]string, len(nodes)), false
+			commands := make([][]string, len(nodes))
+			differ := false
 			for i, other := range tracks {
 				o := find(other, k.id)
 				differ = differ || o == nil || o.subject != k.subject
@@ -295,7 +330,8 @@ func byNode(nodes []string, commands [][]string) []string {
 	var cases strings.Builder
 	for i, name := range nodes {
 		if commands[i] != nil {
-			fmt.Fprintf(&cases, ` %s|%[1]s.*) exec %s "$@";;`, name, strings.Join(slicesx.Map(commands[i], shellWord), " "))
+			command := strings.Join(slicesx.Map(commands[i], shellWord), " ")
+			fmt.Fprintf(&cases, ` %s|%[1]s.*) exec %s "$@";;`, name, command)
 		}
 	}
 	return []string{"/bin/sh", "-c", "case $(uname -n) in" + cases.String() + " esac", "sh"}

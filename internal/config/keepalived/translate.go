@@ -32,7 +32,8 @@ type translator struct {
 // translate translates the whole tree. The order matters: instances need their groups, and services need the addresses
 // of the instances.
 func (t *translator) translate() {
-	t.global, t.delays = t.root.joined("global_defs"), t.root.joined("interface_up_down_delays")
+	t.global = t.root.joined("global_defs")
+	t.delays = t.root.joined("interface_up_down_delays")
 	t.grouped = map[string]*statement{}
 	groups := t.root.all("vrrp_sync_group")
 	for _, g := range groups {
@@ -60,8 +61,9 @@ func (t *translator) translate() {
 func (t *translator) globals(instances []*statement) {
 	if s := t.global.get("lvs_timeouts"); s != nil {
 		t.timeouts = newBlock(s.Place, "[ipvs.timeouts]")
+		keys := map[string]string{"tcp": "tcp", "tcpfin": "tcp_fin", "udp": "udp"}
 		for i := 0; i+1 < len(s.args); i += 2 {
-			if key := map[string]string{"tcp": "tcp", "tcpfin": "tcp_fin", "udp": "udp"}[s.args[i]]; key != "" {
+			if key := keys[s.args[i]]; key != "" {
 				t.timeouts.duration(s.Place, key, t.seconds(s, i+1, 0))
 			}
 		}
@@ -83,7 +85,8 @@ func (t *translator) connectionSync(instances []*statement) {
 	instance := ""
 	for _, i := range instances {
 		if d := i.get("lvs_sync_daemon_interface"); s == nil && d != nil {
-			s, instance = d, i.arg(0)
+			s = d
+			instance = i.arg(0)
 		}
 	}
 	if s == nil {
@@ -108,7 +111,9 @@ func (t *translator) connectionSync(instances []*statement) {
 	}
 	id = max(id, 1)
 	if instance == "" && options["id"] == "" {
-		t.notes.do(s.Place, s.name, "keepalived uses sync ID 0 here, which haldir does not support: to keep connections, set id %d in keepalived before you switch", id)
+		t.notes.do(s.Place, s.name,
+			"keepalived uses sync ID 0 here, which haldir does not support: "+
+				"to keep connections, set id %d in keepalived before you switch", id)
 	}
 	t.sync = newBlock(s.Place, "[connection_sync]")
 	t.sync.copy("interface", s)

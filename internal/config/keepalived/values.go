@@ -46,7 +46,7 @@ func (t *translator) seconds(s *statement, i int, fallback time.Duration) time.D
 
 // positive reads a time from the first block that sets it. keepalived ignores a time of 0, and uses the time from the
 // next block, or the default value.
-func (t *translator) positive(name string, fallback time.Duration, from ...*statement) (at *statement, d time.Duration) {
+func (t *translator) positive(name string, fallback time.Duration, from ...*statement) (*statement, time.Duration) {
 	for _, s := range from {
 		if line := s.get(name); line != nil {
 			if d := t.seconds(line, 0, fallback); d > 0 {

@@ -35,7 +35,8 @@ type router struct {
 
 // instance translates a vrrp_instance, unless keepalived ignores it.
 func (t *translator) instance(s *statement) {
-	i, id := s.get("interface"), s.get("virtual_router_id")
+	i := s.get("interface")
+	id := s.get("virtual_router_id")
 	n, err := strconv.ParseUint(id.arg(0), 10, 8)
 	switch {
 	case err != nil || n == 0:
@@ -52,7 +53,8 @@ func (t *translator) instance(s *statement) {
 func (t *translator) router(s, i *statement, id int) *router {
 	name := cmp.Or(nameOf(s.arg(0)), "router")
 	if name != s.arg(0) {
-		t.notes.differs(s.Place, s.arg(0), "became %s, because a name can contain only ASCII letters, digits, '.', '_' and '-'", name)
+		t.notes.differs(s.Place, s.arg(0),
+			"became %s, because a name can contain only ASCII letters, digits, '.', '_' and '-'", name)
 	}
 	r := &router{block: newBlock(s.Place, "[[vrrp]]"), instance: s.arg(0), ifname: i.arg(0), id: id}
 	r.text(s.Place, "name", name)
@@ -99,7 +101,8 @@ func (t *translator) router(s, i *statement, id int) *router {
 
 // strict reports whether an instance is in strict mode, and adds a note if it is.
 func (t *translator) strict(instance *statement) bool {
-	global, own := t.global.get("vrrp_strict"), instance.get("strict_mode")
+	global := t.global.get("vrrp_strict")
+	own := instance.get("strict_mode")
 	on := global != nil // keepalived ignores its arguments, such as "off"
 	if own != nil {
 		on = own.truth()
@@ -117,7 +120,8 @@ func (t *translator) version(s *statement, r *router) {
 	at := s.Place
 	for _, v := range []*statement{t.global.get("vrrp_version"), s.get("version")} {
 		if v != nil {
-			r.version, at = t.number(v, 0, 2, 3, 2), v.Place
+			r.version = t.number(v, 0, 2, 3, 2)
+			at = v.Place
 		}
 	}
 	if r.six {
@@ -126,10 +130,11 @@ func (t *translator) version(s *statement, r *router) {
 	if r.version == 2 {
 		r.number(at, "version", 2)
 	}
-	if c := s.get("v3_checksum_as_v2"); c.truth() && r.version == 3 && !r.six {
+	hasChecksumOptions := r.version == 3 && !r.six
+	if c := s.get("v3_checksum_as_v2"); c.truth() && hasChecksumOptions {
 		r.text(c.Place, "checksum", "rfc9568")
 	}
-	if old := s.get("old_unicast_checksum"); old != nil && old.arg(0) != "never" && r.version == 3 && !r.six {
+	if old := s.get("old_unicast_checksum"); old != nil && old.arg(0) != "never" && hasChecksumOptions {
 		t.notes.do(old.Place, old.name, "with it, keepalived drops the adverts of haldir: "+
 			"remove it from keepalived on all nodes before you switch")
 	}
@@ -140,14 +145,18 @@ func (t *translator) authentication(s *statement, r *router) {
 	if a == nil {
 		return
 	}
-	kind, pass := a.get("auth_type"), a.get("auth_pass").arg(0)
+	kind := a.get("auth_type")
+	pass := a.get("auth_pass").arg(0)
 	switch {
 	case r.version == 3 || r.strict:
 		return // keepalived sends no password either
 	case kind.arg(0) == "AH":
-		t.notes.do(kind.Place, "AH", "haldir does not understand it, and drops such adverts: remove it from keepalived on all nodes before you switch")
+		t.notes.do(kind.Place, "AH",
+			"haldir does not understand it, and drops such adverts: "+
+				"remove it from keepalived on all nodes before you switch")
 	case kind.arg(0) != "PASS" || pass == "":
-		t.notes.do(a.Place, a.name, "keepalived sends no password, because this needs auth_type PASS and auth_pass, each on its own line")
+		t.notes.do(a.Place, a.name,
+			"keepalived sends no password, because this needs auth_type PASS and auth_pass, each on its own line")
 	default:
 		sent := pass[:min(len(pass), 8)]
 		if !utf8.ValidString(sent) {
@@ -166,25 +175,33 @@ func (t *translator) hmac(s *statement, r *router) {
 	active := s.get("active_key").arg(0)
 	key := firstOf(s.all("key"), func(key *statement) bool { return active != "" && key.arg(0) == active })
 	if key == nil {
-		t.notes.differs(s.Place, s.name, "left out: keepalived signs nothing, because active_key names none of its keys")
+		t.notes.differs(s.Place, s.name,
+			"left out: keepalived signs nothing, because active_key names none of its keys")
 		return
 	}
-	mode, m := "enforce", s.get("mode")
+	mode := "enforce"
+	m := s.get("mode")
 	if lenient := m.arg(0); !r.strict && (lenient == "permissive" || lenient == "receive-only") {
 		mode = strings.TrimSuffix(lenient, "-only")
 		t.notes.differs(m.Place, m.text(), `haldir drops adverts with a wrong signature only with hmac = "enforce"`)
 	}
 	r.text(s.Place, "hmac", mode)
-	t.notes.do(s.Place, s.name, "write its keys to /etc/haldir/pair.key, that of active_key first, each in a line such as `vrrp 1 HEX` (docs/reference/keepalived.md)")
+	t.notes.do(s.Place, s.name,
+		"write its keys to /etc/haldir/pair.key, that of active_key first, "+
+			"each in a line such as `vrrp 1 HEX` (docs/reference/keepalived.md)")
 	if t.signs == nil {
 		t.signs = key.args
 	}
 	if !slices.Equal(t.signs, key.args) {
-		t.notes.do(key.Place, "key "+active, "an earlier instance signs with a different key, but haldir signs with one key for all: give all instances the same key before you switch, or both nodes become master")
+		t.notes.do(key.Place, "key "+active,
+			"an earlier instance signs with a different key, but haldir signs with one key for all: "+
+				"give all instances the same key before you switch, or both nodes become master")
 	}
 	for _, option := range s.all("anti_replay", "time_window") {
 		if option.text() != "anti_replay time" {
-			t.notes.do(option.Place, option.text(), "remove it from keepalived before you switch: with it, a clock that was once ahead makes both nodes master. haldir always drops replayed adverts")
+			t.notes.do(option.Place, option.text(),
+				"remove it from keepalived before you switch: "+
+					"with it, a clock that was once ahead makes both nodes master. haldir always drops replayed adverts")
 		}
 	}
 }
@@ -218,7 +235,8 @@ func (t *translator) election(s *statement, r *router) {
 		r.duration(a.Place, "interval", d)
 	}
 
-	no, delay := s.get("nopreempt"), s.get("preempt_delay")
+	no := s.get("nopreempt")
+	delay := s.get("preempt_delay")
 	for _, key := range []*statement{no, delay} {
 		if key != nil && master {
 			t.notes.do(key.Place, key.name, "keepalived ignores it with state MASTER, so it was left out")
@@ -236,7 +254,8 @@ func (t *translator) election(s *statement, r *router) {
 }
 
 func (t *translator) peers(s *statement, r *router) {
-	own, peers := s.get("unicast_src_ip"), s.get("unicast_peer")
+	own := s.get("unicast_src_ip")
+	peers := s.get("unicast_peer")
 	if len(peers.items()) == 0 {
 		if own != nil {
 			t.notes.differs(own.Place, own.name, "adverts are sent from the first address of the interface")
@@ -278,12 +297,17 @@ func (t *translator) vmac(s *statement, r *router) {
 	switch {
 	case v == nil:
 	case r.item("peers") != nil:
-		t.notes.differs(v.Place, v.name, "the addresses use the MAC address of the interface, because vmac cannot be combined with peers")
+		t.notes.differs(v.Place, v.name,
+			"the addresses use the MAC address of the interface, because vmac cannot be combined with peers")
 	default:
 		r.set(v.Place, "vmac", "true")
-		t.notes.do(v.Place, v.name, "haldir chooses the name of the virtual interface: change firewall rules that use the old name. haldir status --all shows the new one")
+		t.notes.do(v.Place, v.name,
+			"haldir chooses the name of the virtual interface: change firewall rules that use the old name. "+
+				"haldir status --all shows the new one")
 		if i := slices.IndexFunc(v.args, isMAC); i >= 0 {
-			t.notes.do(v.Place, v.args[i], "haldir uses the MAC address of the standard instead (docs/vrrp.md): remove this one from keepalived on all nodes before you switch")
+			t.notes.do(v.Place, v.args[i],
+				"haldir uses the MAC address of the standard instead (docs/vrrp.md): "+
+					"remove this one from keepalived on all nodes before you switch")
 		}
 	}
 }
@@ -294,11 +318,18 @@ func isMAC(argument string) bool { return strings.Contains(argument, ":") }
 // garp translates the schedule of announcements.
 func (t *translator) garp(s *statement, r *router) {
 	pick := func(key string) *statement { return cmp.Or(s.get(key), t.global.get("vrrp_"+key)) }
-	repeat, delay, refresh, between := pick("garp_master_repeat"), pick("garp_master_delay"), pick("garp_master_refresh"), t.global.get("vrrp_garp_interval")
+	repeat := pick("garp_master_repeat")
+	delay := pick("garp_master_delay")
+	refresh := pick("garp_master_refresh")
+	between := t.global.get("vrrp_garp_interval")
 	g := newBlock(s.Place, "[vrrp.garp]")
-	burst, spacing, again := 5, 300*time.Millisecond, 5*second
+	burst := 5
+	spacing := 300 * time.Millisecond
+	again := 5 * second
 	if least := t.global.get("vrrp_min_garp"); least.truth() {
-		g.Place, burst, again = least.Place, 1, 0
+		g.Place = least.Place
+		burst = 1
+		again = 0
 	}
 	if repeat != nil {
 		burst = t.number(repeat, 0, 1, 100, 1)
@@ -307,7 +338,8 @@ func (t *translator) garp(s *statement, r *router) {
 		spacing = t.within(between, d, time.Millisecond, 10*second, time.Millisecond)
 	}
 	if delay != nil {
-		if again = t.seconds(delay, 0, 5*second); again > 0 {
+		again = t.seconds(delay, 0, 5*second)
+		if again > 0 {
 			again = t.within(delay, again, 100*time.Millisecond, time.Hour, time.Millisecond)
 		}
 	}
@@ -345,10 +377,12 @@ func (t *translator) group(s *statement) {
 		if r := firstOf(t.routers, func(r *router) bool { return r.instance == name }); r != nil {
 			g.add(s.Place, "members", r.value("name"))
 		} else {
-			t.notes.do(s.Place, name, "keepalived ignores this member of a vrrp_sync_group, because there is no such vrrp_instance")
+			t.notes.do(s.Place, name,
+				"keepalived ignores this member of a vrrp_sync_group, because there is no such vrrp_instance")
 		}
 	}
-	members, trackers := g.item("members"), t.trackers(s, "")
+	members := g.item("members")
+	trackers := t.trackers(s, "")
 	if members == nil {
 		return
 	}
@@ -359,7 +393,8 @@ func (t *translator) group(s *statement) {
 	}
 	// haldir has no groups with one member.
 	r := firstOf(t.routers, func(r *router) bool { return r.value("name") == members.values[0] })
-	r.track = append(r.track, slices.DeleteFunc(trackers, func(k *tracker) bool { return find(r.track, k.id) != nil })...)
+	tracked := func(k *tracker) bool { return find(r.track, k.id) != nil }
+	r.track = append(r.track, slices.DeleteFunc(trackers, tracked)...)
 	t.notify(s, g, "[vrrp.notify]")
 	for _, table := range g.tables {
 		r.addHooks(table, t.notes)
@@ -374,7 +409,9 @@ func (r *router) addHooks(table *block, ns *notes) {
 		case mine == nil:
 			own.items = append(own.items, it)
 		case mine.value() != it.value():
-			ns.do(it.Place, it.key+" = "+it.value(), "was left out, because the only member of the group has its own program, and haldir runs one for each state")
+			ns.do(it.Place, it.key+" = "+it.value(),
+				"was left out, because the only member of the group has its own program, "+
+					"and haldir runs one for each state")
 		}
 	}
 }
@@ -397,11 +434,18 @@ func (t *translator) isItsOnlyRealServer(s *statement) bool {
 		return ""
 	}
 	own := only(s)
-	return own != "" && len(t.others) > 0 && !slices.ContainsFunc(t.others, func(root *statement) bool {
-		return !slices.ContainsFunc(root.named("virtual_server"), func(other *statement) bool {
-			return slices.Equal(other.args, s.args) && only(other) != "" && only(other) != own
-		})
-	})
+	if own == "" || len(t.others) == 0 {
+		return false
+	}
+	hasAnother := func(other *statement) bool {
+		return slices.Equal(other.args, s.args) && only(other) != "" && only(other) != own
+	}
+	for _, root := range t.others {
+		if !slices.ContainsFunc(root.named("virtual_server"), hasAnother) {
+			return false
+		}
+	}
+	return true
 }
 
 // addServiceTrackers adds a tracker for each service whose failure makes keepalived stop itself.
@@ -411,12 +455,19 @@ func (t *translator) addServiceTrackers() {
 			continue
 		}
 		holds := func(p netip.Prefix) bool { return slices.Contains(v.holds, p.Addr()) }
-		r, name := t.routerWith(holds), v.value("name")
-		r.track = append(r.track, &tracker{Place: v.vital.Place, id: "service " + name, subject: "service = " + name, options: []string{`below = "quorum"`}})
+		r := t.routerWith(holds)
+		name := v.value("name")
+		r.track = append(r.track, &tracker{
+			Place:   v.vital.Place,
+			id:      "service " + name,
+			subject: "service = " + name,
+			options: []string{`below = "quorum"`},
+		})
 	}
 }
 
 // routerWith returns the first router that has a matching address, or else the first router.
 func (t *translator) routerWith(matches func(netip.Prefix) bool) *router {
-	return cmp.Or(firstOf(t.routers, func(r *router) bool { return slices.ContainsFunc(r.addresses, matches) }), t.routers[0])
+	found := firstOf(t.routers, func(r *router) bool { return slices.ContainsFunc(r.addresses, matches) })
+	return cmp.Or(found, t.routers[0])
 }

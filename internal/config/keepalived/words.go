@@ -71,7 +71,8 @@ func tokens(line, braces string) []token {
 		case quote != 0:
 			word.WriteByte(c)
 		case c == '"' || c == '\'':
-			quote, inWord = c, true
+			quote = c
+			inWord = true
 		case c == ' ' || c == '\t' || c == '\v' || c == '\f':
 			end()
 		case strings.IndexByte(braces, c) >= 0:
