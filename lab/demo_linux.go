@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/drill/report"
@@ -35,11 +36,15 @@ type DemoOptions struct {
 }
 
 // Demo demonstrates a cluster: the election, and the crash and the return of the master. A pair without real servers
-// also shows a killed process and a planned stop. At the end Demo prints a table of the client's outages. It always
-// removes the cluster, and returns an error if the cluster did not behave as expected.
+// also shows a killed process, a planned stop, and what each step does to open connections. At the end Demo prints a
+// table of the client's outages. It always removes the cluster, and returns an error if the cluster did not behave as
+// expected.
 func Demo(ctx context.Context, o DemoOptions) (err error) {
 	if o.Spec.Lab.Directors < 2 || o.Spec.balances() && o.Spec.Lab.RealServers < 2 || o.Spec.Client.UDP == 0 {
 		return errors.New("a demonstration needs two nodes, two real servers and UDP requests")
+	}
+	if !o.Spec.balances() {
+		o.Spec = o.Spec.withDownloads()
 	}
 	story, cancel := context.WithTimeoutCause(ctx, demoBound, fmt.Errorf("not done within %v", demoBound))
 	defer cancel()
@@ -128,8 +133,10 @@ type act struct {
 	floor time.Duration
 	// The text in why explains the floor.
 	why string
-	// spotless is set if the act must not lose a request.
+	// spotless is set if the act must lose neither a request nor an open connection.
 	spotless bool
+	// downloads counts the connections that were open at the step.
+	downloads report.Lasting
 }
 
 // budget returns the longest outage with which the act passes.
@@ -288,7 +295,7 @@ func (d *demo) scenes() ([]scene, error) {
 	}}, crash, []scene{{
 		act:    act{phase: "stop", title: "d1 is stopped", step: Step{Do: "stop", Node: "d1"}, spotless: true},
 		name:   "A planned stop.",
-		begins: "d1 resigns, and keeps serving until it receives adverts of d2. Then it releases the address.",
+		begins: "d1 resigns, and keeps serving until it receives adverts of d2. Then only its open connections finish there.",
 		master: "d2", ends: "d2 is master, and d1 has removed the address.",
 	}}), nil
 }
@@ -308,11 +315,17 @@ func (d *demo) masterCrashes() scene {
 }
 
 func (d *demo) show(ctx context.Context, s scene) error {
+	downloads, err := d.startDownloads(ctx)
+	if err != nil {
+		return err
+	}
+	defer downloads.Close()
 	if err := d.begin(ctx, s.act); err != nil {
 		return err
 	}
 	d.say("%s %s", s.name, s.begins)
-	if err := d.cluster.do(ctx, s.step); err != nil {
+	finish, err := d.startStep(ctx, s.step)
+	if err != nil {
 		return err
 	}
 	if err := d.cluster.Node(s.master).awaitServing(ctx); err != nil {
@@ -321,8 +334,21 @@ func (d *demo) show(ctx context.Context, s scene) error {
 	if err := d.calm(ctx, s.master); err != nil {
 		return err
 	}
+	d.countDownloads(downloads)
+	if err := finish(); err != nil {
+		return err
+	}
 	d.say("%s", s.ends)
 	return nil
+}
+
+// startStep starts a step, and returns a function that waits for its end. A stop ends only after the downloads.
+func (d *demo) startStep(ctx context.Context, s Step) (finish func() error, err error) {
+	if s.Do != "stop" {
+		return func() error { return nil }, d.cluster.do(ctx, s)
+	}
+	director := d.cluster.Node(s.Node).director
+	return func() error { return director.wait(ctx) }, director.signal(syscall.SIGTERM)
 }
 
 // calm waits until no request has failed for some time. Every real server must answer. If there are no real servers,

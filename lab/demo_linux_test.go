@@ -41,7 +41,12 @@ func TestDemonstrationOfAPair(t *testing.T) {
 		"Election. d1 becomes master", "d1 answers all of them", "A process dies.", "The master crashes.",
 		"d2 is master, and all requests are answered again", "d1 is master again", "d2 is master, and d1 has removed the address",
 	)
-	for _, want := range []string{"<html", DefaultSpec(ForwardNone).title(), "Step: crash d1.", ">Passed</h1>"} {
+	for _, row := range []string{"is killed +5 +0 +0", "d1 crashes +0 +5 +0", "d1 comes back +5 +0 +0", "d1 is stopped +5 +0 +0"} {
+		if !regexp.MustCompile(row + ` *\n`).MatchString(terminal) {
+			t.Errorf("the table of open connections lacks the row %q", row)
+		}
+	}
+	for _, want := range []string{"<html", DefaultSpec(ForwardNone).title(), "Step: crash d1.", "of 5; 5 reset, 0 hanging", ">Passed</h1>"} {
 		if !strings.Contains(page.String(), want) {
 			t.Errorf("the page lacks %q", want)
 		}
@@ -113,6 +118,8 @@ func TestDemoReportsUnexpectedLosses(t *testing.T) {
 		{"losses where none may be", act{title: "t", spotless: true}, lossy, "t: 10 requests were lost, expected none", ""},
 		{"an outage by the timers", act{floor: 302 * time.Millisecond}, short, "", ""},
 		{"an outage beyond", act{title: "t", floor: 302 * time.Millisecond}, long, "t: the outage was 5s, expected 302ms from the timers", ""},
+		{"a broken download", act{title: "t", spotless: true, downloads: report.Lasting{Opened: 5, Kept: 4}}, good,
+			"t: 4 of 5 downloads continued, expected all", ""},
 		{"nothing sent", act{title: "t"}, traffic.Report{Stream: "udp"}, "t: no request was sent", ""},
 		{"losses on a busy machine", act{title: "t", spotless: true}, busy, "", "t: 10 requests were lost, expected none, but the machine was busy: the client itself was 200ms late"},
 	}

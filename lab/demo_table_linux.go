@@ -47,7 +47,7 @@ func (d *demo) result(reports []traffic.Report, remarks []string) string {
 		lines = append(lines, remark+".")
 	}
 	lines = append(lines, fmt.Sprintf("Of the client's requests, 99 %% were sent within %v of their planned time.", late.Round(100*time.Microsecond)))
-	return table(rows) + "\n  " + strings.Join(lines, "\n  ") + "\n"
+	return table(rows) + "\n  " + strings.Join(lines, "\n  ") + "\n" + d.downloadsTable()
 }
 
 // pace describes the actual rate of requests.
@@ -97,6 +97,8 @@ func (a act) wrong(r traffic.Report) string {
 		return "no request was sent"
 	case a.spotless && r.Failed() > 0:
 		return fmt.Sprintf("%d requests were lost, expected none", r.Failed())
+	case a.spotless && a.downloads.Kept < a.downloads.Opened:
+		return fmt.Sprintf("%d of %d downloads continued, expected all", a.downloads.Kept, a.downloads.Opened)
 	case r.Gap.Duration > a.floor+demoAllowance:
 		return fmt.Sprintf("the outage was %v, expected %v from the timers", r.Gap.Duration.Round(time.Millisecond), a.floor.Round(time.Millisecond))
 	}

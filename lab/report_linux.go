@@ -25,6 +25,8 @@ type recorder struct {
 	pictures map[string]report.Picture // by stream
 	only     string                    // the one stream that the report is about; empty means all
 	heard    func() ([]report.Moment, error)
+	// connections has the states of the open connections after each step, if there were any.
+	connections []report.Step
 }
 
 // record starts to listen on the segment of the directors, if a report is requested. It listens on the
@@ -132,7 +134,7 @@ func (r *recorder) finish(ctx context.Context, accounts []traffic.Report) (repor
 	r.report.Announced.Text = fmt.Sprintf("No answer for up to %s, by the timers.", report.Duration(r.report.Announced.Outage))
 	r.report.To = time.Now()
 	r.report.After = r.cluster.states(ctx)
-	r.report.Clients = &report.Clients{Node: "the client"}
+	r.report.Clients = &report.Clients{Node: "the client", Steps: r.connections}
 	busy := ""
 	for _, cfg := range spec.clientConfig().Streams {
 		if r.only != "" && cfg.Name() != r.only {

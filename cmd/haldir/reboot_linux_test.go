@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -26,9 +27,8 @@ func TestRebootLosesNoRequest(t *testing.T) {
 	testenv.Root(t)
 	testenv.Long(t)
 	s := newNetwork(t, "192.0.2.100")
-	text, err := os.ReadFile("../../etc/examples/proxy-pair.toml")
-	testenv.Must(t, err)
-	config := strings.NewReplacer("web1 ", "lvs1 ", "web2 ", "lvs2 ").Replace(string(text))
+	// A virtual router with units cannot linger.
+	config := strings.Replace(proxyExample(t), "linger = \"30s\"\n", "", 1)
 	units := s.units("lvs1", config+"units = [\"held.service\"]\n") // lvs2 has no systemd
 	testenv.Must(t, os.WriteFile(filepath.Join(units, "systemd/user/held.service"), []byte("[Service]\nExecStart=/bin/sleep infinity\n"), 0o644))
 	holds := func(c *container) {
@@ -70,6 +70,60 @@ func TestRebootLosesNoRequest(t *testing.T) {
 	testenv.Await(t, "the end of the shutdown", second.ended)
 	if results, err := os.ReadFile(s.results()); err != nil || string(results) != "active\nsuccess\nactive\nsuccess\n" {
 		t.Errorf("at the handovers: %q (%v), want an active unit and success at both shutdowns", results, err)
+	}
+}
+
+// proxyExample returns the packaged example of a pair of proxies, for nodes called lvs1 and lvs2.
+func proxyExample(t *testing.T) string {
+	t.Helper()
+	return strings.NewReplacer("web1 ", "lvs1 ", "web2 ", "lvs2 ").Replace(testenv.Page(t, "etc/examples/proxy-pair.toml"))
+}
+
+// TestRebootWaitsForAnOpenConnection checks that systemd keeps HAProxy running until the last connection has ended.
+func TestRebootWaitsForAnOpenConnection(t *testing.T) {
+	testenv.Root(t)
+	testenv.Long(t)
+	s := newNetwork(t, "192.0.2.100")
+	units := s.units("lvs1", proxyExample(t))
+	patientProxy := strings.Replace(haproxyText, "timeout client 1s", "timeout client 10m", 1)
+	testenv.Must(t, os.WriteFile(s.haproxyConfig("lvs1"), []byte(patientProxy), 0o644))
+	node := s.boot("lvs1", units)
+	s.await("lvs1", "lvs2")
+	s.haproxy("lvs2")
+	s.haldir("lvs2", proxyExample(t))
+	testenv.Await(t, "lvs2 to be able to take over", func() bool {
+		return strings.Contains(node.haldir("status"), "lvs2 can take over")
+	})
+
+	var conn net.Conn
+	var err error
+	s.hosts["client"].Do(t, func() { conn, err = net.DialTimeout("tcp", "192.0.2.100:80", patience) })
+	testenv.Must(t, err)
+	defer conn.Close()
+	askOver(t, conn)
+
+	node.systemctl("exit", "--no-block")
+	testenv.Await(t, "the shutdown to wait", func() bool {
+		log, _ := os.ReadFile(filepath.Join(s.dir, "lvs1.log"))
+		return bytes.Contains(log, []byte("waiting for the connections that linger"))
+	})
+	s.await("lvs2", "lvs1")
+	askOver(t, conn)
+	testenv.Must(t, conn.Close())
+	testenv.Await(t, "the end of the shutdown", node.ended)
+}
+
+// askOver sends an HTTP request over an open connection. It must be answered with status 200.
+func askOver(t *testing.T, conn net.Conn) {
+	t.Helper()
+	testenv.Must(t, conn.SetDeadline(time.Now().Add(patience)))
+	_, err := fmt.Fprint(conn, "GET / HTTP/1.1\r\nHost: lab\r\n\r\n")
+	testenv.Must(t, err)
+	response, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	testenv.Must(t, err)
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		t.Fatalf("the answer is %s", response.Status)
 	}
 }
 

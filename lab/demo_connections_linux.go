@@ -1,0 +1,71 @@
+package lab
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/drill/probe"
+	"github.com/haldir-lb/haldir/internal/drill/report"
+)
+
+const (
+	// demoDownloads is the number of connections that the client opens before each step.
+	demoDownloads = 5
+	downloadPort  = 8001
+	demoLinger    = 30 * time.Second
+	// connectTimeout limits the opening of one connection.
+	connectTimeout = 10 * time.Second
+)
+
+// withDownloads returns a pair without real servers that also offers downloads, and lets them linger.
+func (s Spec) withDownloads() Spec {
+	download := Service{Name: "download", Protocol: "tcp", Port: downloadPort, Stream: true}
+	s.Services = append(slices.Clone(s.Services), download)
+	// The [[vrrp]] block is the last one of such a configuration.
+	s.Lab.Extra = fmt.Sprintf("linger    = %q\n%s", demoLinger, s.Lab.Extra)
+	return s
+}
+
+// startDownloads opens the connections whose state shows what a step does to them. A cluster that balances gets none.
+func (d *demo) startDownloads(ctx context.Context) (open probe.Lasting, err error) {
+	if d.spec.balances() {
+		return nil, nil
+	}
+	target := netip.AddrPortFrom(d.spec.VIP(), downloadPort)
+	err = d.cluster.Node(Client).Do(func() error {
+		open, err = probe.OpenLasting(ctx, target, demoDownloads, connectTimeout)
+		return err
+	})
+	return open, err
+}
+
+// countDownloads records the state of the connections in the current act, and closes them.
+func (d *demo) countDownloads(open probe.Lasting) {
+	if len(open) == 0 {
+		return
+	}
+	a := &d.acts[len(d.acts)-1]
+	a.downloads = open.Count(time.Now())
+	d.say("Of %d downloads that began before, %d continue, %d were reset, and %d hang.",
+		a.downloads.Opened, a.downloads.Kept, a.downloads.Reset, a.downloads.Hanging)
+	d.recorder.connections = append(d.recorder.connections,
+		report.Step{Name: a.title, Lasting: a.downloads, MustSurvive: a.spotless})
+}
+
+// downloadsTable formats the states of the downloads after each step. It is empty if there were none.
+func (d *demo) downloadsTable() string {
+	rows := [][]string{{"open connections when", "kept", "reset", "hanging"}}
+	for _, a := range d.acts {
+		if l := a.downloads; l.Opened > 0 {
+			rows = append(rows, []string{a.title, fmt.Sprint(l.Kept), fmt.Sprint(l.Reset), fmt.Sprint(l.Hanging)})
+		}
+	}
+	if len(rows) == 1 {
+		return ""
+	}
+	const note = "After a handover, they finish on the old master (linger = %q). After a crash they cannot."
+	return fmt.Sprintf("\n%s\n  "+note+"\n", table(rows), demoLinger)
+}

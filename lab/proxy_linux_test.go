@@ -1,0 +1,260 @@
+package lab
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// The ports of a proxy. On closingPort it closes keep-alive connections as the manual advises.
+const (
+	keepingPort = 80
+	closingPort = 81
+)
+
+// proxyProgram is a real proxy.
+type proxyProgram struct {
+	name string
+	// config has the placeholders ADVICE and FOLDER.
+	config string
+	// flags precede the path of the configuration.
+	flags []string
+}
+
+var proxyPrograms = []proxyProgram{
+	{name: "haproxy", flags: []string{"-db", "-f"}, config: `global
+  maxconn 200
+  nbthread 1
+defaults
+  mode http
+  timeout connect 1m
+  timeout client 10m
+  timeout server 10m
+frontend keeping
+  bind *:80
+  default_backend app
+frontend closing
+  bind *:81
+  default_backend app
+ADVICE
+backend app
+  server app 127.0.0.1:8080
+`},
+	{name: "nginx", flags: []string{"-e", "stderr", "-c"}, config: `daemon off;
+master_process off;
+pid FOLDER/nginx.pid;
+events {}
+http {
+  access_log off;
+  proxy_buffering off;
+  proxy_http_version 1.1;
+  server {
+    listen 80;
+    keepalive_timeout 10m;
+    keepalive_requests 1000000;
+    location / { proxy_pass http://127.0.0.1:8080; }
+  }
+  server {
+    listen 81;
+ADVICE
+    location / { proxy_pass http://127.0.0.1:8080; }
+  }
+}
+`},
+}
+
+// advice returns the lines of the manual for the program, with 3 s in place of 10 s.
+func (p proxyProgram) advice(t *testing.T) string {
+	t.Helper()
+	for _, b := range testenv.Blocks(t, "docs/connections.md") {
+		if b.Language == p.name {
+			return strings.ReplaceAll(b.Text, " 10", " 3")
+		}
+	}
+	t.Fatalf("the manual has no advice for %s", p.name)
+	return ""
+}
+
+// proxyPair is a pair whose nodes run a proxy in front of an application.
+type proxyPair struct {
+	*pair
+	program proxyProgram
+	proxies map[*Node]*program
+	apps    map[*Node]*webApp
+}
+
+func newProxyPair(t *testing.T, proxy proxyProgram) *proxyPair {
+	t.Helper()
+	testenv.Program(t, proxy.name, proxy.name)
+	testenv.Program(t, "curl", "curl")
+	spec := patient(DefaultSpec(ForwardNone))
+	spec.Lab.Extra = `linger = "1m"`
+	c := newCluster(t, spec, Options{Haldir: haldirBinary(t)})
+	p := &proxyPair{
+		pair:    &pair{Cluster: c, t: t, d1: c.Node("d1"), d2: c.Node("d2")},
+		program: proxy, proxies: make(map[*Node]*program), apps: make(map[*Node]*webApp),
+	}
+	for _, n := range c.Nodes(KindDirector) {
+		p.apps[n] = startWebApp(t, n)
+		p.startProxy(n)
+		p.must(n.StartDirector())
+	}
+	return p
+}
+
+// startProxy starts the proxy of a node, and waits until it answers.
+func (p *proxyPair) startProxy(n *Node) {
+	p.t.Helper()
+	name := p.program.name
+	path := filepath.Join(n.RunDir(), name+".conf")
+	config := strings.NewReplacer("ADVICE", p.program.advice(p.t), "FOLDER", n.RunDir()).Replace(p.program.config)
+	p.must(os.WriteFile(path, []byte(config), 0o644))
+	argv := append([]string{testenv.Program(p.t, name, name)}, p.program.flags...)
+	proxy, err := start(n.ns, name, n.LogPath(name), append(argv, path), nil, nil)
+	p.must(err)
+	p.proxies[n] = proxy
+	p.t.Cleanup(func() { kill(proxy) })
+	p.await(name+" on "+n.Name, func(ctx context.Context) error {
+		_, err := p.webClient(n.Address, keepingPort, false).ask(ctx)
+		return err
+	})
+}
+
+// kill kills a program, and waits for its end.
+func kill(p *program) {
+	_ = p.signal(syscall.SIGKILL)
+	<-p.ended
+}
+
+// command returns a function that runs a command of haldir on a node.
+func (p *proxyPair) command(n *Node, args ...string) func(context.Context) error {
+	return func(ctx context.Context) error {
+		_, err := n.Haldir(ctx, append(args, "--run-dir", n.RunDir())...)
+		return err
+	}
+}
+
+// thenKillProxy returns a function that kills the proxy of a node as soon as the function first has returned.
+func (p *proxyPair) thenKillProxy(n *Node, first func(context.Context) error) func(context.Context) error {
+	proxy := p.proxies[n]
+	return func(ctx context.Context) error {
+		defer kill(proxy)
+		return first(ctx)
+	}
+}
+
+// rebootArguments returns the arguments with which systemd runs haldir at a reboot.
+func rebootArguments(t *testing.T) []string {
+	t.Helper()
+	unit := testenv.Page(t, "etc/systemd/haldir-handover.service")
+	found := regexp.MustCompile(`(?m)^ExecStop=-/usr/sbin/haldir (.*)$`).FindStringSubmatch(unit)
+	if found == nil {
+		t.Fatal("the unit does not run haldir")
+	}
+	return strings.Fields(found[1])
+}
+
+// cause runs a function in the background. The returned function waits for its end, and checks its result.
+func (p *proxyPair) cause(handover func(context.Context) error) (wait func()) {
+	ctx := bound(p.t, 2*patience)
+	result := make(chan error, 1)
+	var running sync.WaitGroup
+	running.Go(func() { result <- handover(ctx) })
+	p.t.Cleanup(running.Wait)
+	return func() {
+		p.t.Helper()
+		p.must(<-result)
+	}
+}
+
+// settled waits until a node is master, and only it has the address.
+func (p *proxyPair) settled(master *Node) {
+	p.t.Helper()
+	p.state(master, "master")
+	p.holds(master)
+}
+
+// handOver causes a handover while clients use the address. New connections must reach the new master, open ones must
+// continue on the old master, and no request may fail.
+func (p *proxyPair) handOver(name string, from, to *Node, handover func(context.Context) error) {
+	p.t.Helper()
+	p.t.Logf("%s: from %s to %s", name, from.Name, to.Name)
+	p.settled(from)
+	short := p.startRequests(keepingPort, false)
+	short.await(from)
+	kept := p.startRequests(keepingPort, true)
+	kept.await(from)
+	finishDownload := p.startDownload(p.apps[from])
+
+	wait := p.cause(handover)
+	short.await(to)
+	p.holds(to)
+	for range 5 { // the command must not return early, if it kills the proxy afterwards
+		kept.await(from)
+	}
+	finishDownload()
+	kept.stop()
+	wait()
+	short.await(to)
+	short.stop()
+}
+
+// TestHandoversBreakNoConnectionOfAProxy plays each kind of planned handover. After the commands that prepare work on a
+// node, its proxy is killed at once.
+func TestHandoversBreakNoConnectionOfAProxy(t *testing.T) {
+	for _, proxy := range proxyPrograms {
+		t.Run(proxy.name, func(t *testing.T) {
+			t.Parallel()
+			p := newProxyPair(t, proxy)
+			d1, d2 := p.d1, p.d2
+			startAgain := func(context.Context) error { return d1.StartDirector() }
+
+			p.well()
+			p.handOver("failover", d1, d2, p.command(d1, "failover"))
+			p.handOver("failback", d2, d1, p.command(d1, "failback"))
+
+			p.well()
+			p.handOver("maintenance", d1, d2, p.thenKillProxy(d1, p.command(d1, "maintenance", "on")))
+			p.startProxy(d1)
+			p.handOver("end of the maintenance", d2, d1, p.command(d1, "maintenance", "off"))
+
+			p.well()
+			p.handOver("stop", d1, d2, p.thenKillProxy(d1, d1.StopDirector))
+			p.startProxy(d1)
+			p.handOver("return of the preferred node", d2, d1, startAgain)
+
+			p.well()
+			p.handOver("reboot", d1, d2, p.thenKillProxy(d1, p.command(d1, rebootArguments(t)...)))
+			p.must(d1.StopDirector(bound(t, patience)))
+			p.startProxy(d1)
+			p.handOver("return after the reboot", d2, d1, startAgain)
+
+			p.well()
+			p.followAdvice()
+		})
+	}
+}
+
+// followAdvice checks that a proxy with the settings of the manual leaves no connection to reset, although no client
+// closes one.
+func (p *proxyPair) followAdvice() {
+	p.t.Helper()
+	p.settled(p.d1)
+	idle := p.openIdle(closingPort)
+	busy := p.startRequests(closingPort, true)
+	busy.await(p.d1)
+	wait := p.cause(p.command(p.d1, "maintenance", "on"))
+	busy.await(p.d2)
+	if err := idle(); err != nil {
+		p.t.Errorf("the idle connection was not closed normally: %v", err)
+	}
+	wait()
+	busy.stop()
+}

@@ -1,0 +1,227 @@
+package vrrpbench
+
+import (
+	"bytes"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/lab"
+)
+
+const (
+	// loadTime is the length of one run of wrk. A handover begins when handoverAfter of it has passed.
+	loadTime      = 2 * time.Second
+	handoverAfter = 500 * time.Millisecond
+
+	haproxyConfig = `global
+  maxconn 200
+defaults
+  mode http
+  timeout client 1m
+frontend web
+  bind *:80
+  http-request return status 200
+`
+)
+
+// BenchmarkProxy counts the HTTP requests that fail in handovers between two nodes with HAProxy. It also measures how
+// much the rules of a linger slow down new connections.
+func BenchmarkProxy(b *testing.B) {
+	haldir, keepalived := needs(b)
+	for b.Loop() {
+		n := drills(20)
+		p := newProxyPair(b, haldir, "")
+		ours := p.handoversUnderLoad(n)
+		ratios := p.lingerRatios(drills(7))
+		p.end()
+		p = newProxyPair(b, haldir, keepalived)
+		theirs := p.handoversUnderLoad(n)
+		p.end()
+
+		for _, kind := range connectionKinds {
+			what := fmt.Sprintf("failed HTTP requests in %d handovers, %s connections", n, kind)
+			record(what, "", ours[kind].String(), theirs[kind].String(), "0")
+		}
+		slices.Sort(ratios)
+		what := fmt.Sprintf("rate of new connections during a linger, %d runs: median (range)", len(ratios))
+		result := fmt.Sprintf("%.2f (%.2f to %.2f)", ratios[len(ratios)/2], ratios[0], ratios[len(ratios)-1])
+		record(what, "of the usual rate", result, "-", "-")
+	}
+}
+
+// connectionKind is how wrk uses its connections.
+type connectionKind string
+
+const (
+	keptConnections connectionKind = "keep-alive"
+	newConnections  connectionKind = "close" // one for each request
+)
+
+var connectionKinds = []connectionKind{keptConnections, newConnections}
+
+// requests is the result of wrk.
+type requests struct{ answered, failed int }
+
+func (r requests) String() string { return fmt.Sprintf("%d of %d", r.failed, r.answered+r.failed) }
+
+// newProxyPair starts a pair with HAProxy on both nodes.
+func newProxyPair(b *testing.B, haldir, keepalived string) *pair {
+	b.Helper()
+	haproxy := testenv.Program(b, "haproxy", "haproxy")
+	spec := pairSpec(100*time.Millisecond, true)
+	spec.Lab.Extra = `linger = "30s"`
+	spec.Client.UDP = 100 // only to see which node serves
+	p := newPairOf(b, spec, haldir, keepalived)
+	config := filepath.Join(p.Dir(), "haproxy.cfg")
+	p.must(os.WriteFile(config, []byte(haproxyConfig), 0o644))
+	for _, n := range p.nodes {
+		inside := func(f func()) { p.must(n.Do(func() error { f(); return nil })) }
+		begin(b, inside, n.LogPath("haproxy"), haproxy, "-db", "-f", config)
+		testenv.Await(b, "HAProxy on "+n.Name, func() bool {
+			conn, err := p.dial(n.Address.String())
+			return err == nil && conn.Close() == nil
+		})
+	}
+	// Otherwise the client would run out of ports.
+	p.must(p.Node(lab.Client).Do(func() error {
+		return os.WriteFile("/proc/sys/net/ipv4/tcp_tw_reuse", []byte("1"), 0)
+	}))
+	return p
+}
+
+// end stops both nodes, so that they take no processor time from the next pair.
+func (p *pair) end() {
+	p.Helper()
+	p.account()
+	p.stop(1)
+	p.stop(0)
+}
+
+// dial connects the client to port 80 of an address.
+func (p *pair) dial(address string) (conn net.Conn, err error) {
+	err = p.Node(lab.Client).Do(func() error {
+		conn, err = net.DialTimeout("tcp", net.JoinHostPort(address, "80"), testenv.Patience)
+		return err
+	})
+	return conn, err
+}
+
+// moveAddress moves the address to the other node, and returns when only that node serves.
+func (p *pair) moveAddress() {
+	p.Helper()
+	first, err := p.nodes[0].Has(p.Spec.VIP())
+	p.must(err)
+	if first && !p.lingers(0) {
+		p.failover()
+		p.servedBy(1)
+		return
+	}
+	p.failback()
+	p.servedBy(0)
+}
+
+// lingers reports whether connections linger on a node.
+func (p *pair) lingers(i int) bool {
+	p.Helper()
+	if p.keepalived != "" {
+		return false
+	}
+	status, err := p.nodes[i].Status(p.ctx)
+	p.must(err)
+	return len(status.Lingers) > 0
+}
+
+// rest waits until no connection lingers, and the backup can take over.
+func (p *pair) rest() {
+	p.Helper()
+	testenv.Await(p.B, "the end of the linger", func() bool { return !p.lingers(0) && !p.lingers(1) })
+	p.ready()
+}
+
+// handoversUnderLoad moves the address n times. Each handover gets new clients, so that it always meets open
+// connections on the old master.
+func (p *pair) handoversUnderLoad(n int) map[connectionKind]requests {
+	p.Helper()
+	sums := make(map[connectionKind]requests)
+	for range n {
+		p.rest()
+		began := time.Now()
+		results := make(map[connectionKind]func() requests)
+		for _, kind := range connectionKinds {
+			results[kind] = p.startLoad(kind)
+		}
+		during(handoverAfter)
+		p.moveAddress()
+		if took := time.Since(began); took > loadTime {
+			p.Errorf("%s: the handover ended after %v, when wrk no longer ran: use an idle machine", p.of(), took)
+		}
+		for kind, result := range results {
+			r := result()
+			sums[kind] = requests{sums[kind].answered + r.answered, sums[kind].failed + r.failed}
+		}
+	}
+	return sums
+}
+
+// lingerRatios returns, for each of n handovers, the rate of new connections during the linger divided by the rate just
+// before the handover.
+func (p *pair) lingerRatios(n int) (ratios []float64) {
+	p.Helper()
+	for range n {
+		p.rest()
+		usual := p.startLoad(newConnections)()
+		open, err := p.dial(p.Spec.VIP().String())
+		p.must(err)
+		p.moveAddress()
+		lingering := p.startLoad(newConnections)()
+		if !p.lingers(0) && !p.lingers(1) {
+			p.Fatal("the linger ended during the measurement")
+		}
+		p.must(open.Close())
+		ratios = append(ratios, float64(lingering.answered)/float64(usual.answered))
+	}
+	return ratios
+}
+
+var (
+	wrkAnswered = regexp.MustCompile(`(\d+) requests in`)
+	wrkFailed   = regexp.MustCompile(`(?:connect|read|write|timeout|responses:) (\d+)`)
+)
+
+// startLoad starts wrk with 20 connections to the virtual address. The returned function waits for its result.
+func (p *pair) startLoad(kind connectionKind) (result func() requests) {
+	p.Helper()
+	var out bytes.Buffer
+	wrk := exec.CommandContext(p.ctx, testenv.Program(p.B, "wrk", "wrk"), "--threads", "1", "--connections", "20",
+		"--duration", loadTime.String(), "--header", "Connection: "+string(kind), "http://"+p.Spec.VIP().String()+"/")
+	wrk.Stdout = &out
+	wrk.Stderr = &out
+	p.must(p.Node(lab.Client).Do(wrk.Start))
+	return func() requests {
+		p.Helper()
+		err := wrk.Wait()
+		r := requests{answered: sumOf(wrkAnswered, out.String()), failed: sumOf(wrkFailed, out.String())}
+		if err != nil || r.answered == 0 {
+			p.Fatalf("wrk: %v\n%s", err, &out)
+		}
+		return r
+	}
+}
+
+// sumOf adds up the numbers that the group of a pattern matches in a text.
+func sumOf(pattern *regexp.Regexp, text string) (sum int) {
+	for _, found := range pattern.FindAllStringSubmatch(text, -1) {
+		n, _ := strconv.Atoi(found[1]) // only digits match
+		sum += n
+	}
+	return sum
+}
