@@ -31,6 +31,11 @@ var (
 // machinePrograms are also copied for the long tests, which follow the manual on machines with a shell.
 var machinePrograms = []string{"bash", "nsenter", "mount", "mkdir", "cp", "ln", "cat", "tail", "sleep", "sysctl", "curl", "nginx", "haproxy"}
 
+// firewallPrograms are also copied for the long tests, with the folder of the extensions that they load at run time.
+var firewallPrograms = []string{"iptables", "iptables-nft-restore"}
+
+const iptablesExtensions = "/usr/lib/*/xtables"
+
 // inGuest runs tests in a guest with a kernel of this series.
 type inGuest struct {
 	kernel string
@@ -46,7 +51,11 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 	files := guest.Files{"/data/haldir": binary}
 	programs := guestPrograms
 	if !g.short {
-		programs = slices.Concat(programs, routingDaemons, machinePrograms)
+		programs = slices.Concat(programs, routingDaemons, machinePrograms, firewallPrograms)
+		folders, _ := filepath.Glob(iptablesExtensions) // the pattern is valid
+		for _, folder := range folders {
+			files[folder] = folder
+		}
 	}
 	for _, program := range programs {
 		if err := files.AddProgram(program); err != nil {

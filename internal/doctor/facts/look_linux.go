@@ -18,6 +18,7 @@ import (
 
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
+	"github.com/haldir-lb/haldir/internal/linux/nft"
 	"github.com/haldir-lb/haldir/internal/linux/nftrace"
 	"github.com/haldir-lb/haldir/internal/linux/snat"
 	"github.com/haldir-lb/haldir/internal/util/rawip"
@@ -72,13 +73,6 @@ func LookAround(ctx context.Context, want Look) *Segment {
 	var err error
 	s.Clock, err = readClock()
 	unknown("the state of the clock", err)
-	return s
-}
-
-// LookAtFirewall only sends test packets through the firewall of this host, which they do not leave. It does not wait.
-func LookAtFirewall(ctx context.Context, packets []nftrace.Packet) *Segment {
-	s := &Segment{}
-	s.observeFirewall(ctx, packets)()
 	return s
 }
 
@@ -138,6 +132,7 @@ func (s *Segment) observeFirewall(ctx context.Context, packets []nftrace.Packet)
 		s.Untraced = err.Error()
 		return func() {}
 	}
+	before, _ := nft.Generation() // after an error, the session reports the cause
 	for i, p := range packets {
 		if p.Destination == (netip.AddrPort{}) {
 			continue // not every test has two packets
@@ -149,6 +144,8 @@ func (s *Segment) observeFirewall(ctx context.Context, packets []nftrace.Packet)
 		err = cmp.Or(err, session.Send(i, p))
 		leave()
 	}
+	after, _ := nft.Generation()
+	s.Disturbed = after != before
 	return func() {
 		traces, stopErr := session.Stop()
 		rules, readErr := firewall.ReadRules(ctx)

@@ -27,6 +27,8 @@ type Segment struct {
 	Late time.Duration
 	// Clock is the state of the system clock; nil if it could not be read.
 	Clock *Clock
+	// Disturbed is true if the rules changed between the test packets, so that some have met outdated rules.
+	Disturbed bool
 	// Passages are the paths that packets took through the firewall. If some are missing, Untraced is the reason.
 	Passages []firewall.Passage
 	Untraced string

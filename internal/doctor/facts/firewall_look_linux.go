@@ -1,0 +1,35 @@
+package facts
+
+import (
+	"cmp"
+	"context"
+	"sync"
+
+	"github.com/haldir-lb/haldir/internal/linux/nftrace"
+)
+
+// oneLook makes the test of a reload wait for the regular one. It would otherwise fail on a slow host.
+var oneLook sync.Mutex
+
+// LookAtFirewall only sends test packets through the firewall of this host, which they do not leave. It waits only for
+// another call.
+func LookAtFirewall(ctx context.Context, packets []nftrace.Packet) *Segment {
+	oneLook.Lock()
+	defer oneLook.Unlock()
+	return undisturbed(func() *Segment {
+		s := &Segment{}
+		s.observeFirewall(ctx, packets)()
+		return s
+	})
+}
+
+// undisturbed repeats a disturbed test once.
+func undisturbed(test func() *Segment) (s *Segment) {
+	for range 2 {
+		if s = test(); !s.Disturbed {
+			return s
+		}
+	}
+	s.Untraced = cmp.Or(s.Untraced, "the rules of the firewall changed during the test")
+	return s
+}

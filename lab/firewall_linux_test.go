@@ -1,0 +1,269 @@
+package lab
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/linux/notrack"
+	"github.com/haldir-lb/haldir/internal/testutil/firewalls"
+)
+
+// mode is a service with one real server. Each has its own port, so that a remedy for one opens no other.
+type mode struct {
+	name, forward string
+	port          uint16
+	server        string
+}
+
+var (
+	modeDR   = mode{"dr", ForwardDR, 8101, "rs1"}
+	modeTUN  = mode{"tun", ForwardTUN, 8102, "rs1"}
+	modeNAT  = mode{"nat", ForwardNAT, 8103, "rs2"}
+	modeSNAT = mode{"snat", ForwardSNAT, 8104, "rs2"}
+	// modeBoth is used only while there is a service with source NAT.
+	modeBoth = mode{"dr-with-snat", ForwardDR, 8105, "rs1"}
+
+	withoutSNAT = []mode{modeDR, modeTUN, modeNAT, modeBoth}
+	withSNAT    = []mode{modeDR, modeTUN, modeSNAT, modeBoth}
+)
+
+// guarded is a lab whose only director has a firewall.
+type guarded struct{ *pair }
+
+// TestEveryModeBehindEveryFirewall lets a client open, use and close connections in each cell of the table. Where the
+// firewall prevents that, the status has to name it, and the remedy has to work as printed.
+func TestEveryModeBehindEveryFirewall(t *testing.T) {
+	spec := DefaultSpec(ForwardDR)
+	spec.Lab.Directors = 1
+	spec.Lab.Interval = 300 * time.Millisecond
+	g := guarded{&pair{Cluster: newCluster(t, spec, Options{Haldir: haldirBinary(t)}), t: t}}
+	g.d1 = g.Node("d1")
+	g.configure(withSNAT)
+	g.must(g.Node("rs1").ApplyRealServer(bound(t, patience)))
+	g.ran(g.Node("rs2"), "ip", "route", "replace", "default", "via", spec.VIP().String())
+	g.must(g.d1.StartDirector())
+	g.state(g.d1, "master")
+
+	for _, row := range []struct {
+		firewall firewalls.Firewall
+		named    []mode
+		// stopsTUN is true if source NAT would stop the service with TUN.
+		stopsTUN bool
+	}{
+		{firewalls.Firewall{Name: "no firewall"}, nil, false},
+		{firewalls.Firewalld, []mode{modeNAT}, false},
+		{firewalls.UFW, []mode{modeNAT}, false},
+		{firewalls.Docker, []mode{modeNAT, modeSNAT}, false},
+		{firewalls.Strict, []mode{modeDR, modeTUN, modeNAT, modeBoth}, true},
+	} {
+		cell := func(m mode) {
+			t.Logf("%s behind %s", m.name, row.firewall.Name)
+			if slices.Contains(row.named, m) {
+				g.mend(m)
+			}
+			g.serves(m)
+		}
+		g.install(row.firewall)
+		g.must(g.reload(withoutSNAT))
+		if row.stopsTUN {
+			if err := g.reload(withSNAT); err == nil || !strings.Contains(err.Error(), `"tun": this change would stop`) {
+				t.Fatalf("the reload that stops a service: %v", err)
+			}
+		}
+		cell(modeDR)
+		cell(modeTUN)
+		cell(modeNAT)
+
+		g.must(g.d1.ns.sysctl([2]string{netif.IPVSConntrack, "0"})) // as before the remedy for NAT
+		g.must(g.reload(withSNAT))
+		cell(modeSNAT)
+		cell(modeBoth)
+		g.serves(modeTUN)
+		if len(row.named) < 2 { // after several remedies, the next test of the firewall may be a minute away
+			g.namesNoFirewall()
+		}
+	}
+
+	// A stop removes what haldir has added for a firewall.
+	g.install(firewalls.Firewalld)
+	g.serves(modeBoth)
+	if tables := g.ran(g.d1, "nft", "list tables"); !strings.Contains(tables, notrack.TableName) {
+		t.Errorf("the table of haldir is missing:\n%s", tables)
+	}
+	g.must(g.d1.StopDirector(bound(t, patience)))
+	if tables := g.ran(g.d1, "nft", "list tables"); strings.Contains(tables, notrack.TableName) {
+		t.Errorf("left after the stop:\n%s", tables)
+	}
+}
+
+// configure writes a configuration with these services.
+func (g guarded) configure(modes []mode) {
+	spec := g.Spec
+	spec.Services = nil
+	for _, m := range modes {
+		server := g.realAddress(m.server, spec.VIP())
+		spec.Lab.Extra += fmt.Sprintf("[[service]]\nname = %q\nlisten = [%q]\nforward = %q\nreal = [{ address = %q }]\n",
+			m.name, g.at(m), m.forward, server)
+	}
+	g.must(os.WriteFile(g.ConfigPath, []byte(spec.Configuration()), 0o644))
+}
+
+func (g guarded) at(m mode) netip.AddrPort { return netip.AddrPortFrom(g.Spec.VIP(), m.port) }
+
+// reload returns the answer of the director. In a busy guest, the test packets can take longer than the command waits.
+func (g guarded) reload(modes []mode) (err error) {
+	g.configure(modes)
+	for range 3 {
+		_, err = g.d1.Haldir(bound(g.t, patience), "reload", "--run-dir", g.d1.RunDir())
+		if err == nil || !strings.Contains(err.Error(), context.DeadlineExceeded.Error()) {
+			break
+		}
+	}
+	return err
+}
+
+// install replaces all rules of the director, as many firewalls do at their start.
+func (g guarded) install(f firewalls.Firewall) {
+	g.t.Helper()
+	g.ran(g.d1, "nft", "flush ruleset")
+	if f.Rules == "" {
+		return
+	}
+	g.must(g.d1.Do(func() error {
+		load := exec.Command(f.Loader[0], f.Loader[1:]...)
+		load.Stdin = strings.NewReader(f.Rules)
+		if out, err := load.CombinedOutput(); err != nil {
+			return fmt.Errorf("loading %s: %w: %s", f.Name, err, out)
+		}
+		return nil
+	}))
+}
+
+// complaints returns the lines of the status, each with its remedy.
+func (g guarded) complaints(ctx context.Context) ([]string, error) {
+	status, err := g.d1.Status(ctx)
+	return append(status.Problems, fmt.Sprintf("%s (remedy: %s)", status.Pair.Text, status.Pair.Remedy)), err
+}
+
+// mend checks that a connection fails, waits until the status names the firewall, and runs the remedy.
+func (g guarded) mend(m mode) {
+	g.t.Helper()
+	if g.connect(m, 2*time.Second, false) == nil {
+		g.t.Fatalf("%s works without a remedy", m.name)
+	}
+	named := regexp.MustCompile(`the firewall drops .*service ` + m.name + `[ )].*\(remedy: (.*)\)$`)
+	var remedy string
+	g.await("the status to name the firewall", func(ctx context.Context) error {
+		lines, err := g.complaints(ctx)
+		for _, line := range lines {
+			if found := named.FindStringSubmatch(line); found != nil {
+				g.t.Log(line)
+				remedy = found[1]
+				return nil
+			}
+		}
+		return errors.Join(err, fmt.Errorf("it reports %q", lines))
+	})
+	g.ran(g.d1, "bash", "-c", remedy)
+}
+
+func (g guarded) namesNoFirewall() {
+	g.t.Helper()
+	g.await("the status not to name the firewall", func(ctx context.Context) error {
+		lines, err := g.complaints(ctx)
+		if all := strings.Join(lines, "\n"); strings.Contains(all, "the firewall drops") {
+			return errors.New(all)
+		}
+		return err
+	})
+}
+
+// serves checks that connections open, carry data and close in both ways, and that the director keeps none open.
+func (g guarded) serves(m mode) {
+	g.t.Helper()
+	before := g.clients(m) // the firewall may have kept them open before its remedy
+	for _, reset := range []bool{false, true} {
+		if err := g.connect(m, patience, reset); err != nil {
+			lines, _ := g.complaints(g.t.Context())
+			g.t.Fatalf("%s: %v; the status reports %q", m.name, err, lines)
+		}
+	}
+	g.await("the connections of "+m.name+" to end", func(context.Context) error {
+		for _, client := range g.clients(m) {
+			if !slices.Contains(before, client) {
+				return fmt.Errorf("that of %s is open", client)
+			}
+		}
+		return nil
+	})
+}
+
+// clients returns the clients whose connections IPVS counts as established.
+func (g guarded) clients(m mode) (all []string) {
+	g.t.Helper()
+	open := regexp.MustCompile(`ESTABLISHED +(\S+) +` + regexp.QuoteMeta(g.at(m).String()) + ` `)
+	for _, found := range open.FindAllStringSubmatch(g.ran(g.d1, "ipvsadm", "-Lnc"), -1) {
+		all = append(all, found[1])
+	}
+	return all
+}
+
+// connect opens a connection, sends data in both directions, and waits until the server sees the client close it.
+func (g guarded) connect(m mode, timeout time.Duration, reset bool) error {
+	deadline := time.Now().Add(timeout)
+	var listener *net.TCPListener
+	g.must(g.Node(m.server).Do(func() (err error) {
+		listener, err = net.ListenTCP("tcp4", &net.TCPAddr{Port: int(m.port)})
+		return err
+	}))
+	defer func() { _ = listener.Close() }()
+	var client net.Conn
+	err := g.Node(Client).Do(func() (err error) {
+		client, err = (&net.Dialer{Deadline: deadline}).Dial("tcp", g.at(m).String())
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("opening: %w", err)
+	}
+	defer func() { _ = client.Close() }()
+	g.must(listener.SetDeadline(deadline))
+	server, err := listener.Accept()
+	if err != nil {
+		return fmt.Errorf("accepting: %w", err)
+	}
+	defer func() { _ = server.Close() }()
+	g.must(errors.Join(client.SetDeadline(deadline), server.SetDeadline(deadline)))
+	if err := errors.Join(carry(client, server), carry(server, client)); err != nil {
+		return fmt.Errorf("carrying data: %w", err)
+	}
+	if reset {
+		g.must(client.(*net.TCPConn).SetLinger(0))
+	}
+	g.must(client.Close())
+	if _, err := server.Read(make([]byte, 1)); errors.Is(err, os.ErrDeadlineExceeded) {
+		return fmt.Errorf("closing: %w", err)
+	}
+	return nil
+}
+
+// carry sends some segments from one end of a connection to the other.
+func carry(from, to net.Conn) error {
+	data := make([]byte, 5000)
+	if _, err := from.Write(data); err != nil {
+		return err
+	}
+	_, err := io.ReadFull(to, data)
+	return err
+}
