@@ -63,7 +63,7 @@ func (j *Journal) Add(e Event) {
 				j.lost++
 			}
 		}
-		j.events = slices.Delete(j.events, 0, over)
+		j.events = j.events[over:] // moving the others would delay a takeover of many routers
 	}
 	close(j.changed)
 	j.changed = make(chan struct{})

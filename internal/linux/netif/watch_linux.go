@@ -41,16 +41,12 @@ func watch(ctx context.Context, buffer int, sink func(Event)) error {
 // Watch does not spin if sockets never work.
 func watchOnce(ctx context.Context, buffer int, t *tracker, sink func(Event)) (received bool, err error) {
 	// One socket for all groups keeps the order of the events.
-	socket, err := nl.Subscribe(unix.NETLINK_ROUTE, unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR)
+	socket, err := subscribe(unix.RTMGRP_LINK|unix.RTMGRP_IPV4_IFADDR|unix.RTMGRP_IPV6_IFADDR, buffer)
 	if err != nil {
 		return false, fmt.Errorf("subscribing: %w", err)
 	}
-	defer socket.Close()
-	defer context.AfterFunc(ctx, socket.Close)() // interrupts Receive
-	if socket.SetReceiveBufferSize(buffer, true) != nil {
-		// Without privilege, the limit of the system applies.
-		_ = socket.SetReceiveBufferSize(buffer, false)
-	}
+	defer socket.close()
+	defer context.AfterFunc(ctx, socket.close)() // interrupts receive
 	report := func(events []Event) {
 		for _, e := range events {
 			sink(e)
@@ -63,14 +59,11 @@ func watchOnce(ctx context.Context, buffer int, t *tracker, sink func(Event)) (r
 	}
 	report(t.sync(table.ordered(), table.held))
 	for {
-		msgs, from, err := socket.Receive()
+		msgs, err := socket.receive()
 		if err != nil {
 			// After a loss of events (ENOBUFS) the queue still holds old events, which must not be applied to a newer
 			// reading. So close this socket.
 			return received || errors.Is(err, unix.ENOBUFS), fmt.Errorf("receiving: %w", err)
-		}
-		if from.Pid != nl.PidKernel {
-			continue
 		}
 		received = true
 		for _, m := range msgs {
