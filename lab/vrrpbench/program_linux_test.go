@@ -126,10 +126,13 @@ func (p *program) load(over time.Duration) float64 {
 func (p *program) pss() float64 { return p.memory("Pss") }
 
 // memory adds up a line of smaps_rollup for all processes, in megabytes.
-func (p *program) memory(line string) float64 {
+func (p *program) memory(line string) float64 { return p.memoryIn("smaps_rollup", line) }
+
+// memoryIn is like memory for another file of the processes.
+func (p *program) memoryIn(file, line string) float64 {
 	kilobytes := 0
 	for _, pid := range p.tree() {
-		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", pid))
+		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
 		if _, rest, found := strings.Cut(string(text), "\n"+line+":"); found {
 			n, _ := strconv.Atoi(strings.Fields(rest)[0])
 			kilobytes += n

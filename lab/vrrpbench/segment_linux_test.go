@@ -21,6 +21,7 @@ type many struct {
 	count    int
 	links    int
 	interval time.Duration
+	extra    string // a further setting of each virtual router, in the syntax of the program
 }
 
 func linkName(i int) string { return fmt.Sprint("link", i) }
@@ -86,11 +87,17 @@ func (m *many) haldir(binary, node string) *program {
 	m.Helper()
 	var text strings.Builder
 	m.each(func(link, vrid int, address netip.Prefix) {
-		fmt.Fprintf(&text, "[[vrrp]]\nname = \"r%d-%d\"\ninterface = %q\nrouter_id = %d\npriority = { a = %d, b = %d }\ninterval = %q\naddresses = [%q]\n\n",
-			link, vrid, linkName(link), vrid, priorityA, priorityB, m.interval, address)
+		fmt.Fprintf(&text, "[[vrrp]]\nname = \"r%d-%d\"\ninterface = %q\nrouter_id = %d\npriority = { a = %d, b = %d }\ninterval = %q\naddresses = [%q]\n%s\n",
+			link, vrid, linkName(link), vrid, priorityA, priorityB, m.interval, address, m.extra)
 	})
+	return m.haldirWith(binary, node, text.String())
+}
+
+// haldirWith starts haldir with the text of a configuration.
+func (m *many) haldirWith(binary, node, text string) *program {
+	m.Helper()
 	conf, run := filepath.Join(m.dir, "haldir.toml"), filepath.Join(m.dir, node)
-	m.write(conf, text.String())
+	m.write(conf, text)
 	return begin(m.B, m.inside(node), m.logPath(node), binary, "run", "-c", conf, "--node", node, "--run-dir", run, "--state-dir", filepath.Join(run, "state"))
 }
 
@@ -105,8 +112,8 @@ func (m *many) keepalived(binary, node string) *program {
 	// By default it sends five announcements of an address before it turns to the next one. haldir spreads its own.
 	text.WriteString(keepalivedGlobals(node, "vrrp_garp_master_repeat 1"))
 	m.each(func(link, vrid int, address netip.Prefix) {
-		fmt.Fprintf(&text, "vrrp_instance r%d_%d {\n  version 3\n  state BACKUP\n  interface %s\n  virtual_router_id %d\n  priority %d\n  advert_int %v\n  virtual_ipaddress {\n    %s dev %s\n  }\n}\n",
-			link, vrid, linkName(link), vrid, priority, m.interval.Seconds(), address, linkName(link))
+		fmt.Fprintf(&text, "vrrp_instance r%d_%d {\n  version 3\n  state BACKUP\n  interface %s\n  virtual_router_id %d\n  priority %d\n  advert_int %v\n  virtual_ipaddress {\n    %s dev %s\n  }\n  %s\n}\n",
+			link, vrid, linkName(link), vrid, priority, m.interval.Seconds(), address, linkName(link), m.extra)
 	})
 	conf := filepath.Join(m.dir, node+".conf")
 	m.write(conf, text.String())

@@ -1,0 +1,89 @@
+package vrrpbench
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// BenchmarkManyAnycastBlocks compares the processor time for 100 and for 1,000 anycast blocks.
+func BenchmarkManyAnycastBlocks(b *testing.B) {
+	compareSizes(b, "anycast blocks", 100, func(count, variant int) string {
+		var text strings.Builder
+		for i := range count {
+			fmt.Fprintf(&text, "[[anycast]]\nname = \"a%d\"\ninterface = %q\n", i, linkName(0))
+			fmt.Fprintf(&text, "addresses = [\"10.50.%d.%d\"]\nlinger = \"0s\"\n", i/250, i%250+1)
+			text.WriteString("track = [{ file = \"/nonexistent\", up_when = \"absent\" }]\n")
+		}
+		return strings.Replace(text.String(), `"0s"`, fmt.Sprintf(`"%ds"`, variant), 1)
+	})
+}
+
+// BenchmarkManySNATServices compares the processor time for 300 and for 3,000 services with snat.
+func BenchmarkManySNATServices(b *testing.B) {
+	testenv.IPVS(b)
+	compareSizes(b, "snat services", 300, func(count, variant int) string {
+		var text strings.Builder
+		fmt.Fprintf(&text, "[[vrrp]]\nname = \"edge\"\ninterface = %q\nrouter_id = 1\n", linkName(0))
+		text.WriteString("priority = { a = 150, b = 100 }\naddresses = [\"10.0.1.1/16\"]\n")
+		for i := range count {
+			fmt.Fprintf(&text, "[[service]]\nname = \"s%d\"\nlisten = [\"10.0.1.1:%d\"]\n", i, 1000+i)
+			text.WriteString("forward = \"snat\"\nload = \"always\"\n[[service.real]]\naddress = \"10.0.0.2\"\n")
+		}
+		fmt.Fprintf(&text, "weight = %d\n", 1+variant)
+		return text.String()
+	})
+}
+
+// compareSizes measures a configuration with count blocks, and with ten times as many. Its variants 0 and 1 differ in
+// one value.
+func compareSizes(b *testing.B, what string, count int, text func(count, variant int) string) {
+	haldir := needsHaldir(b)
+	for b.Loop() {
+		few := measureJobs(b, haldir, text(count, 0), text(count, 1))
+		more := measureJobs(b, haldir, text(10*count, 0), text(10*count, 1))
+		for _, job := range []string{"check", "start", "reload"} {
+			name := fmt.Sprintf("%s, %d / %d %s: CPU", job, count, 10*count, what)
+			result := fmt.Sprintf("%.0f / %.0f", ms(few[job]), ms(more[job]))
+			record(name, "ms", result, "-", "at most 15 times")
+		}
+	}
+}
+
+// measureJobs returns the processor time of a check, of a start, and of a reload with the changed text.
+func measureJobs(b *testing.B, haldir, text, changed string) map[string]time.Duration {
+	m := newMany(b, 1, 1, time.Second)
+	conf, runDir := filepath.Join(m.dir, "haldir.toml"), filepath.Join(m.dir, "a")
+	run := func(arguments ...string) (cpu time.Duration, err error) {
+		command := exec.Command(haldir, arguments...)
+		var output []byte
+		m.a.Do(b, func() { output, err = command.CombinedOutput() })
+		if err != nil {
+			return 0, fmt.Errorf("haldir %s: %w: %s", arguments[0], err, output)
+		}
+		return command.ProcessState.UserTime() + command.ProcessState.SystemTime(), nil
+	}
+	m.write(conf, text)
+	check, err := run("check", "--node", "a", conf)
+	testenv.Must(b, err)
+
+	node := m.haldirWith(haldir, "a", text)
+	defer node.stop()
+	testenv.Await(b, "the start", func() bool {
+		log, _ := os.ReadFile(m.logPath("a"))
+		return strings.Contains(string(log), "director process started")
+	})
+	during(5 * time.Second) // let the start finish
+	start := node.cpu()
+
+	m.write(conf, changed)
+	_, err = run("reload", "--run-dir", runDir)
+	testenv.Must(b, err)
+	return map[string]time.Duration{"check": check, "start": start, "reload": node.cpu() - start}
+}
