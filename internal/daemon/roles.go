@@ -68,6 +68,11 @@ func (d Daemon) RunChecker(ctx context.Context, in *supervisor.Inherited) error 
 // of a node cannot start with the configuration, the error contains a RefusedError.
 func (d Daemon) RunDirector(ctx context.Context, in *supervisor.Inherited, next string) error {
 	log := d.Log.Logger
+	resumeCollections := memory.Postpone()
+	ready := func() {
+		resumeCollections()
+		NotifySystemd(log, sd.SdNotifyReady)
+	}
 	reload := make(chan os.Signal, 1)
 	signal.Notify(reload, syscall.SIGHUP)
 	defer signal.Stop(reload)
@@ -117,7 +122,7 @@ func (d Daemon) RunDirector(ctx context.Context, in *supervisor.Inherited, next 
 		AdvertKeys:      d.readAdvertKeys,
 		KeyIsCredential: secret.KeyIsCredential(),
 		Listen:          api.Listen,
-		Ready:           func() { NotifySystemd(log, sd.SdNotifyReady) },
+		Ready:           ready,
 		Reloading:       func() { NotifySystemd(log, sd.SdNotifyReloading) },
 		Release:         d.Release,
 		Log:             log,

@@ -1,7 +1,6 @@
 package supervisor
 
 import (
-	"encoding/json"
 	"fmt"
 	"log/slog"
 	"net"
@@ -104,8 +103,8 @@ func (c *Conn) read() {
 		if !ok {
 			continue
 		}
-		var m Message
-		if err := json.Unmarshal(data, &m); err != nil {
+		m, err := parseMessage(data)
+		if err != nil {
 			c.log.Warn("dropping a message that is not JSON", "error", err)
 			continue
 		}

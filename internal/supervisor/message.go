@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,6 +14,19 @@ import (
 type Message struct {
 	Kind string          `json:"kind"`
 	Body json.RawMessage `json:"body,omitempty"`
+}
+
+// parseMessage separates the kind of a message from its body. In the form that an outbox writes, it does not read the
+// body, which Decode will read anyway.
+func parseMessage(data []byte) (m Message, err error) {
+	rest, begins := bytes.CutPrefix(data, []byte(`{"kind":"`))
+	rest, ends := bytes.CutSuffix(rest, []byte(`}`))
+	kind, body, divided := bytes.Cut(rest, []byte(`","body":`))
+	if begins && ends && divided && !bytes.ContainsAny(kind, `"\`) {
+		return Message{Kind: string(kind), Body: body}, nil
+	}
+	err = json.Unmarshal(data, &m)
+	return m, err
 }
 
 // Decode fills v from the message's body.

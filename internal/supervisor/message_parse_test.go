@@ -1,0 +1,27 @@
+package supervisor
+
+import (
+	"encoding/json"
+	"reflect"
+	"testing"
+)
+
+func TestMessageIsParsedLikeJSON(t *testing.T) {
+	for _, text := range []string{
+		`{"kind":"a","body":{"kind":"b","body":[1]}}`,
+		`{"kind":"a","body":null}`,
+		`{"kind":"a\u0026","body":1}`,
+		`{"kind":"a","new":"b","body":1}`,
+		`{"body":1,"kind":"a"}`,
+		`{"kind":"a"}`,
+		`{"kind":"a","body":1`,
+		`nonsense`,
+	} {
+		var want Message
+		invalid := json.Unmarshal([]byte(text), &want)
+		got, err := parseMessage([]byte(text))
+		if (err == nil) != (invalid == nil) || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: got %q, %v; want %q, %v", text, got, err, want, invalid)
+		}
+	}
+}
