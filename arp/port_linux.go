@@ -20,12 +20,12 @@ import (
 const (
 	etherTypeARP  = 0x0806
 	etherTypeIPv6 = 0x86dd
-	// queueBound limits how long a full queue of one interface can delay the announcements on
+	// queueTimeout limits how long a full queue of one interface can delay the announcements on
 	// the others, in milliseconds.
-	queueBound = 50
+	queueTimeout = 50
 )
 
-// errQueueFull is returned if the queue of an interface stays full for longer than queueBound.
+// errQueueFull is returned if the queue of an interface stays full for longer than queueTimeout.
 var errQueueFull = errors.New("the queue of the interface is full")
 
 // packetPort has a packet socket for each family; the kernel writes the Ethernet header. Unlike
@@ -133,7 +133,7 @@ func awaitRoom(conn *packet.Conn) error {
 	ready := 0
 	failed := raw.Control(func(fd uintptr) {
 		for ready, err = 0, unix.EINTR; errors.Is(err, unix.EINTR); {
-			ready, err = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}, queueBound)
+			ready, err = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}, queueTimeout)
 		}
 	})
 	if err = errors.Join(failed, err); err == nil && ready == 0 {

@@ -17,8 +17,8 @@ import (
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
-// demoBound limits the time of a demonstration.
-const demoBound = 110 * time.Second
+// demoTimeout limits the time of a demonstration.
+const demoTimeout = 110 * time.Second
 
 // DemoOptions configures a demonstration.
 type DemoOptions struct {
@@ -46,7 +46,7 @@ func Demo(ctx context.Context, o DemoOptions) (err error) {
 	if !o.Spec.balances() {
 		o.Spec = o.Spec.withDownloads()
 	}
-	story, cancel := context.WithTimeoutCause(ctx, demoBound, fmt.Errorf("not done within %v", demoBound))
+	story, cancel := context.WithTimeoutCause(ctx, demoTimeout, fmt.Errorf("not done within %v", demoTimeout))
 	defer cancel()
 	begin := time.Now()
 	d := &demo{spec: o.Spec, out: o.Out, start: begin, answered: make(map[string]int)}

@@ -71,7 +71,7 @@ func demonstrated(t *testing.T, o DemoOptions, wanted ...string) string {
 	}
 	defer func() { _ = out.Close() }()
 	o.Haldir, o.Out, o.Kernel = haldirBinary(t), out, "a test"
-	if err := Demo(bound(t, 2*demoBound), o); err != nil {
+	if err := Demo(bound(t, 2*demoTimeout), o); err != nil {
 		t.Error(err)
 	}
 	text, err := os.ReadFile(out.Name())

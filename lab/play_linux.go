@@ -25,8 +25,8 @@ type PlayOptions struct {
 	HTML bool
 }
 
-// readyBound limits how long a new cluster can take before it answers all requests.
-const readyBound = time.Minute
+// readyTimeout limits how long a new cluster can take before it answers all requests.
+const readyTimeout = time.Minute
 
 // Play builds a lab, runs the steps of its Spec while the client sends requests, and prints the results
 // of the requests for each step. The first result is for the time before the first step.
@@ -103,7 +103,7 @@ func Play(ctx context.Context, o PlayOptions) (err error) {
 // begin starts everything. It waits until the first director is master, all real servers are in its pool
 // and the client gets answers.
 func begin(ctx context.Context, c *Cluster, watch func(traffic.Tick)) (*ClientRun, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, readyBound, fmt.Errorf("not ready within %v", readyBound))
+	ctx, cancel := context.WithTimeoutCause(ctx, readyTimeout, fmt.Errorf("not ready within %v", readyTimeout))
 	defer cancel()
 	if err := c.Start(ctx); err != nil {
 		return nil, err

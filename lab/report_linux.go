@@ -111,8 +111,8 @@ func (r *recorder) step(s Step, timers, outage time.Duration, lost uint64) {
 	r.report.Budget.MaxLost += lost
 }
 
-// recoveryBound limits the wait for a healthy pair at the end.
-const recoveryBound = 10 * time.Second
+// recoveryTimeout limits the wait for a healthy pair at the end.
+const recoveryTimeout = 10 * time.Second
 
 // finish compares the client's outages with the timers. It repairs what the steps have left broken, because
 // the report also says whether the pair has recovered.
@@ -122,7 +122,7 @@ func (r *recorder) finish(ctx context.Context, accounts []traffic.Report) (repor
 			return r.report, fmt.Errorf("%s at the end: %w", s, err)
 		}
 	}
-	wait, cancel := context.WithTimeout(ctx, recoveryBound)
+	wait, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
 	_ = r.cluster.AwaitWell(wait) // if the wait fails, the report shows the problem
 	heard, err := r.heard()

@@ -33,7 +33,7 @@ func (m *Machine) relieve(now time.Time, from netip.Addr, interval time.Duration
 	if !m.master.IsValid() {
 		m.master = from
 	}
-	m.asBackup.lesserUntil = now.Add(2 * interval)
+	m.asBackup.lowerMasterUntil = now.Add(2 * interval)
 	if at := now.Add(m.cfg.SkewTime(m.masterInterval)); at.Before(m.deadline) {
 		m.deadline = at
 	}

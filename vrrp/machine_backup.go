@@ -7,13 +7,13 @@ import (
 
 // backupMemory is what a router remembers in state Backup.
 type backupMemory struct {
-	resigned     bool      // the master sent priority 0: the timer is Skew_Time
-	overslept    bool      // the timer was late: listening once more
-	linkSettling bool      // the link has just come up, and no advert was heard yet
-	blocked      bool      // the Speaker must not take over, see Speaker.Follow
-	ready        bool      // the timer has ended: waiting for the rest of the SyncGroup
-	lesserUntil  time.Time // a master of lower priority was heard, and counts as running until then
-	preemptAt    time.Time // end of the preempt delay; zero if it is not running
+	resigned         bool      // the master sent priority 0: the timer is Skew_Time
+	overslept        bool      // the timer was late: listening once more
+	linkSettling     bool      // the link has just come up, and no advert was heard yet
+	blocked          bool      // the Speaker must not take over, see Speaker.Follow
+	ready            bool      // the timer has ended: waiting for the rest of the SyncGroup
+	lowerMasterUntil time.Time // a master of lower priority was heard, and counts as running until then
+	preemptAt        time.Time // end of the preempt delay; zero if it is not running
 }
 
 // enterBackup starts to listen to the master, which might not be known yet.
@@ -93,7 +93,7 @@ func (m *Machine) receiveAsBackup(now time.Time, from netip.Addr, p *Packet) {
 	if !m.master.IsValid() {
 		m.master = from
 	}
-	m.asBackup.lesserUntil = now.Add(2 * p.Interval)
+	m.asBackup.lowerMasterUntil = now.Add(2 * p.Interval)
 }
 
 // preempts reports whether to replace a master of lower priority now. The owner does so
@@ -161,7 +161,7 @@ func (m *Machine) takeoverReason(now time.Time) Reason {
 		return ReasonOwner
 	case m.asBackup.resigned:
 		return ReasonMasterResigned
-	case now.Before(m.asBackup.lesserUntil):
+	case now.Before(m.asBackup.lowerMasterUntil):
 		return ReasonPreempted
 	}
 	return ReasonMasterDown

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -108,9 +108,5 @@ var dropRemedies = map[DropReason]string{
 // list names the first three addresses.
 func list(addresses []netip.Addr) string {
 	const most = 3
-	names := slicesx.Map(addresses[:min(most, len(addresses))], netip.Addr.String)
-	if more := len(addresses) - most; more > 0 {
-		names = append(names, fmt.Sprintf("%d more", more))
-	}
-	return strings.Join(names, ", ")
+	return phrase.List(slicesx.Map(addresses, netip.Addr.String), most)
 }

@@ -79,8 +79,8 @@ func newClient(path string, waits bool, runs func() (bool, error)) *Client {
 
 const (
 	redialEvery = 20 * time.Millisecond
-	// restartBound is how long to wait for a director if it is unknown whether a supervisor will start one.
-	restartBound = time.Second
+	// restartTimeout is how long to wait for a director if it is unknown whether a supervisor will start one.
+	restartTimeout = time.Second
 	// maxCuts is how often to repeat a request whose connection ended. The socket of a killed process can accept
 	// connections for a moment.
 	maxCuts = 50
@@ -89,7 +89,7 @@ const (
 // awaitDirector waits until a process listens on the socket. After a director dies, that takes milliseconds, or seconds
 // on a busy machine. If ctx or the supervisor ends first, it returns the error of the last attempt to connect.
 func (c *Client) awaitDirector(ctx context.Context) error {
-	for until := time.Now().Add(restartBound); ; {
+	for until := time.Now().Add(restartTimeout); ; {
 		conn, err := net.Dial("unix", c.path)
 		if err == nil {
 			return conn.Close()
@@ -109,31 +109,31 @@ func (c *Client) Reload(ctx context.Context) (ReloadResult, error) {
 	return post[ReloadResult](ctx, c, "reload", nil)
 }
 
-// Failback undoes failovers. It can take up to HandoverBound.
+// Failback undoes failovers. It can take up to HandoverTimeout.
 func (c *Client) Failback(ctx context.Context) (FailoverResult, error) {
-	return call[FailoverResult](ctx, c, HandoverBound, http.MethodPost, "failback", nil)
+	return call[FailoverResult](ctx, c, HandoverTimeout, http.MethodPost, "failback", nil)
 }
 
-// Failover hands virtual routers over to other nodes. It can take up to HandoverBound.
+// Failover hands virtual routers over to other nodes. It can take up to HandoverTimeout.
 func (c *Client) Failover(ctx context.Context, request FailoverRequest) (FailoverResult, error) {
-	result, err := call[FailoverResult](ctx, c, HandoverBound, http.MethodPost, "failover", request)
+	result, err := call[FailoverResult](ctx, c, HandoverTimeout, http.MethodPost, "failover", request)
 	if request.Shutdown && errors.Is(err, errTooOld) { // a shutdown cannot wait for an upgrade
 		return c.Failover(ctx, FailoverRequest{Routers: request.Routers})
 	}
 	return result, err
 }
 
-// Maintenance switches maintenance on or off. It can take up to HandoverBound.
+// Maintenance switches maintenance on or off. It can take up to HandoverTimeout.
 func (c *Client) Maintenance(ctx context.Context, request MaintenanceRequest) (MaintenanceResult, error) {
-	return call[MaintenanceResult](ctx, c, HandoverBound, http.MethodPost, "maintenance", request)
+	return call[MaintenanceResult](ctx, c, HandoverTimeout, http.MethodPost, "maintenance", request)
 }
 
 func get[Answer any](ctx context.Context, c *Client, path string) (Answer, error) {
-	return call[Answer](ctx, c, requestBound, http.MethodGet, path, nil)
+	return call[Answer](ctx, c, requestTimeout, http.MethodGet, path, nil)
 }
 
 func post[Answer any](ctx context.Context, c *Client, path string, body any) (Answer, error) {
-	return call[Answer](ctx, c, requestBound, http.MethodPost, path, body)
+	return call[Answer](ctx, c, requestTimeout, http.MethodPost, path, body)
 }
 
 // call sends a request and waits for the response, at most as long as the daemon may take.

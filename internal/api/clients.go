@@ -17,8 +17,8 @@ const (
 	maxClients = 64
 	// MaxRequests is how many requests a server handles at once. It refuses others.
 	MaxRequests = 32
-	// readBound is how long a client may take to read its response.
-	readBound = 20 * time.Second
+	// readTimeout is how long a client may take to read its response.
+	readTimeout = 20 * time.Second
 )
 
 // Bound limits a server's connections, requests and response times, so that no client can block the others. It never
@@ -97,7 +97,7 @@ func (c *clients) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c.handler.ServeHTTP(&boundResponse{ResponseWriter: w}, r)
 }
 
-// boundResponse is a response that the client must read within readBound.
+// boundResponse is a response that the client must read within readTimeout.
 type boundResponse struct {
 	http.ResponseWriter
 	begun bool
@@ -106,7 +106,7 @@ type boundResponse struct {
 func (b *boundResponse) begin() {
 	if !b.begun {
 		b.begun = true
-		_ = http.NewResponseController(b.ResponseWriter).SetWriteDeadline(time.Now().Add(readBound)) // never fails on our connections
+		_ = http.NewResponseController(b.ResponseWriter).SetWriteDeadline(time.Now().Add(readTimeout)) // never fails on our connections
 	}
 }
 

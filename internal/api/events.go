@@ -10,7 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api/journal"
 )
 
-// maxWait is how long a request may wait for an event. It is well below requestBound.
+// maxWait is how long a request may wait for an event. It is well below requestTimeout.
 const maxWait = 20 * time.Second
 
 // EventsRequest selects events.

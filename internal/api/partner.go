@@ -83,15 +83,15 @@ const (
 // ServePartner answers requests of directors with the same key until ctx ends. The listener authenticates them.
 func ServePartner(ctx context.Context, listener net.Listener, partner Partner, log *slog.Logger) error {
 	a := newAPI(log)
-	a.bounded("POST /"+Version+"/exchange", requestBound, func(ctx context.Context, r *http.Request) (any, error) {
+	a.bounded("POST /"+Version+"/exchange", requestTimeout, func(ctx context.Context, r *http.Request) (any, error) {
 		var theirs Exchange // may have fields of later versions
 		if err := json.NewDecoder(http.MaxBytesReader(nil, r.Body, maxExchange)).Decode(&theirs); err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 		}
 		return partner.Exchange(ctx, theirs)
 	})
-	a.bounded("POST /"+Version+"/apply", requestBound, withBody(maxExchange, partner.Apply))
-	a.bounded("POST /"+Version+"/keep", requestBound, withoutBody(partner.Keep))
+	a.bounded("POST /"+Version+"/apply", requestTimeout, withBody(maxExchange, partner.Apply))
+	a.bounded("POST /"+Version+"/keep", requestTimeout, withoutBody(partner.Keep))
 	return serveOn(ctx, listener, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		caller := Caller{User: safetext.Line(r.Header.Get(callerHeader), MaxReason)}
 		a.ServeHTTP(w, r.WithContext(WithCaller(r.Context(), func() Caller { return caller })))

@@ -31,7 +31,7 @@ func TestOnlyClientWithSupervisorWaitsForNextDirector(t *testing.T) {
 		least  time.Duration
 		most   time.Duration
 	}{
-		"by a command": {NewClient(path), restartBound, 2 * restartBound},
+		"by a command": {NewClient(path), restartTimeout, 2 * restartTimeout},
 		"by a start":   {NewSoleClient(path), 0, 0},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -36,7 +36,7 @@ func (a api) bounded(pattern string, bound time.Duration, do func(context.Contex
 	timed := http.TimeoutHandler(handler, bound, `{"error":"the request took too long"}`)
 	a.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 		// The response may start as late as the bound.
-		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(bound + requestBound))
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(bound + requestTimeout))
 		timed.ServeHTTP(w, r)
 	})
 }
@@ -49,28 +49,28 @@ var OpenAPI []byte
 // routes returns the handler of all requests.
 func routes(backend Backend, log *slog.Logger) http.Handler {
 	a := newAPI(log)
-	a.bounded("GET /"+Version+"/status", requestBound, withoutBody(backend.Status))
-	a.bounded("POST /"+Version+"/reload", requestBound, withoutBody(backend.Reload))
-	a.bounded("POST /"+Version+"/reconfigure", HandoverBound, withBody(maxExchange, backend.Reconfigure))
-	a.bounded("POST /"+Version+"/confirm", requestBound, withoutBody(backend.Confirm))
-	a.bounded("POST /"+Version+"/failover", HandoverBound, withBody(maxRequest, backend.Failover))
-	a.bounded("POST /"+Version+"/failback", HandoverBound, withoutBody(backend.Failback))
-	a.bounded("POST /"+Version+"/maintenance", HandoverBound, withBody(maxRequest, backend.Maintenance))
-	a.bounded("POST /"+Version+"/order", requestBound, withBody(maxRequest, backend.Order))
-	a.bounded("POST /"+Version+"/zero", requestBound, withBody(maxRequest, backend.Zero))
-	a.bounded("POST /"+Version+"/drill", requestBound, withBody(maxRequest, backend.NoteDrill))
-	a.bounded("POST /"+Version+"/upgrade", requestBound, withoutBody(backend.Upgrade))
-	a.bounded("GET /"+Version+"/server", requestBound, func(ctx context.Context, r *http.Request) (any, error) {
+	a.bounded("GET /"+Version+"/status", requestTimeout, withoutBody(backend.Status))
+	a.bounded("POST /"+Version+"/reload", requestTimeout, withoutBody(backend.Reload))
+	a.bounded("POST /"+Version+"/reconfigure", HandoverTimeout, withBody(maxExchange, backend.Reconfigure))
+	a.bounded("POST /"+Version+"/confirm", requestTimeout, withoutBody(backend.Confirm))
+	a.bounded("POST /"+Version+"/failover", HandoverTimeout, withBody(maxRequest, backend.Failover))
+	a.bounded("POST /"+Version+"/failback", HandoverTimeout, withoutBody(backend.Failback))
+	a.bounded("POST /"+Version+"/maintenance", HandoverTimeout, withBody(maxRequest, backend.Maintenance))
+	a.bounded("POST /"+Version+"/order", requestTimeout, withBody(maxRequest, backend.Order))
+	a.bounded("POST /"+Version+"/zero", requestTimeout, withBody(maxRequest, backend.Zero))
+	a.bounded("POST /"+Version+"/drill", requestTimeout, withBody(maxRequest, backend.NoteDrill))
+	a.bounded("POST /"+Version+"/upgrade", requestTimeout, withoutBody(backend.Upgrade))
+	a.bounded("GET /"+Version+"/server", requestTimeout, func(ctx context.Context, r *http.Request) (any, error) {
 		return backend.Server(ctx, r.FormValue("service"), r.FormValue("real"))
 	})
-	a.bounded("GET /"+Version+"/events", requestBound, func(ctx context.Context, r *http.Request) (any, error) {
+	a.bounded("GET /"+Version+"/events", requestTimeout, func(ctx context.Context, r *http.Request) (any, error) {
 		request, err := ParseEventsRequest(r.URL.Query())
 		if err != nil {
 			return nil, err
 		}
 		return backend.Events(ctx, request)
 	})
-	a.bounded("GET /"+Version+"/checks", requestBound, func(ctx context.Context, r *http.Request) (any, error) {
+	a.bounded("GET /"+Version+"/checks", requestTimeout, func(ctx context.Context, r *http.Request) (any, error) {
 		return backend.Checks(ctx, r.FormValue("real"))
 	})
 	a.HandleFunc("GET /"+Version+"/openapi.json", func(w http.ResponseWriter, _ *http.Request) { write(w, http.StatusOK, OpenAPI) })

@@ -60,16 +60,16 @@ type Backend interface {
 const SocketName = "haldir.sock"
 
 const (
-	// requestBound limits how long a request may take.
-	requestBound = 30 * time.Second
-	// HandoverBound limits how long a request with a handover may take. It allows for three times the longest advert
+	// requestTimeout limits how long a request may take.
+	requestTimeout = 30 * time.Second
+	// HandoverTimeout limits how long a request with a handover may take. It allows for three times the longest advert
 	// interval, one more second, and the takeover.
-	HandoverBound = 150 * time.Second
+	HandoverTimeout = 150 * time.Second
 	// maxRequest is the longest body of a request without files, in bytes.
 	maxRequest = 64 << 10
-	// stopBound is how long the server waits for open requests when it stops.
-	stopBound = time.Second
-	dialBound = time.Second
+	// stopTimeout is how long the server waits for open requests when it stops.
+	stopTimeout = time.Second
+	dialTimeout = time.Second
 )
 
 // Listen opens the Unix socket of the API, readable and writable by its owner and group. It replaces an
@@ -118,7 +118,7 @@ func removeAbandoned(path string) error {
 	case info.Mode().Type() != fs.ModeSocket:
 		return fmt.Errorf("listening on %s: not a socket: %w", path, fs.ErrExist)
 	}
-	conn, err := net.DialTimeout("unix", path, dialBound)
+	conn, err := net.DialTimeout("unix", path, dialTimeout)
 	switch {
 	case err == nil:
 		_ = conn.Close()
@@ -140,10 +140,10 @@ func Serve(ctx context.Context, listener net.Listener, backend Backend, log *slo
 func serveOn(ctx context.Context, listener net.Listener, handler http.Handler, log *slog.Logger) error {
 	server := &http.Server{
 		Handler:           handler,
-		ReadHeaderTimeout: requestBound,
-		ReadTimeout:       requestBound,
-		WriteTimeout:      2 * requestBound,
-		IdleTimeout:       requestBound,
+		ReadHeaderTimeout: requestTimeout,
+		ReadTimeout:       requestTimeout,
+		WriteTimeout:      2 * requestTimeout,
+		IdleTimeout:       requestTimeout,
 		MaxHeaderBytes:    16 << 10,
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 		ConnContext:       withCaller,
@@ -157,7 +157,7 @@ func serveOn(ctx context.Context, listener net.Listener, handler http.Handler, l
 		return fmt.Errorf("serving the API: %w", err)
 	case <-ctx.Done():
 	}
-	bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopBound)
+	bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 	defer cancel()
 	_ = server.Shutdown(bound) // Close ends the requests that take longer
 	<-ended

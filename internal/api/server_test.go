@@ -253,8 +253,8 @@ func TestSilentClientIsDisconnected(t *testing.T) {
 		if _, err := client.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 			t.Errorf("read %v, want that the server closes the connection", err)
 		}
-		if took := time.Since(began); took != requestBound {
-			t.Errorf("the server closed the connection after %v, want %v", took, requestBound)
+		if took := time.Since(began); took != requestTimeout {
+			t.Errorf("the server closed the connection after %v, want %v", took, requestTimeout)
 		}
 	})
 }
@@ -264,7 +264,7 @@ func TestNonReadingClientIsDisconnected(t *testing.T) {
 		if _, err := io.WriteString(client, "GET /v1/status HTTP/1.1\r\nHost: haldir\r\n\r\n"); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(readBound + time.Second)
+		time.Sleep(readTimeout + time.Second)
 		if data, err := io.ReadAll(client); err != nil || len(data) > 1<<20 {
 			t.Errorf("after a long pause %d bytes arrived (%v), want only a part of the response", len(data), err)
 		}
@@ -286,8 +286,8 @@ func TestSlowBackendTimesOut(t *testing.T) {
 		if !strings.Contains(string(data), fmt.Sprint(http.StatusServiceUnavailable)) || !strings.Contains(string(data), `{"error":"the request took too long"}`) {
 			t.Errorf("answer %q, want %d and an error", data, http.StatusServiceUnavailable)
 		}
-		if took := time.Since(began); took != requestBound {
-			t.Errorf("the request ended after %v, want %v", took, requestBound)
+		if took := time.Since(began); took != requestTimeout {
+			t.Errorf("the request ended after %v, want %v", took, requestTimeout)
 		}
 	})
 }

@@ -257,7 +257,7 @@ func (c *drillCommand) awaitProbe(ctx context.Context, status api.Status, bounde
 // that a probe can wait for unattended drills.
 func (c *drillCommand) drillKey() (probe.Key, error) {
 	path := filepath.Join(c.stateDir, "drill.key")
-	text, err := statefile.Read(path, statefile.ReadBound)
+	text, err := statefile.Read(path, statefile.ReadTimeout)
 	if err == nil {
 		return probe.ParseKey(string(text))
 	}

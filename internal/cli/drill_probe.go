@@ -84,7 +84,7 @@ func (c *probeCommand) readKey() (probe.Key, error) {
 	if c.keyFile == "" {
 		return probe.ParseKey(c.key)
 	}
-	data, err := statefile.Read(c.keyFile, statefile.ReadBound)
+	data, err := statefile.Read(c.keyFile, statefile.ReadTimeout)
 	if err != nil {
 		return "", fmt.Errorf("reading the key in %s: %w", c.keyFile, err)
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -55,7 +56,7 @@ const MostShown = 100
 func (ds Diagnostics) Error() string {
 	lines := slicesx.Map(ds[:min(len(ds), MostShown)], Diagnostic.Error)
 	if more := len(ds) - MostShown; more > 0 {
-		lines = append(lines, fmt.Sprintf("… and %d more", more))
+		lines = append(lines, "… "+phrase.More(more))
 	}
 	return strings.Join(lines, "\n")
 }

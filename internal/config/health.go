@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
-	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // Check is a health check of a real server.
@@ -49,7 +49,7 @@ func (c Check) text(options string) string {
 	text := c.Type + given(c.Address.IsValid(), "of", c.Address.String()) + given(c.Port != 0, "at port", strconv.Itoa(int(c.Port))) +
 		given(c.ThroughVIP, "through", "the virtual address") + given(c.Source != "", "from", c.Source) + given(c.Reset, "with", "resets")
 	text += fmt.Sprintf(" every %s (in doubt %s, down %s, steady %s), timeout %s, rise %d, fall %d",
-		safetext.Duration(c.Every), safetext.Duration(c.EveryDoubt), safetext.Duration(c.EveryDown), safetext.Duration(c.EverySteady), safetext.Duration(c.Timeout), c.Rise, c.Fall)
+		phrase.Duration(c.Every, phrase.Exact), phrase.Duration(c.EveryDoubt, phrase.Exact), phrase.Duration(c.EveryDown, phrase.Exact), phrase.Duration(c.EverySteady, phrase.Exact), phrase.Duration(c.Timeout, phrase.Exact), c.Rise, c.Fall)
 	if !c.FlapDamping {
 		text += ", no flap damping"
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/track"
-	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // Kinds of trackers.
@@ -140,7 +140,7 @@ func (t Tracker) String() string {
 		parts = append(parts, "leader")
 	}
 	if t.UpDelay != 0 || t.DownDelay != 0 {
-		parts = append(parts, fmt.Sprintf("down after %s, up after %s", safetext.Duration(t.DownDelay), safetext.Duration(t.UpDelay)))
+		parts = append(parts, fmt.Sprintf("down after %s, up after %s", phrase.Duration(t.DownDelay, phrase.Exact), phrase.Duration(t.UpDelay, phrase.Exact)))
 	}
 	if t.Check != nil {
 		parts = append(parts, t.Check.String())

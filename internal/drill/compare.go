@@ -13,8 +13,8 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// hearingBound is the time within which a new director process hears the other directors.
-const hearingBound = 5 * time.Second
+// hearingTimeout is the time within which a new director process hears the other directors.
+const hearingTimeout = 5 * time.Second
 
 // director returns the latest status of another director, unless that director is silent.
 func director(s api.Status, name string) (found api.DirectorStatus, heard bool) {
@@ -33,7 +33,7 @@ func Disturbance(before, now api.Status) string {
 	begun := now.Process(supervisor.Director).Since
 	same := before.Process(supervisor.Director).Since.Equal(begun)
 	for _, was := range before.Directors {
-		if was.Silent || now.At.Sub(begun) < hearingBound {
+		if was.Silent || now.At.Sub(begun) < hearingTimeout {
 			continue
 		}
 		is, heard := director(now, was.Node)
@@ -63,7 +63,7 @@ func Disturbance(before, now api.Status) string {
 
 // otherFault describes a tracker or link that failed on any node during the drill, for a reason other than the drill. It
 // returns an empty string if there was none.
-func (d *Drill) otherFault(c *course, all []api.OtherEvents) string {
+func (d *Drill) otherFault(c *progress, all []api.OtherEvents) string {
 	for _, node := range all {
 		if node.Node == d.Plan.Node && d.Fault.Deafens {
 			continue
@@ -86,7 +86,7 @@ func (d *Drill) otherFault(c *course, all []api.OtherEvents) string {
 
 // stepAt reports whether the fault started or ended at about this time. If two directors share a cable, the other
 // director's link goes down together with this node's link.
-func (c *course) stepAt(at time.Time) bool {
+func (c *progress) stepAt(at time.Time) bool {
 	const about = 2 * time.Second
 	return slices.ContainsFunc(c.moments, func(m Moment) bool { return at.Sub(m.At).Abs() < about })
 }

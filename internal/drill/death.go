@@ -63,20 +63,20 @@ var silence = Fault{
 }
 
 const (
-	// managerBound is the time within which a service manager tries to restart haldir. It keeps trying while the run
+	// managerTimeout is the time within which a service manager tries to restart haldir. It keeps trying while the run
 	// directory is locked.
-	managerBound = 5 * time.Second
-	// reviveBound is how long the next successful attempt may take.
-	reviveBound = 8 * time.Second
+	managerTimeout = 5 * time.Second
+	// reviveTimeout is how long the next successful attempt may take.
+	reviveTimeout = 8 * time.Second
 )
 
 // managerDeadline returns the time until which to wait for a service manager to start a killed node. The parameter tried
 // is when the lock on the run directory last prevented a start.
 func managerDeadline(killed, tried, now time.Time) time.Time {
 	if tried.After(killed) {
-		return now.Add(reviveBound)
+		return now.Add(reviveTimeout)
 	}
-	return killed.Add(managerBound)
+	return killed.Add(managerTimeout)
 }
 
 // revive allows a killed node to start again, and starts it if no service manager does.

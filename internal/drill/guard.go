@@ -34,11 +34,11 @@ const (
 )
 
 const (
-	// doBound is how long it may take to cause a fault.
-	doBound = 3 * time.Minute
-	// undoBound is how long a guard tries to end a fault, and undoAgain the pause between two attempts.
-	undoBound = 10 * time.Minute
-	undoAgain = time.Second
+	// doTimeout is how long it may take to cause a fault.
+	doTimeout = 3 * time.Minute
+	// undoTimeout is how long a guard tries to end a fault, and undoAgain the pause between two attempts.
+	undoTimeout = 10 * time.Minute
+	undoAgain   = time.Second
 )
 
 // Guard causes the fault that the record in the run directory describes. It ends the fault when the fault's time is over
@@ -55,7 +55,7 @@ func (n *Node) Guard(released <-chan struct{}, output io.Writer) error {
 	report := func(m Moment) { _ = json.NewEncoder(output).Encode(m) } // haldir drill may be dead
 	over := time.After(time.Until(r.Until))
 	report(momentOf(Begun, nil))
-	bounded, cancel := context.WithTimeout(context.Background(), doBound)
+	bounded, cancel := context.WithTimeout(context.Background(), doTimeout)
 	err := f.do(bounded, n, r)
 	cancel()
 	report(momentOf(Done, err))
@@ -79,9 +79,9 @@ func momentOf(step Step, err error) Moment {
 	return m
 }
 
-// endFault ends a fault and removes its record. It retries for undoBound.
+// endFault ends a fault and removes its record. It retries for undoTimeout.
 func (n *Node) endFault(f Fault, r Record) (Moment, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), undoBound)
+	ctx, cancel := context.WithTimeout(context.Background(), undoTimeout)
 	defer cancel()
 	for {
 		err := n.undo(ctx, f, r)

@@ -17,10 +17,10 @@ import (
 const (
 	// calm is how long all requests must succeed before the fault, and again after it.
 	calm = time.Second
-	// calmBound limits the wait for that calm period. accountBound is how long the probe may take to deliver its
+	// calmTimeout limits the wait for that calm period. accountTimeout is how long the probe may take to deliver its
 	// measurements.
-	calmBound    = 15 * time.Second
-	accountBound = time.Minute
+	calmTimeout    = 15 * time.Second
+	accountTimeout = time.Minute
 )
 
 // measure starts the probe and waits until all requests succeed. A service that fails before the fault cannot be measured.
@@ -28,7 +28,7 @@ func (d *Drill) measure(ctx context.Context) error {
 	if d.Probe == nil {
 		return nil
 	}
-	bounded, cancel := context.WithTimeout(ctx, calmBound)
+	bounded, cancel := context.WithTimeout(ctx, calmTimeout)
 	defer cancel()
 	d.Options.Silent = d.Fault.Deafens
 	if err := d.Probe.Start(bounded, d.Options); err != nil {
@@ -66,11 +66,11 @@ func (d *Drill) quiet(ctx context.Context) bool {
 }
 
 // account ends the measurement once all requests succeed again.
-func (d *Drill) account(c *course) {
-	ctx, cancel := context.WithTimeout(context.Background(), accountBound)
+func (d *Drill) account(c *progress) {
+	ctx, cancel := context.WithTimeout(context.Background(), accountTimeout)
 	defer cancel()
 	if d.Probe != nil {
-		bounded, cancel := context.WithTimeout(ctx, calmBound)
+		bounded, cancel := context.WithTimeout(ctx, calmTimeout)
 		d.quiet(bounded)
 		cancel()
 		if silent := d.Probe.Progress().Silent; silent > calm {
@@ -94,7 +94,7 @@ func (d *Drill) account(c *course) {
 
 // events returns the events of this node, and those of the other directors that answer.
 func (d *Drill) events(ctx context.Context, since time.Time) []api.OtherEvents {
-	ctx, cancel := context.WithTimeout(ctx, answerBound)
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
 	r, err := d.Client.Events(ctx, api.EventsRequest{Since: since, Others: true})
 	if err != nil {

@@ -24,7 +24,7 @@ type Node struct {
 }
 
 func (n *Node) status(ctx context.Context) (api.Status, error) {
-	bounded, cancel := context.WithTimeout(ctx, answerBound)
+	bounded, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
 	return n.Client.Status(bounded)
 }
@@ -38,7 +38,7 @@ const (
 // note adds an entry to the journal of this node. If the director process is not running, note waits for it. Errors do
 // not matter to the drill.
 func (n *Node) note(fault, what, detail string) {
-	ctx, cancel := context.WithTimeout(context.Background(), answerBound)
+	ctx, cancel := context.WithTimeout(context.Background(), answerTimeout)
 	defer cancel()
 	for {
 		err := n.Client.NoteDrill(ctx, api.DrillNote{Fault: fault, What: what, Detail: detail})

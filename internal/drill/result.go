@@ -12,7 +12,7 @@ import (
 )
 
 // report returns the report of a drill with its result.
-func (d *Drill) report(c course) report.Report {
+func (d *Drill) report(c progress) report.Report {
 	r := report.Report{
 		ID: c.began.UTC().Format("20060102T150405Z") + "-" + d.Fault.Name, By: d.By, Why: d.Reason, From: c.began, To: c.ended, Node: d.Plan.Node,
 		Fault:     report.Fault{Name: d.Fault.Name, Target: strings.Join(d.Plan.Target, " "), Text: d.Plan.What},
@@ -45,7 +45,7 @@ func (d *Drill) report(c course) report.Report {
 var untested = []string{"A power failure, and a network that drops only some packets."}
 
 // timeline returns the events of all nodes and the packets of the directors, in order.
-func timeline(node string, f Fault, c course) []report.Moment {
+func timeline(node string, f Fault, c progress) []report.Moment {
 	var all []report.Moment
 	add := func(at time.Time, node, router, state string) {
 		all = append(all, report.Moment{At: at, Node: node, Kind: report.Role, Subject: router, To: state, Text: fmt.Sprintf("%s is %s.", router, state)})

@@ -14,7 +14,7 @@ func TestTimelineHasEventsOfBothNodes(t *testing.T) {
 	at := func(ms int) time.Time { return begin.Add(time.Duration(ms) * time.Millisecond) }
 	before := well()
 	before.Directors[0].Routers = []api.PeerRouter{{Name: "edge", State: "backup"}}
-	got := timeline("lvs1", silence, course{
+	got := timeline("lvs1", silence, progress{
 		began: at(0), before: before,
 		moments: []Moment{{At: at(100), Step: Begun}, {At: at(101), Step: Done}, {At: at(6000), Step: Undone}},
 		events: []api.OtherEvents{
@@ -69,7 +69,7 @@ func TestDrillWaitsForServiceManager(t *testing.T) {
 	}{
 		{"no attempt", killed.Add(-time.Hour), 6 * time.Second, -time.Second},
 		{"no attempt yet", killed.Add(-time.Hour), time.Second, 4 * time.Second},
-		{"an attempt", killed.Add(time.Second), 6 * time.Second, reviveBound},
+		{"an attempt", killed.Add(time.Second), 6 * time.Second, reviveTimeout},
 	} {
 		now := killed.Add(test.after)
 		if got := managerDeadline(killed, test.tried, now).Sub(now); got != test.want {

@@ -49,8 +49,8 @@ type Drill struct {
 	Say func(format string, args ...any)
 }
 
-// course records how a drill went.
-type course struct {
+// progress records how a drill went.
+type progress struct {
 	record        Record
 	began, ended  time.Time
 	before, after api.Status
@@ -69,19 +69,19 @@ type course struct {
 const (
 	// look is the interval between two checks of this node's state.
 	look = 200 * time.Millisecond
-	// answerBound is how long a director may take to answer.
-	answerBound = 5 * time.Second
+	// answerTimeout is how long a director may take to answer.
+	answerTimeout = 5 * time.Second
 	// unserved is a margin on top of Timers.Crash. If clients get no good answer for longer than that sum, the fault is
 	// ended early.
 	unserved = 3 * time.Second
-	// settleBound is how long the pair may take to recover, in addition to the timers.
-	settleBound = time.Minute
+	// settleTimeout is how long the pair may take to recover, in addition to the timers.
+	settleTimeout = time.Minute
 )
 
 // Run performs the drill and waits until the pair has recovered. If ctx is canceled, the fault ends immediately. An error means
 // that there was no fault.
 func (d *Drill) Run(ctx context.Context) (report.Report, error) {
-	c := &course{began: time.Now()}
+	c := &progress{began: time.Now()}
 	lock, err := d.lock()
 	if err != nil {
 		return report.Report{}, err
@@ -114,7 +114,7 @@ func (d *Drill) Run(ctx context.Context) (report.Report, error) {
 }
 
 // prepare records the state that the fault will change.
-func (d *Drill) prepare(ctx context.Context, c *course) (err error) {
+func (d *Drill) prepare(ctx context.Context, c *progress) (err error) {
 	if _, err = d.Restore(ctx); err == nil {
 		c.before, err = d.status(ctx)
 	}
@@ -126,7 +126,7 @@ func (d *Drill) prepare(ctx context.Context, c *course) (err error) {
 }
 
 // begin starts the guard and waits until the fault has ended. An error means that there was no fault.
-func (d *Drill) begin(ctx context.Context, c *course, lock *os.File) error {
+func (d *Drill) begin(ctx context.Context, c *progress, lock *os.File) error {
 	unfinished := d.report(*c)
 	unfinished.Interrupted = "the drill did not finish"
 	unfinished.Result, unfinished.Reason = unfinished.Judge()
@@ -167,7 +167,7 @@ func (d *Drill) description() string {
 
 // followGuard records the steps of the guard until the fault has ended. It releases the guard early if the drill is
 // disturbed or interrupted, or if clients get no answer for too long.
-func (d *Drill) followGuard(ctx context.Context, g *supervisor.Detached, c *course) {
+func (d *Drill) followGuard(ctx context.Context, g *supervisor.Detached, c *progress) {
 	moments := make(chan Moment)
 	go func() {
 		defer close(moments)
@@ -246,9 +246,9 @@ func (d *Drill) followGuard(ctx context.Context, g *supervisor.Detached, c *cour
 }
 
 // awaitRecovery waits until the pair is as it was before the drill.
-func (d *Drill) awaitRecovery(c *course) {
+func (d *Drill) awaitRecovery(c *progress) {
 	said, begun := "", time.Now()
-	for until := begun.Add(d.Timers.Return + settleBound); ; time.Sleep(look) {
+	for until := begun.Add(d.Timers.Return + settleTimeout); ; time.Sleep(look) {
 		s, err := d.status(context.Background())
 		if err == nil {
 			c.after, c.left = s, Left(d.Plan, c.before, s)
@@ -258,7 +258,7 @@ func (d *Drill) awaitRecovery(c *course) {
 		// Do not wait for the end of an unrelated failure, such as the death of the other director. All effects of the fault
 		// are over after the time that this node needs to become master again.
 		why := ""
-		if err == nil && time.Since(begun) > d.Timers.Return+hearingBound {
+		if err == nil && time.Since(begun) > d.Timers.Return+hearingTimeout {
 			if why = Disturbance(c.before, s); why == "" {
 				why = d.otherFault(c, d.events(context.Background(), c.began))
 			}
@@ -315,7 +315,7 @@ func (n *Node) Recover(ctx context.Context) (Record, error) {
 		return Record{}, err
 	}
 	defer lock.Close()
-	for until := time.Now().Add(settleBound); ; time.Sleep(undoAgain) {
+	for until := time.Now().Add(settleTimeout); ; time.Sleep(undoAgain) {
 		if r, err := n.Restore(ctx); err == nil || time.Now().After(until) {
 			return r, err
 		}

@@ -6,15 +6,15 @@ import (
 )
 
 const (
-	// startBound is how long a process may take from its start to its first heartbeat, which it
+	// startTimeout is how long a process may take from its start to its first heartbeat, which it
 	// sends when it is at work.
-	startBound = 10 * time.Second
+	startTimeout = 10 * time.Second
 	// lookAgain is the time between two checks of a process whose heartbeat is late. If the whole machine was
 	// suspended, all heartbeats are late, but they arrive within this time after it resumes.
 	lookAgain = 10 * time.Millisecond
-	// busyBound is how late a heartbeat may be while the process computes, or waits for a CPU or a
+	// busyTimeout is how late a heartbeat may be while the process computes, or waits for a CPU or a
 	// disk.
-	busyBound = 10 * time.Second
+	busyTimeout = 10 * time.Second
 	// tracedLook is the time between two checks of a process that a debugger has stopped.
 	tracedLook = time.Second
 	// seriesCalm is how long a role must run without a hang to end a series of hangs.
@@ -64,7 +64,7 @@ func (h *hang) checkHang(now, late time.Duration, doing func() activity) bool {
 	// If this check itself is late, the machine was suspended or has no free CPU. The process then gets extra time
 	// equal to the delay, because it might have been delayed for longer than the supervisor.
 	if delay := now - planned; delay > 2*lookAgain {
-		h.spared, h.still = now+min(delay, busyBound), 0
+		h.spared, h.still = now+min(delay, busyTimeout), 0
 	}
 	if first || now < h.spared {
 		return false
@@ -80,7 +80,7 @@ func (h *hang) checkHang(now, late time.Duration, doing func() activity) bool {
 		h.again, h.still = now+tracedLook, 0
 		return false
 	case busy:
-		if h.still = 0; late < busyBound {
+		if h.still = 0; late < busyTimeout {
 			return false
 		}
 	default:

@@ -68,7 +68,7 @@ func TestBusyOrTracedProcessIsNotHung(t *testing.T) {
 		doing activity
 		until time.Duration // zero for never
 	}{
-		"no processor, or a slow disk": {busy, time.Second + busyBound},
+		"no processor, or a slow disk": {busy, time.Second + busyTimeout},
 		"a debugger":                   {traced, 0},
 	} {
 		w := &watched{doing: test.doing}

@@ -166,7 +166,7 @@ func actSupervisor() int {
 		Stop: signals.Stop, Reload: signals.Reload,
 		Log: quiet(),
 	})
-	s.provenAfter, s.silentBound = 10*time.Millisecond, patience
+	s.provenAfter, s.silentTimeout = 10*time.Millisecond, patience
 	if err := s.run(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1

@@ -99,7 +99,7 @@ func (s *supervisor) start(role Role) error {
 		}
 		return err
 	}
-	s.pulse.Beat(role, startBound)
+	s.pulse.Beat(role, startTimeout)
 	now := time.Now()
 	if !c.died.IsZero() {
 		c.Down = now.Sub(c.died)

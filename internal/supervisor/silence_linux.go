@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// stoppedBound is how long processes may take to stop, or to end.
-	stoppedBound = 5 * time.Second
-	stoppedLook  = time.Millisecond
+	// stoppedTimeout is how long processes may take to stop, or to end.
+	stoppedTimeout = 5 * time.Second
+	stoppedLook    = time.Millisecond
 )
 
 // Silence kills all processes of the node that uses a run directory. It stops all of them first, so that none can react
@@ -40,7 +40,7 @@ func Silence(dir string, processes []int) (*os.File, error) {
 		}
 	}()
 	err = signalAll(processes, unix.SIGSTOP)
-	for until := time.Now().Add(stoppedBound); err == nil && !allStopped(processes); time.Sleep(stoppedLook) {
+	for until := time.Now().Add(stoppedTimeout); err == nil && !allStopped(processes); time.Sleep(stoppedLook) {
 		if time.Now().After(until) {
 			err = errors.New("they did not stop in time")
 		}
@@ -55,7 +55,7 @@ func Silence(dir string, processes []int) (*os.File, error) {
 	}
 	select {
 	case err = <-locked:
-	case <-time.After(stoppedBound):
+	case <-time.After(stoppedTimeout):
 		err = ErrLocked
 	}
 	if err != nil {

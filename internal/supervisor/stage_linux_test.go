@@ -180,7 +180,7 @@ func newStage(t *testing.T) *stage {
 	}
 	s.supervisor = newSupervisor(Config{RunDir: t.TempDir(), Command: s.command, Become: s.become, Cleanup: s.cleanup, Stop: s.stop, Reload: s.reload, Log: quiet()})
 	s.supervisor.directorStop, s.supervisor.othersStop = patience/4, patience/4
-	s.supervisor.provenAfter, s.supervisor.silentBound = 10*time.Millisecond, patience
+	s.supervisor.provenAfter, s.supervisor.silentTimeout = 10*time.Millisecond, patience
 	return s
 }
 

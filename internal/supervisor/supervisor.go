@@ -79,7 +79,7 @@ func newSupervisor(cfg Config) *supervisor {
 			Director: {Child: Child{Role: Director}},
 			Checker:  {Child: Child{Role: Checker}},
 		},
-		upgrade: upgrade{provenAfter: provenAfter, upgradeBound: upgradeBound, silentBound: silentBound},
+		upgrade: upgrade{provenAfter: provenAfter, upgradeTimeout: upgradeTimeout, silentTimeout: silentTimeout},
 		exits:   make(chan exit),
 		ends:    map[Role]map[Role]descriptor{Supervisor: {}, Speaker: {}, Director: {}, Checker: {}},
 	}
@@ -236,7 +236,7 @@ func (s *supervisor) supervise() error {
 				s.undo(err)
 			}
 		case <-s.silent:
-			s.undo(fmt.Errorf("the new speaker was not ready within %v", s.silentBound))
+			s.undo(fmt.Errorf("the new speaker was not ready within %v", s.silentTimeout))
 		case <-s.late:
 			s.handleLate()
 		case <-s.children[Speaker].retry:

@@ -30,12 +30,12 @@ const (
 	// provenAfter is how long all other processes must have run the new program together before the
 	// supervisor switches to it too.
 	provenAfter = time.Second
-	// upgradeBound limits the duration of an upgrade, and of undoing it. A director is ready
+	// upgradeTimeout limits the duration of an upgrade, and of undoing it. A director is ready
 	// within seconds, even with thousands of services.
-	upgradeBound = time.Minute
-	// silentBound is how long a new speaker may take to start working. The node sends no adverts until then. At an
+	upgradeTimeout = time.Minute
+	// silentTimeout is how long a new speaker may take to start working. The node sends no adverts until then. At an
 	// advert interval of one second, this leaves enough time: the old program is back before the backup takes over.
-	silentBound = 2 * time.Second
+	silentTimeout = 2 * time.Second
 )
 
 // upgrade replaces the processes one by one. Each is restarted as if it had died, and gets its state from the others.
@@ -50,14 +50,14 @@ type upgrade struct {
 	silent  <-chan time.Time // when a new speaker has taken too long; nil unless one is starting
 	problem string           // why the last upgrade was undone
 	// These hold the constants above. Tests set other values.
-	provenAfter, upgradeBound, silentBound time.Duration
+	provenAfter, upgradeTimeout, silentTimeout time.Duration
 }
 
 // beginUpgrade makes the installed program the one that all processes should run.
 func (s *supervisor) beginUpgrade() {
 	s.Log.Info("upgrading")
 	s.begun++
-	s.program, s.late, s.problem = s.begun, time.After(s.upgradeBound), ""
+	s.program, s.late, s.problem = s.begun, time.After(s.upgradeTimeout), ""
 }
 
 // advanceUpgrade kills the next process that does not run the right program.
@@ -81,7 +81,7 @@ func (s *supervisor) advanceUpgrade() {
 	case next != nil:
 		next.replaced = true
 		if next.Role == Speaker && s.program != 0 {
-			s.silent = time.After(s.silentBound)
+			s.silent = time.After(s.silentTimeout)
 		}
 		s.signal(next.Role, syscall.SIGKILL)
 	case pending: // until the director and the speaker both know the roles
@@ -120,7 +120,7 @@ func (s *supervisor) handleReady(m Message) {
 // handleLate ends an upgrade, or its undoing, that takes too long.
 func (s *supervisor) handleLate() {
 	if s.program != 0 {
-		s.undo(fmt.Errorf("the new program was not ready within %v", s.upgradeBound))
+		s.undo(fmt.Errorf("the new program was not ready within %v", s.upgradeTimeout))
 		return
 	}
 	// The only process that knows the roles did not pass them on in time, so it may be replaced
@@ -133,6 +133,6 @@ func (s *supervisor) handleLate() {
 // undo returns all processes to the supervisor's program.
 func (s *supervisor) undo(reason error) {
 	s.Log.Error("upgrade undone", "reason", reason)
-	s.program, s.proven, s.late, s.silent, s.problem = 0, nil, time.After(s.upgradeBound), nil, reason.Error()
+	s.program, s.proven, s.late, s.silent, s.problem = 0, nil, time.After(s.upgradeTimeout), nil, reason.Error()
 	s.sendChildren()
 }

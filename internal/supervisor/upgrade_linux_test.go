@@ -95,7 +95,7 @@ func TestProgramThatHangsIsReplacedByTheOldOne(t *testing.T) {
 			t.Parallel()
 			s := newStage(t)
 			s.next[test.victim] = func() (*exec.Cmd, bool) { return exec.Command("sleep", "infinity"), true }
-			s.supervisor.upgradeBound, s.supervisor.silentBound = test.upgrade, test.alone
+			s.supervisor.upgradeTimeout, s.supervisor.silentTimeout = test.upgrade, test.alone
 			_, director, _ := s.play()
 			askForUpgrade(t, director)
 			s.undone(test.want)

@@ -19,8 +19,8 @@ import (
 // required lists what this machine provides, so that tests cannot skip for lack of it.
 const required = "HALDIR_TEST_REQUIRE=root,keepalived,frr,bird,guest,firewall,nginx,haproxy,systemd,unbound,redis-server,postfix,mariadbd,postgres,pgbouncer,prometheus,chromium,curl,patroni,conntrackd,man,jq,tcpdump,arping"
 
-// bound limits how long the tests of one package can run.
-const bound = 30 * time.Minute
+// packageTimeout limits how long the tests of one package can run.
+const packageTimeout = 30 * time.Minute
 
 // atOnce is how many programs the go command runs at the same time. It exceeds the number of processors, because
 // the tests wait more than they compute.
@@ -57,7 +57,7 @@ func (withoutRoot) run(ctx context.Context, r *runner, tests []name) (*testjson.
 
 // goTest returns the arguments of the go command that runs the tests, or all if the list is empty.
 func (r *runner) goTest(mode string, tests []name) []string {
-	args := []string{"test", "-json", "-vet=off", "-p=" + atOnce, "-timeout=" + bound.String(), mode}
+	args := []string{"test", "-json", "-vet=off", "-p=" + atOnce, "-timeout=" + packageTimeout.String(), mode}
 	if len(tests) == 0 {
 		packages := r.packages
 		if len(packages) == 0 {

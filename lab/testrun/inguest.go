@@ -106,7 +106,7 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 	go func() {
 		ended <- c.follow(steps, func(steps []guest.Step) ([]guest.Result, error) {
 			return guest.RunAll(ctx, guest.Options{
-				Kernel: g.kernel, Files: files, Env: env, Timeout: bound,
+				Kernel: g.kernel, Files: files, Env: env, Timeout: packageTimeout,
 				Stdout: c, Stderr: c, Progress: r.progress, OnStart: c.begin, OnResult: c.end,
 			}, steps)
 		}, r.printf)

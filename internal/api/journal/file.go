@@ -44,7 +44,7 @@ func read(path string, failed func(error) error) ([]Event, error) {
 	var events []Event
 	var errs []error
 	for _, path := range []string{predecessor(path), path} {
-		data, err := statefile.Read(path, statefile.ReadBound)
+		data, err := statefile.Read(path, statefile.ReadTimeout)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			errs = append(errs, failed(err))
 		}

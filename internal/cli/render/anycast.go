@@ -19,7 +19,7 @@ func anycastTable(s api.Status, p Paint) string {
 	for _, a := range s.Anycast {
 		addresses := addressesOf(api.RouterStatus{Addresses: a.Addresses})
 		if len(addresses) > unfolded {
-			addresses = append(addresses[:unfolded-1], fmt.Sprintf("and %d more", len(addresses)-unfolded+1))
+			addresses = phrase.Abridge(addresses, unfolded-1)
 		}
 		t.add(p.head(a.Name), addresses[0], a.Addresses[0].Interface, s.Node, paintAnycast(a, a.State, p), briefAge(a.Since, s.At))
 		for _, address := range addresses[1:] {

@@ -72,7 +72,7 @@ func aboutOther(o api.Partnership, done, missed string) string {
 // Drained describes the result of a drain.
 func Drained(server api.Server, d api.Override) string {
 	how := "gets no new connections; this node does not have the address, so there are none to wait for"
-	switch took := Short(d.Ended.Sub(d.At)); {
+	switch took := phrase.Duration(d.Ended.Sub(d.At), phrase.TwoUnits); {
 	case d.Left > 0:
 		how = fmt.Sprintf("removed after %s; %s cut", took, phrase.Count(int(d.Left), "connection"))
 	case !d.Ended.IsZero():
@@ -109,6 +109,6 @@ func renderOverride(o api.Override, now time.Time) string {
 func renderLeaving(b *strings.Builder, leaving []api.LeavingStatus, now time.Time, p Paint) {
 	for _, l := range leaving {
 		fmt.Fprintf(b, "  %-21s %s active %-6d inactive %-6d %s\n", l.Address, p.middle(fmt.Sprintf("%-9s", "leaving")), l.Active, l.Inactive,
-			p.faint(fmt.Sprintf("for %s, cut in %s", Age(l.Since, now), Short(l.Until.Sub(now)))))
+			p.faint(fmt.Sprintf("for %s, cut in %s", Age(l.Since, now), phrase.Duration(l.Until.Sub(now), phrase.TwoUnits))))
 	}
 }

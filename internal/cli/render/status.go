@@ -123,7 +123,7 @@ func renderRouter(b *strings.Builder, r api.RouterStatus, now time.Time, p Paint
 		fmt.Fprintf(b, "  %s\n", p.middle("handed over on request: waits for haldir failback, or for the master to fail"))
 	}
 	if peer := r.Peer; peer != nil {
-		fmt.Fprintf(b, "  peer %s, priority %d, last advert %s ago%s\n", peer.Address, peer.Priority, Short(peer.Age.Duration()), phrase.IfSet(", checksum %s", peer.Checksum))
+		fmt.Fprintf(b, "  peer %s, priority %d, last advert %s ago%s\n", peer.Address, peer.Priority, phrase.Duration(peer.Age.Duration(), phrase.TwoUnits), phrase.IfSet(", checksum %s", peer.Checksum))
 	} else if r.State != "master" { // a backup sends none
 		fmt.Fprintf(b, "  %s\n", p.faint("no advert from a peer yet"))
 	}
@@ -227,7 +227,7 @@ func describeTraffic(t *api.TrafficStatus) string {
 	case t == nil || t.Completed == nil:
 		return ""
 	}
-	return "answered a client " + Short(t.Completed.Duration()) + " ago"
+	return "answered a client " + phrase.Duration(t.Completed.Duration(), phrase.TwoUnits) + " ago"
 }
 
 func renderProcess(b *strings.Builder, c api.ProcessStatus, now time.Time, p Paint) {
@@ -239,7 +239,7 @@ func renderProcess(b *strings.Builder, c api.ProcessStatus, now time.Time, p Pai
 	if c.Restarts > 0 || c.LastExit != "" {
 		fmt.Fprintf(b, ", restarted %s (last exit: %s", phrase.Times(c.Restarts), c.LastExit)
 		if c.Down > 0 {
-			fmt.Fprintf(b, ", was down for %s", Short(c.Down.Duration()))
+			fmt.Fprintf(b, ", was down for %s", phrase.Duration(c.Down.Duration(), phrase.TwoUnits))
 		}
 		b.WriteByte(')')
 	}
@@ -254,7 +254,7 @@ func describeChecked(ago *api.Milliseconds) string {
 	if ago == nil {
 		return ""
 	}
-	return "checked " + Short(ago.Duration()) + " ago"
+	return "checked " + phrase.Duration(ago.Duration(), phrase.TwoUnits) + " ago"
 }
 
 // Outdated returns a hint if the daemon runs a different version than this program.
@@ -273,7 +273,7 @@ func Redraw(text string, lines int) string {
 	}
 	all := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
 	if more := len(all) - (lines - 1); more > 0 {
-		all = append(all[:lines-2:lines-2], fmt.Sprintf("… and %d more lines", more+1))
+		all = append(all[:lines-2:lines-2], "… "+phrase.More(more+1)+" lines")
 	}
 	return "\x1b[H" + strings.Join(all, "\x1b[K\n") + "\x1b[K\n\x1b[J"
 }

@@ -14,9 +14,9 @@ import (
 
 // renderDirector shows the last report of another director.
 func renderDirector(b *strings.Builder, d api.DirectorStatus, p Paint) {
-	heard := "heard " + Short(d.Age.Duration()) + " ago"
+	heard := "heard " + phrase.Duration(d.Age.Duration(), phrase.TwoUnits) + " ago"
 	if d.Silent {
-		heard = p.bad("silent for " + Short(d.Age.Duration()))
+		heard = p.bad("silent for " + phrase.Duration(d.Age.Duration(), phrase.TwoUnits))
 	}
 	config := p.good("same configuration")
 	if !d.SameConfig {
@@ -38,9 +38,9 @@ func renderDrift(b *strings.Builder, d *api.DriftStatus, p Paint) {
 		return
 	}
 	fmt.Fprintf(b, "\n%s %s ago, %s since haldir started; undone by\n", p.middle("another program changed the IPVS table"),
-		Short(d.Age.Duration()), phrase.Times(d.Times))
+		phrase.Duration(d.Age.Duration(), phrase.TwoUnits), phrase.Times(d.Times))
 	PrintLines(b, "  ", d.Repairs...)
-	PrintLines(b, "  ", p.faint(phrase.IfSet("and %d more", d.Operations-len(d.Repairs))))
+	PrintLines(b, "  ", p.faint(phrase.More(d.Operations-len(d.Repairs))))
 }
 
 // strangersShown is how many unknown VRIDs of an interface are shown. There may be 255.
@@ -55,9 +55,9 @@ func renderInterface(b *strings.Builder, i api.InterfaceStatus, p Paint) {
 	fmt.Fprintf(b, "\n%s over %s dropped VRRP packets: %s\n", p.head(i.Interface), i.Family, strings.Join(counts, ", "))
 	shown := min(len(i.Strangers), strangersShown)
 	for _, s := range i.Strangers[:shown] {
-		fmt.Fprintf(b, "  vrid %d from %s, %s ago: %s\n", s.VRID, s.Address, Short(s.Age.Duration()), p.middle("not configured here"))
+		fmt.Fprintf(b, "  vrid %d from %s, %s ago: %s\n", s.VRID, s.Address, phrase.Duration(s.Age.Duration(), phrase.TwoUnits), p.middle("not configured here"))
 	}
-	PrintLines(b, "  ", p.faint(phrase.IfSet("and %d more", len(i.Strangers)-shown)))
+	PrintLines(b, "  ", p.faint(phrase.More(len(i.Strangers)-shown)))
 }
 
 // renderSync shows the synchronisation of connections.
@@ -89,7 +89,7 @@ func renderSync(b *strings.Builder, s *api.SyncStatus, p Paint) {
 		if o.More {
 			more = " and more"
 		}
-		fmt.Fprintf(b, "  %s has learned %d%s and has %d of its own, as of %s ago\n", o.Node, o.Learned, more, o.Own, Short(o.Age.Duration()))
+		fmt.Fprintf(b, "  %s has learned %d%s and has %d of its own, as of %s ago\n", o.Node, o.Learned, more, o.Own, phrase.Duration(o.Age.Duration(), phrase.TwoUnits))
 	}
 	if len(s.Others) == 0 {
 		fmt.Fprintf(b, "  %s\n", p.middle("unknown how many the other node has: it does not report that"))
@@ -148,7 +148,7 @@ func renderNotified(b *strings.Builder, n *api.NotifyStatus, now time.Time, p Pa
 	case n.Took == nil:
 		how = p.middle("running")
 	default:
-		how = p.good("done") + p.faint(" in "+Short(n.Took.Duration()))
+		how = p.good("done") + p.faint(" in "+phrase.Duration(n.Took.Duration(), phrase.TwoUnits))
 	}
 	fmt.Fprintf(b, "  last notification: %s %s ago, %s%s\n", n.State, Age(n.At, now), how, p.faint(phrase.IfSet(", again in %s", elapsed(now, n.Again))))
 }

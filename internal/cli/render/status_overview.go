@@ -61,10 +61,10 @@ func nodeTable(s api.Status, named bool, p Paint) string {
 	for _, e := range entries {
 		names, addresses := []string{}, addressesOf(e.RouterStatus)
 		if named {
-			names = []string{p.head(e.Name), phrase.IfSet("and %d more", e.alike)}
+			names = []string{p.head(e.Name), phrase.More(e.alike)}
 		}
 		if room := max(2, len(e.rows)); len(addresses) > room {
-			addresses = append(addresses[:room-1], fmt.Sprintf("and %d more", len(addresses)-room+1))
+			addresses = phrase.Abridge(addresses, room-1)
 		}
 		for i := range max(len(e.rows), len(addresses), min(2, 1+e.alike)) {
 			t.add(append([]string{at(names, i), at(addresses, i)}, at(e.rows, i)...)...)
@@ -120,7 +120,7 @@ func nodeRow(n api.NodeRole, s api.Status, p Paint) []string {
 		}
 	}
 	if n.For > 0 {
-		age = brief(n.For.Duration())
+		age = phrase.Duration(n.For.Duration(), phrase.OneUnit)
 	}
 	switch {
 	case n.Advert != "":
@@ -130,7 +130,7 @@ func nodeRow(n api.NodeRole, s api.Status, p Paint) []string {
 	case n.HindranceKind == string(hindrance.Stopped) && !n.Maintenance:
 		role, note = p.bad("stopped"), ""
 	case n.State == "unknown" && n.Silent > 0:
-		role, note = p.bad(role), "silent for "+brief(n.Silent.Duration())
+		role, note = p.bad(role), "silent for "+phrase.Duration(n.Silent.Duration(), phrase.OneUnit)
 	case n.State == "unknown":
 		role = p.middle(role)
 	case n.Maintenance:
@@ -202,7 +202,7 @@ func footer(s api.Status, p Paint) string {
 // describeNode returns when another node was heard, and how it compares with this one.
 func describeNode(d api.DirectorStatus, release string) string {
 	if d.Silent {
-		return fmt.Sprintf("%s was last heard %s ago.", d.Node, brief(d.Age.Duration()))
+		return fmt.Sprintf("%s was last heard %s ago.", d.Node, phrase.Duration(d.Age.Duration(), phrase.OneUnit))
 	}
 	config, version, key := "same configuration", "", ""
 	if !d.SameConfig {
@@ -218,7 +218,7 @@ func describeNode(d api.DirectorStatus, release string) string {
 	default:
 		key = "pair key not in use"
 	}
-	return fmt.Sprintf("%s was heard %s ago: %s.", d.Node, brief(d.Age.Duration()), phrase.Join(config, version, key))
+	return fmt.Sprintf("%s was heard %s ago: %s.", d.Node, phrase.Duration(d.Age.Duration(), phrase.OneUnit), phrase.Join(config, version, key))
 }
 
 // describeMaintenance returns the age, the author and the reason of a maintenance, and when it ends by itself.
@@ -230,7 +230,7 @@ func describeMaintenance(m api.Maintenance, now time.Time) string {
 // last passed.
 func describeDrills(d api.DrillStatus, now time.Time) string {
 	if u := d.Underway; u != nil {
-		return fmt.Sprintf("drill %s by %s, ends in %s", u.Fault, u.By, Short(u.Until.Sub(now)))
+		return fmt.Sprintf("drill %s by %s, ends in %s", u.Fault, u.By, phrase.Duration(u.Until.Sub(now), phrase.TwoUnits))
 	}
 	text := fmt.Sprintf("last drill: %s %s ago, %s", d.Last.Fault, Age(d.Last.At, now), d.Last.Result)
 	switch {

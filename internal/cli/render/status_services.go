@@ -50,7 +50,7 @@ func serverRows(s api.ServiceStatus, now time.Time, p Paint) []serverRow {
 		rows = append(rows, serverRow{name: r.Address.String(), state: "in use", note: "the sorry server", paint: p.middle, weight: r.Weight, active: r.Active})
 	}
 	for _, l := range s.Leaving {
-		rows = append(rows, serverRow{name: l.Address.String(), state: "leaving", paint: p.middle, weight: new(uint32), active: l.Active, note: "cut in " + brief(l.Until.Sub(now))})
+		rows = append(rows, serverRow{name: l.Address.String(), state: "leaving", paint: p.middle, weight: new(uint32), active: l.Active, note: "cut in " + phrase.Duration(l.Until.Sub(now), phrase.OneUnit)})
 	}
 	return rows
 }

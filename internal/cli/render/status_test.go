@@ -11,6 +11,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/testutil/apitest"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")
@@ -72,7 +73,7 @@ func TestShort(t *testing.T) {
 		90*time.Minute + 400*time.Millisecond: "1h30m", 20 * time.Hour: "20h", 70*time.Minute + time.Second: "1h10m1s",
 		24 * time.Hour: "1d0h", 25 * time.Hour: "1d1h", 48*time.Hour - time.Minute: "1d23h", 1000 * time.Hour: "41d16h",
 	} {
-		if got := Short(in); got != want {
+		if got := phrase.Duration(in, phrase.TwoUnits); got != want {
 			t.Errorf("short(%v) = %s, want %s", in, got, want)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // Paint adds colours to text. The value false leaves text plain.
@@ -71,36 +71,7 @@ func elapsed(from, to time.Time) string {
 	if from.IsZero() || to.IsZero() {
 		return ""
 	}
-	return Short(to.Sub(from))
-}
-
-// Short formats a duration with about two significant units.
-func Short(d time.Duration) string {
-	const day = 24 * time.Hour
-	switch {
-	case d < 0:
-		return "0s"
-	case d < time.Second:
-		return d.Truncate(time.Millisecond).String()
-	case d < time.Minute:
-		return d.Truncate(100 * time.Millisecond).String()
-	case d < day:
-		return safetext.Duration(d.Truncate(time.Second))
-	}
-	return fmt.Sprintf("%dd%dh", d/day, d%day/time.Hour)
-}
-
-// brief formats a duration for a table, rounded down to one unit.
-func brief(d time.Duration) string {
-	switch {
-	case d < 2*time.Minute:
-		return fmt.Sprintf("%ds", max(0, d)/time.Second)
-	case d < 2*time.Hour:
-		return fmt.Sprintf("%dm", d/time.Minute)
-	case d < 48*time.Hour:
-		return fmt.Sprintf("%dh", d/time.Hour)
-	}
-	return fmt.Sprintf("%dd", d/(24*time.Hour))
+	return phrase.Duration(to.Sub(from), phrase.TwoUnits)
 }
 
 // briefAge returns for a table how long ago a time was.
@@ -108,7 +79,7 @@ func briefAge(then, now time.Time) string {
 	if then.IsZero() {
 		return "-"
 	}
-	return brief(now.Sub(then))
+	return phrase.Duration(now.Sub(then), phrase.OneUnit)
 }
 
 // PrintJSON prints v as indented JSON.

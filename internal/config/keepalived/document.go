@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -199,5 +199,5 @@ func readable(d time.Duration) string {
 	if d < 2*time.Minute {
 		return strconv.FormatFloat(d.Seconds(), 'f', -1, 64) + "s"
 	}
-	return safetext.Duration(d)
+	return phrase.Duration(d, phrase.Exact)
 }

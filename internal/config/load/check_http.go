@@ -10,7 +10,7 @@ import (
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config/syntax"
-	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 func readHTTP(t *table) healthcheck.HTTP {
@@ -138,8 +138,8 @@ func readTLSKeys(t *table) healthcheck.TLS {
 	}
 	if warning.good && failure.good && warning.value != 0 && warning.value <= failure.value {
 		t.found.add(warning.place, problem{
-			message: fmt.Sprintf("not earlier than expiry_failure = %q: the warning would come too late", safetext.Duration(failure.value)),
-			legal:   fmt.Sprintf("more than %q, or %q for no warning", safetext.Duration(failure.value), "0s"),
+			message: fmt.Sprintf("not earlier than expiry_failure = %q: the warning would come too late", phrase.Duration(failure.value, phrase.Exact)),
+			legal:   fmt.Sprintf("more than %q, or %q for no warning", phrase.Duration(failure.value, phrase.Exact), "0s"),
 		})
 	}
 	return healthcheck.TLS{

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -105,7 +105,7 @@ func canonicalHead(c *config.Config) canonicalConfig {
 	if t := c.Timeouts; t != (config.Timeouts{}) {
 		doc.IPVS = struct {
 			Timeouts map[string]string `toml:"timeouts"`
-		}{map[string]string{"tcp": safetext.Duration(t.TCP), "tcp_fin": safetext.Duration(t.TCPFin), "udp": safetext.Duration(t.UDP)}}
+		}{map[string]string{"tcp": phrase.Duration(t.TCP, phrase.Exact), "tcp_fin": phrase.Duration(t.TCPFin, phrase.Exact), "udp": phrase.Duration(t.UDP, phrase.Exact)}}
 	}
 	return doc
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config/syntax"
-	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -118,12 +118,12 @@ type span struct {
 }
 
 func (s span) legal() string {
-	text := fmt.Sprintf("a duration from %q to %q", safetext.Duration(s.low), safetext.Duration(s.high))
+	text := fmt.Sprintf("a duration from %q to %q", phrase.Duration(s.low, phrase.Exact), phrase.Duration(s.high, phrase.Exact))
 	if s.low == 0 && s.zero == "" {
-		text = fmt.Sprintf("a duration up to %q", safetext.Duration(s.high))
+		text = fmt.Sprintf("a duration up to %q", phrase.Duration(s.high, phrase.Exact))
 	}
 	if s.step > 0 {
-		text += fmt.Sprintf(" in steps of %q", safetext.Duration(s.step))
+		text += fmt.Sprintf(" in steps of %q", phrase.Duration(s.step, phrase.Exact))
 	}
 	if s.with != "" {
 		text += " with " + s.with
@@ -155,7 +155,7 @@ func parseDuration(text string, s span) (time.Duration, problem) {
 		return 0, problem{"a duration cannot be negative", s.legal(), ""}
 	case err == nil && s.step > 0 && s.low <= d && d <= s.high:
 		nearby := min(max(d.Round(s.step), s.low), s.high)
-		return 0, problem{fmt.Sprintf("not a multiple of %s", safetext.Duration(s.step)), s.legal(), strconv.Quote(safetext.Duration(nearby))}
+		return 0, problem{fmt.Sprintf("not a multiple of %s", phrase.Duration(s.step, phrase.Exact)), s.legal(), strconv.Quote(phrase.Duration(nearby, phrase.Exact))}
 	case err == nil:
 		return 0, problem{"out of range", s.legal(), ""}
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -160,9 +160,9 @@ func canonicalChecks(checks []config.Check) any {
 // that trackers lack.
 func canonicalRealCheck(c config.Check) map[string]any {
 	keys := canonicalCheck(c)
-	keys["every_doubt"] = safetext.Duration(c.EveryDoubt)
-	keys["every_down"] = safetext.Duration(c.EveryDown)
-	keys["every_steady"] = safetext.Duration(c.EverySteady)
+	keys["every_doubt"] = phrase.Duration(c.EveryDoubt, phrase.Exact)
+	keys["every_down"] = phrase.Duration(c.EveryDown, phrase.Exact)
+	keys["every_steady"] = phrase.Duration(c.EverySteady, phrase.Exact)
 	keys["flap_damping"] = c.FlapDamping
 	return keys
 }
@@ -173,8 +173,8 @@ func canonicalCheck(c config.Check) map[string]any {
 		keys["helo"] = "localhost" // the default of 0.1.0: all releases must compute the same digest
 	}
 	keys["type"] = c.Type
-	keys["every"] = safetext.Duration(c.Every)
-	keys["timeout"] = safetext.Duration(c.Timeout)
+	keys["every"] = phrase.Duration(c.Every, phrase.Exact)
+	keys["timeout"] = phrase.Duration(c.Timeout, phrase.Exact)
 	keys["rise"] = c.Rise
 	keys["fall"] = c.Fall
 	maps.Copy(keys, withoutEmpty(map[string]any{"port": int(c.Port), "source": c.Source, "reset_connections": c.Reset}))

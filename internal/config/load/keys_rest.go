@@ -60,7 +60,7 @@ func notifyKeys(states []string) []key {
 		})
 	}
 	return append(keys,
-		key{name: "user", kind: name(), preset: `"nobody"`, sample: `"root"`, in: in(func(n *config.Notify) *string { return &n.User }), help: "The user that runs the programs. Only root may be able to change them."},
+		key{name: "user", kind: name(), preset: `"nobody"`, sample: `"root"`, in: in(func(n *config.Notify) *string { return &n.User }), help: "The user that runs the programs. haldir refuses programs that anybody but root can change."},
 		key{name: "timeout", kind: span{low: time.Second, high: 5 * time.Minute, zero: "no limit"}, preset: `"10s"`, sample: `"30s"`, in: in(func(n *config.Notify) *time.Duration { return &n.Timeout }), help: "After this time a program is killed with its children."},
 	)
 }

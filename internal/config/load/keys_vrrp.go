@@ -176,7 +176,7 @@ var moveKeys = newSection("[vrrp.move]",
 	},
 	key{
 		name: "user", kind: name(), preset: `"nobody"`, sample: `"root"`, in: in(func(m *config.Move) *string { return &m.User }),
-		help: "The user that runs the programs. Only root may be able to change them.",
+		help: "The user that runs the programs. haldir refuses programs that anybody but root can change.",
 	},
 	key{
 		name: "timeout", kind: span{low: time.Second, high: 5 * time.Minute}, preset: `"10s"`, sample: `"30s"`, in: in(func(m *config.Move) *time.Duration { return &m.Timeout }),

@@ -12,7 +12,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/syntax"
-	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // kind is the type of a value.
@@ -185,7 +185,7 @@ func written(k kind, from any) any {
 	case *config.Secret:
 		return string(*from)
 	case *time.Duration:
-		return safetext.Duration(*from)
+		return phrase.Duration(*from, phrase.Exact)
 	case *uint8, *uint16, *uint32, *int:
 		var n int64
 		if v := reflect.ValueOf(from).Elem(); v.CanInt() {

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 const movedLegal = `an address without prefix length, as in "203.0.113.10"`
@@ -43,6 +43,6 @@ func canonicalMove(m *config.Move) map[string]any {
 	}
 	return withoutEmpty(map[string]any{
 		"take": []string(m.Take), "here": []string(m.Here), "addresses": sortedText(m.Addresses, netip.Addr.Compare),
-		"user": m.User, "timeout": safetext.Duration(m.Timeout),
+		"user": m.User, "timeout": phrase.Duration(m.Timeout, phrase.Exact),
 	})
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/syntax"
-	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 func (l *loader) decodeNotify(t *table, keys *section, states []string) *config.Notify {
@@ -92,7 +92,7 @@ func canonicalNotify(n *config.Notify) map[string]any {
 	if n == nil {
 		return nil
 	}
-	c := map[string]any{"user": n.User, "timeout": safetext.Duration(n.Timeout)}
+	c := map[string]any{"user": n.User, "timeout": phrase.Duration(n.Timeout, phrase.Exact)}
 	for state, hook := range n.On {
 		c[state] = withoutEmpty(map[string]any{"command": []string(hook.Command), "url": string(hook.URL)})
 	}

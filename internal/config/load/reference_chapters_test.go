@@ -76,7 +76,7 @@ func trackerKeys() []key {
 		{name: "interface", kind: special(interfaceLegal), sample: `"eth1"`, help: "Up if this interface is up and has a carrier. The router's own interface is always tracked. With `gateway` and by = \"arp\": the interface on which to ask."},
 		{name: "down_delay", kind: delay, preset: `"0s"`, sample: `"500ms"`, with: link, help: "With `interface`: how long the link must be down before the tracker is."},
 		{name: "up_delay", kind: delay, preset: `"0s"`, sample: `"2s"`, with: link, help: "With `interface`: how long the link must be up before the tracker is."},
-		{name: "script", kind: special(commandForm), sample: `["/usr/local/bin/uplink"]`, help: "Up if this program ends with status 0. After the timeout it is killed with its children. Only root may be able to change it."},
+		{name: "script", kind: special(commandForm), sample: `["/usr/local/bin/uplink"]`, help: "Up if this program ends with status 0. After the timeout it is killed with its children. haldir refuses a program that anybody but root can change."},
 		{name: "user", kind: name(), preset: `"nobody"`, sample: `"root"`, with: program, help: "With `script`: the user that runs the program."},
 		{name: "file", kind: special("an absolute path"), sample: `"/etc/haldir/ready"`, help: "Up if this file exists."},
 		{name: "up_when", kind: oneOf(healthcheck.FileStates()), preset: `"present"`, sample: `"absent"`, with: file, help: "With `file`: whether the tracker is up while the file is present or absent."},

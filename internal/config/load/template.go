@@ -15,6 +15,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config/syntax"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -123,10 +124,7 @@ func describe(addresses []HostAddress) string {
 	}
 	const most = 8
 	words := slicesx.Map(addresses, func(a HostAddress) string { return a.Prefix.String() + " on " + a.Interface.Name })
-	if more := len(words) - most; more > 0 {
-		words = append(words[:most], fmt.Sprintf("and %d more", more))
-	}
-	return list(words)
+	return list(phrase.Abridge(words, most))
 }
 
 // templateReason returns the text of an error without the position that text/template adds. That position counts from

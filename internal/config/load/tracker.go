@@ -7,7 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
-	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
@@ -59,7 +59,7 @@ func canonicalTracker(t config.Tracker) map[string]any {
 	}
 	switch t.Kind {
 	case config.TrackInterface:
-		c["interface"], c["up_delay"], c["down_delay"] = t.Subject, safetext.Duration(t.UpDelay), safetext.Duration(t.DownDelay)
+		c["interface"], c["up_delay"], c["down_delay"] = t.Subject, phrase.Duration(t.UpDelay, phrase.Exact), phrase.Duration(t.DownDelay, phrase.Exact)
 	case config.TrackScript:
 		move("command", "script")
 	case config.TrackFile:

@@ -11,7 +11,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/syntax"
-	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -159,9 +159,9 @@ func (b *vrrpBlock) checkGARP() {
 	}
 	at, what := t.at(next), "the first burst is not complete by then"
 	if !t.has(next) {
-		at, what = t.place, fmt.Sprintf("the first burst takes longer than %s = %q", next, safetext.Duration(after))
+		at, what = t.place, fmt.Sprintf("the first burst takes longer than %s = %q", next, phrase.Duration(after, phrase.Exact))
 	}
-	t.found.add(at, problem{message: what, legal: fmt.Sprintf("more than (burst - 1) * spacing = %q", safetext.Duration(length))})
+	t.found.add(at, problem{message: what, legal: fmt.Sprintf("more than (burst - 1) * spacing = %q", phrase.Duration(length, phrase.Exact))})
 }
 
 // resolveVIPs sets the addresses of all blocks. Templates come last, because they ignore the other

@@ -23,9 +23,9 @@ import (
 )
 
 const (
-	// Bound is the time limit of one application. A kernel that hangs must not block the
+	// Timeout is the time limit of one application. A kernel that hangs must not block the
 	// Applier forever.
-	Bound = 30 * time.Second
+	Timeout = 30 * time.Second
 	// retryAfter is the pause after a failed application.
 	retryAfter = time.Second
 	// SweepEvery is how often the whole host is compared with its desired state, to repair
@@ -220,7 +220,7 @@ func (a *Applier) applyLatest(ctx context.Context) time.Duration {
 	if sweep {
 		a.swept = now
 	}
-	bounded, cancel := context.WithTimeout(ctx, Bound)
+	bounded, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	a.began.Store(&now)
 	outcome := a.apply(bounded, w, sweep)

@@ -25,8 +25,8 @@ type CleanupPlan struct {
 	Units   []string            `json:"units,omitempty"`
 }
 
-// UnitsBound limits how long Cleanup keeps the addresses of a crashed node while its units stop.
-const UnitsBound = 30 * time.Second
+// UnitsTimeout limits how long Cleanup keeps the addresses of a crashed node while its units stop.
+const UnitsTimeout = 30 * time.Second
 
 func planPath(runDir string) string { return filepath.Join(runDir, "will.json") }
 
@@ -74,7 +74,7 @@ func stopUnits(ctx context.Context, units []string, stop func(context.Context, [
 	if len(units) == 0 {
 		return nil
 	}
-	bounded, cancel := context.WithTimeout(ctx, UnitsBound)
+	bounded, cancel := context.WithTimeout(ctx, UnitsTimeout)
 	defer cancel()
 	return stop(bounded, units)
 }
@@ -150,7 +150,7 @@ func resign(ctx context.Context, router vrrp.RouterConfig, network vrrp.Network,
 	if err != nil {
 		return err
 	}
-	bound, cancel := context.WithTimeout(ctx, vrrp.HandoverBound(router.Interval))
+	bound, cancel := context.WithTimeout(ctx, vrrp.HandoverTimeout(router.Interval))
 	defer cancel()
 	stop := context.AfterFunc(bound, func() { _ = port.Close() })
 	defer stop()

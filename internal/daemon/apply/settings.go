@@ -113,7 +113,7 @@ func (a *Applier) watch(ctx context.Context) {
 // repairRules restores our rules in nftables, and nothing else. It publishes an outcome only if this attempt
 // fails or the previous attempt to set the rules failed.
 func (a *Applier) repairRules(ctx context.Context) error {
-	bounded, cancel := context.WithTimeout(ctx, Bound)
+	bounded, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	out := a.applied
 	failed := out.MarkErr != nil || out.SNATErr != nil || out.LingerErr != nil || out.NoTrackErr != nil

@@ -136,7 +136,7 @@ func (a *Applier) noteDrift(ops []ipvsctl.Op) {
 
 // summary returns the first operation, and counts the others.
 func summary(ops []ipvsctl.Op) string {
-	return ops[0].String() + phrase.IfSet(", and %d more", len(ops)-1)
+	return phrase.Join(ops[0].String(), phrase.More(len(ops)-1))
 }
 
 // fingerprint is the result of reading the fingerprint of the IPVS table.

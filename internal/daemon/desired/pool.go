@@ -282,14 +282,14 @@ func (r ramp) age(weight, full uint32) time.Duration {
 
 // handoverEnd returns the end of the period in which two directors might both have the IPVS entries of a router. They
 // overlap because a handover is make-before-break. The result is zero without a handover. The old master needs up to
-// three intervals to find its successor, waits up to ReleaseBound for the successor's announcement, and then changes
+// three intervals to find its successor, waits up to ReleaseTimeout for the successor's announcement, and then changes
 // its kernel.
 func handoverEnd(v config.VRRP, role Role, now time.Time) time.Time {
 	switch {
 	case role.State == vrrp.Leaving, role.Release.Pending, role.Arriving:
-		return now.Add(ReleaseBound)
+		return now.Add(ReleaseTimeout)
 	case role.State == vrrp.Master:
-		if end := role.Since.Add(3*v.Interval + 2*ReleaseBound); now.Before(end) {
+		if end := role.Since.Add(3*v.Interval + 2*ReleaseTimeout); now.Before(end) {
 			return end
 		}
 	}

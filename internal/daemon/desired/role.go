@@ -9,19 +9,19 @@ import (
 )
 
 const (
-	// ReleaseBound is how long a router that has lost its role keeps the addresses
+	// ReleaseTimeout is how long a router that has lost its role keeps the addresses
 	// if the new master does not announce them.
-	ReleaseBound = time.Second
-	// MoveBound replaces ReleaseBound if a cloud moves the addresses and the new master will report their arrival. It
+	ReleaseTimeout = time.Second
+	// MoveTimeout replaces ReleaseTimeout if a cloud moves the addresses and the new master will report their arrival. It
 	// is also how long the host keeps the addresses while units are stopping.
-	MoveBound = 30 * time.Second
+	MoveTimeout = 30 * time.Second
 	// Linger is the shortest time for which a router that has lost its role keeps the addresses after the new master
 	// has announced them. Some packets are then still on their way here, or are waiting for an answer. Until the
-	// addresses are removed, this host may still answer ARP requests. So the router waits up to lingerBound for the
+	// addresses are removed, this host may still answer ARP requests. So the router waits up to longestLinger for the
 	// next announcement, which corrects the neighbours again.
-	Linger      = 10 * time.Millisecond
-	lingerBound = 50 * time.Millisecond
-	// mutedLinger replaces Linger and lingerBound if the MAC address moves with the role. This host stops sending from
+	Linger        = 10 * time.Millisecond
+	longestLinger = 50 * time.Millisecond
+	// mutedLinger replaces Linger and longestLinger if the MAC address moves with the role. This host stops sending from
 	// that address at the announcement, but its last packets may have misled the switches.
 	mutedLinger = 200 * time.Millisecond
 	// overtaking is how much earlier than its first advert the announcements of a new master may be handled. keepalived
@@ -183,9 +183,9 @@ func (r Role) afterTransition(v *config.VRRP, e RoleEvent, now time.Time) Role {
 	}
 	if e.Held && r.Holds() && !t.To.Holds() && r.keeps(v, e) {
 		next.Release.Pending, next.Release.Announced = true, r.Release.Announced
-		bound := ReleaseBound
+		bound := ReleaseTimeout
 		if e.Reports || cannotAdvertise(t.Reason) {
-			bound = MoveBound
+			bound = MoveTimeout
 		}
 		if t.Reason == vrrp.ReasonStalled {
 			bound += 4 * v.Interval // if there is no other master, this node is master again before that
@@ -227,7 +227,7 @@ func (r Role) linger(v *config.VRRP) time.Duration {
 	case r.Reason == vrrp.ReasonStalled:
 		return Linger
 	}
-	return lingerBound
+	return longestLinger
 }
 
 // decides reports whether a state shows which node is master.

@@ -71,22 +71,22 @@ func TestRoleNext(t *testing.T) {
 			step{time.Second, stopping, vrrp.Init, true, true},
 			step{0, RoleEvent{}, vrrp.Init, false, true})},
 		"units do not stop": {steps: cutOff(vrrp.ReasonLinkDown, true,
-			step{MoveBound - tick, stopping, vrrp.Init, true, true},
+			step{MoveTimeout - tick, stopping, vrrp.Init, true, true},
 			step{tick, stopping, vrrp.Init, false, true})},
 		"units stop while the link returns": {steps: cutOff(vrrp.ReasonLinkDown, true, step{time.Second, returned, vrrp.Backup, false, true})},
 		"units stop, a new master announces": {steps: cutOff(vrrp.ReasonNoSource, true,
 			step{time.Second, RoleEvent{Units: true, Announced: start}, vrrp.Init, true, true},
-			step{lingerBound, stopping, vrrp.Init, false, true})},
+			step{longestLinger, stopping, vrrp.Init, false, true})},
 		"units stop while the link returns, without a source": {steps: cutOff(vrrp.ReasonLinkDown, true,
 			step{time.Second, RoleEvent{Units: true, LinkUp: true}, vrrp.Init, false, true})},
 		"units stop, moved MAC": {vmac: true, steps: cutOff(vrrp.ReasonLinkDown, false)},
 
 		"nobody announces": {steps: append(lost(vrrp.ReasonHigherPriority, true),
-			step{ReleaseBound - tick, RoleEvent{}, vrrp.Backup, true, true},
+			step{ReleaseTimeout - tick, RoleEvent{}, vrrp.Backup, true, true},
 			step{tick, RoleEvent{}, vrrp.Backup, false, true})},
 		"announced once": {steps: append(lost(vrrp.ReasonHigherPriority, true),
 			step{100 * time.Millisecond, announced, vrrp.Backup, true, true},
-			step{lingerBound - tick, RoleEvent{}, vrrp.Backup, true, true},
+			step{longestLinger - tick, RoleEvent{}, vrrp.Backup, true, true},
 			step{tick, RoleEvent{}, vrrp.Backup, false, true})},
 		"announced twice": {steps: append(lost(vrrp.ReasonHigherPriority, true),
 			step{0, announced, vrrp.Backup, true, true},
@@ -106,7 +106,7 @@ func TestRoleNext(t *testing.T) {
 			master,
 			{0, to(vrrp.Master, vrrp.Leaving, vrrp.ReasonHandover), vrrp.Leaving, true, true},
 			{0, announced, vrrp.Leaving, true, true},
-			{lingerBound, to(vrrp.Leaving, vrrp.Backup, vrrp.ReasonSuccessor), vrrp.Backup, false, true},
+			{longestLinger, to(vrrp.Leaving, vrrp.Backup, vrrp.ReasonSuccessor), vrrp.Backup, false, true},
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -194,7 +194,7 @@ func TestLongFaultEndsAMastershipUnlessTheAddressesStay(t *testing.T) {
 // keepalived announces the addresses only directly after its first advert, which may be handled later.
 func TestAnnouncementsMayOvertakeTheAdvert(t *testing.T) {
 	now, v := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC), &config.VRRP{Interval: time.Second}
-	for before, want := range map[time.Duration]time.Duration{5 * time.Millisecond: lingerBound, time.Second: ReleaseBound} {
+	for before, want := range map[time.Duration]time.Duration{5 * time.Millisecond: longestLinger, time.Second: ReleaseTimeout} {
 		lost := &vrrp.Transition{From: vrrp.Master, To: vrrp.Backup, Reason: vrrp.ReasonHigherPriority, At: now}
 		role := Role{State: vrrp.Master, Decided: true}.Next(v, RoleEvent{Transition: lost, Held: true, Announced: now.Add(-before)}, now)
 		if got := role.Due().Sub(now); got != want {

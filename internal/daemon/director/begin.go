@@ -38,7 +38,7 @@ func (d *Director) begin(ctx context.Context) error {
 	c, replacement := d.index.Config, d.awaitStates(ctx)
 	if !replacement {
 		stop := func(ctx context.Context, names []string) error {
-			d.Pulse.Beat(supervisor.Director, apply.UnitsBound+endTimeout)
+			d.Pulse.Beat(supervisor.Director, apply.UnitsTimeout+endTimeout)
 			return errors.Join(systemd.Systemd{Run: d.RunProgram}.Stop(ctx, names), d.DropRefusals(nil))
 		}
 		if err := apply.RemoveLeftovers(ctx, d.RunDir, d.Host, stop, d.Log); err != nil {

@@ -422,7 +422,7 @@ func TestRemovedRouterHandsOverBeforeItsAddressGoes(t *testing.T) {
 		if !n.holds() {
 			t.Error("the address went before a successor could be heard")
 		}
-		settle(vrrp.HandoverBound(time.Second))
+		settle(vrrp.HandoverTimeout(time.Second))
 		if n.holds() {
 			t.Error("the address is still there")
 		}

@@ -42,7 +42,7 @@ type stop struct {
 
 // resignTimeout returns how long the speaker and the host may take to hand over and to withdraw at a stop.
 func resignTimeout(c *config.Config) time.Duration {
-	routers := handover.Timeout(c.VRRP) + desired.ReleaseBound + longestRouterLinger(c)
+	routers := handover.Timeout(c.VRRP) + desired.ReleaseTimeout + longestRouterLinger(c)
 	return max(routers, longestLinger(c)) + stopSlack
 }
 

@@ -16,14 +16,14 @@ const (
 	maxHeartbeat = 250 * time.Millisecond
 	minHeartbeat = 40 * time.Millisecond
 	// stuckAfter is how long the applier may take for one application. The applier abandons a kernel call after
-	// apply.Bound.
-	stuckAfter = apply.Bound + 5*time.Second
+	// apply.Timeout.
+	stuckAfter = apply.Timeout + 5*time.Second
 	// maxDelay is how late an announcement may be before Sure has to verify the role of this node.
 	maxDelay = 100 * time.Millisecond
 )
 
 // heartbeat sends the heartbeats of the loop and the applier, and returns when the next ones are due. If the applier
-// works longer than desired.ReleaseBound, it has no heartbeat until it is done. In that time the speaker does not
+// works longer than desired.ReleaseTimeout, it has no heartbeat until it is done. In that time the speaker does not
 // become master, because the applier could not add the addresses.
 func (d *Director) heartbeat(now time.Time) time.Duration {
 	interval := max(min(cmp.Or(d.index.Interval*4/5, maxHeartbeat), maxHeartbeat), minHeartbeat)
@@ -31,7 +31,7 @@ func (d *Director) heartbeat(now time.Time) time.Duration {
 	if busy < stuckAfter {
 		d.Pulse.Beat(supervisor.Director, interval*5/2)
 	}
-	if busy < desired.ReleaseBound {
+	if busy < desired.ReleaseTimeout {
 		d.Pulse.Beat(supervisor.Applier, interval*5/2)
 	}
 	return interval

@@ -43,7 +43,7 @@ func TestDirectorSendsHeartbeats(t *testing.T) {
 		defer close(release)
 		n.host.Hang(release)
 		n.director.host.applier.Kick()
-		time.Sleep(desired.ReleaseBound)
+		time.Sleep(desired.ReleaseTimeout)
 		if director, applier := late(); director || !applier {
 			t.Errorf("late: director %v, applier %v, want the applier, which is at the same thing for seconds", director, applier)
 		}

@@ -85,7 +85,7 @@ func TestStalledMasterReleasesAddress(t *testing.T) {
 	}
 }
 
-// The address stays for ReleaseBound at most. A reply to one neighbour is not an announcement, because all others still send to the old
+// The address stays for ReleaseTimeout at most. A reply to one neighbour is not an announcement, because all others still send to the old
 // master.
 func TestAddressGoesWithoutAnnouncement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -101,12 +101,12 @@ func TestAddressGoesWithoutAnnouncement(t *testing.T) {
 			if state, since := worse.role(); state == vrrp.Backup && gave.IsZero() {
 				gave = since
 			}
-			if !gave.IsZero() && time.Since(gave) > desired.ReleaseBound+10*time.Millisecond {
+			if !gave.IsZero() && time.Since(gave) > desired.ReleaseTimeout+10*time.Millisecond {
 				t.Fatalf("lvs2 gave way %v ago and still has the address", time.Since(gave))
 			}
 		}
-		if kept := time.Since(gave); kept < desired.ReleaseBound {
-			t.Errorf("lvs2 let go after %v without an announcement, want %v", kept, desired.ReleaseBound)
+		if kept := time.Since(gave); kept < desired.ReleaseTimeout {
+			t.Errorf("lvs2 let go after %v without an announcement, want %v", kept, desired.ReleaseTimeout)
 		}
 	})
 }

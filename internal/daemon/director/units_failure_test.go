@@ -65,7 +65,7 @@ func TestUnitThatAnOperatorStopsStaysStoppedAndIsNotServed(t *testing.T) {
 		s.mu.Lock()
 		s.runs["lvs1"]["app.service"] = false
 		s.mu.Unlock()
-		settle(2 * desired.MoveBound)
+		settle(2 * desired.MoveTimeout)
 		s.want(t, "a minute later", "", "")
 		if got := p.verdicts(); got != "Not served: lvs1 has 192.0.2.100, but app.service was stopped there.false" {
 			t.Errorf("verdict %q", got)

@@ -286,7 +286,7 @@ func TestMasterStopsUnitsBeforeItYields(t *testing.T) {
 		s.stuck = unit
 		s.mu.Unlock()
 		judge(one, scripted, healthcheck.Down)
-		settle(desired.MoveBound - time.Second)
+		settle(desired.MoveTimeout - time.Second)
 		if state, _ := one.role(); state != vrrp.Master {
 			t.Errorf("lvs1 is %v before the time is over", state)
 		}
@@ -412,7 +412,7 @@ func TestMasterOfLastResortWithUnitsIsRelieved(t *testing.T) {
 		s.mu.Unlock()
 		judge(one, healthcheck.Up)
 		master("while the unit stops", two)
-		settle(desired.MoveBound - 2*election)
+		settle(desired.MoveTimeout - 2*election)
 		master("with a unit that does not stop", one)
 		s.mu.Lock()
 		s.stuck = ""
@@ -423,7 +423,7 @@ func TestMasterOfLastResortWithUnitsIsRelieved(t *testing.T) {
 		lastResort()
 		p.wire.setMute("192.0.2.1")
 		judge(one, healthcheck.Up)
-		settle(2*desired.MoveBound - 4*election)
+		settle(2*desired.MoveTimeout - 4*election)
 		master("before the end of the wait", two)
 		settle(3 * election)
 		master("with a master that does not receive messages", one)
@@ -579,11 +579,11 @@ func TestMasterWhoseUnitFailsHandsOverOnce(t *testing.T) {
 		if got := p.verdicts(); !strings.HasPrefix(got, "Not served: lvs1 has") {
 			t.Errorf("verdict %q", got)
 		}
-		settle(desired.MoveBound + 2*election)
+		settle(desired.MoveTimeout + 2*election)
 		s.want(t, "after the failure on lvs1", "", "wg.service")
 
 		breakOn("lvs2")
-		settle(10 * desired.MoveBound)
+		settle(10 * desired.MoveTimeout)
 		for _, n := range []*testNode{one, two} {
 			status, err := n.director.backend.Status(t.Context())
 			if want := map[*testNode]uint64{one: 2, two: 1}[n]; err != nil || status.Routers[0].Transitions["master"] != want {

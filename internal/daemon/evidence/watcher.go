@@ -23,12 +23,12 @@ const (
 	readShare = 10
 	// inspectEvery is the pause between two inspections of this host.
 	inspectEvery = 4 * time.Second
-	// sampleLimit and sampleBound limit the size and the duration of a sample. The time to read the whole connection
+	// sampleLimit and sampleTimeout limit the size and the duration of a sample. The time to read the whole connection
 	// table grows with the square of its size.
-	sampleLimit = 4096
-	sampleBound = 200 * time.Millisecond
-	// kernelBound limits the wait for any other answer of the kernel.
-	kernelBound = 3 * time.Second
+	sampleLimit   = 4096
+	sampleTimeout = 200 * time.Millisecond
+	// kernelTimeout limits the wait for any other answer of the kernel.
+	kernelTimeout = 3 * time.Second
 )
 
 // Kernel is what a Watcher reads.
@@ -101,11 +101,11 @@ func (k Kernel) Read(ctx context.Context, t *Traffic, listeners []Listener) (map
 		*t = Traffic{}
 		return nil, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, kernelBound)
+	ctx, cancel := context.WithTimeout(ctx, kernelTimeout)
 	defer cancel()
 	began := time.Now()
 	table, err := k.Services(ctx, slicesx.Map(listeners, func(l Listener) ipvsctl.ServiceKey { return l.Key }))
-	t.readTook = [2]time.Duration{t.readTook[1], min(time.Since(began), kernelBound)}
+	t.readTook = [2]time.Duration{t.readTook[1], min(time.Since(began), kernelTimeout)}
 	var sample *Sample
 	if err == nil && t.NeedsSample(listeners, table) {
 		sample, err = k.sample(ctx)
@@ -124,7 +124,7 @@ func (k Kernel) sample(ctx context.Context) (*Sample, error) {
 	}
 	s := &Sample{Own: slicesx.Map(own, func(a netif.PresentAddress) netip.Addr { return a.Prefix.Addr() })}
 	s.Began = time.Now()
-	bounded, cancel := context.WithTimeout(ctx, sampleBound)
+	bounded, cancel := context.WithTimeout(ctx, sampleTimeout)
 	defer cancel()
 	err = k.Connections(bounded, func(c ipvsctl.Connection) bool {
 		s.Entries = append(s.Entries, c)

@@ -9,14 +9,14 @@ import (
 // ErrCalledOff is the error of a maintenance that was switched off while it waited to begin.
 var ErrCalledOff = errors.New("the maintenance was switched off before it began")
 
-// waitingRoom holds the maintenances that wait for their turn, or for the end of an election. The zero value is empty.
-type waitingRoom struct {
+// pendingRequests holds the maintenances that wait for their turn, or for the end of an election. The zero value is empty.
+type pendingRequests struct {
 	mu      sync.Mutex
 	waiting map[context.Context]context.CancelCauseFunc
 }
 
 // enter returns a context for the wait, which callOff ends with the cause ErrCalledOff.
-func (w *waitingRoom) enter(ctx context.Context) (wait context.Context, leave func()) {
+func (w *pendingRequests) enter(ctx context.Context) (wait context.Context, leave func()) {
 	wait, cancel := context.WithCancelCause(ctx)
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -33,7 +33,7 @@ func (w *waitingRoom) enter(ctx context.Context) (wait context.Context, leave fu
 }
 
 // callOff ends all waits.
-func (w *waitingRoom) callOff() {
+func (w *pendingRequests) callOff() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, cancel := range w.waiting {

@@ -110,10 +110,10 @@ func (s *Snapshot) whyNotMaster(v config.VRRP) string {
 func (p *Procedures) reclaim(ctx context.Context, routers []config.VRRP, resources map[string]resource.Report) ([]api.Handover, error) {
 	began, timeout := time.Now(), time.Duration(0)
 	for _, v := range routers {
-		timeout = max(timeout, vrrp.HandoverBound(v.Interval)+v.PreemptDelay)
+		timeout = max(timeout, vrrp.HandoverTimeout(v.Interval)+v.PreemptDelay)
 	}
 	if slices.ContainsFunc(slices.Collect(maps.Values(resources)), func(r resource.Report) bool { return r.Exclusive }) {
-		timeout += desired.MoveBound + slack // the master stops them first
+		timeout += desired.MoveTimeout + slack // the master stops them first
 	}
 	if err := p.node.Reclaim(ctx, namesOf(routers)); err != nil {
 		return nil, fmt.Errorf("taking over: %w", err)
@@ -135,9 +135,9 @@ func (p *Procedures) reclaim(ctx context.Context, routers []config.VRRP, resourc
 	}), nil
 }
 
-// awaitResources returns the state of the node once the resources of some routers have arrived or failed, or after desired.MoveBound.
+// awaitResources returns the state of the node once the resources of some routers have arrived or failed, or after desired.MoveTimeout.
 func (p *Procedures) awaitResources(ctx context.Context, routers []config.VRRP) (Snapshot, error) {
-	limited, cancel := context.WithTimeout(ctx, desired.MoveBound)
+	limited, cancel := context.WithTimeout(ctx, desired.MoveTimeout)
 	defer cancel()
 	_, _ = p.await(limited, func(s Snapshot) bool {
 		return !slices.ContainsFunc(s.MovingWith(routers...), func(name string) bool {
@@ -154,7 +154,7 @@ func (s *Snapshot) missingResource(v config.VRRP) string {
 	case r.Failure != "":
 		return "this node is master, but " + r.Failure
 	case has && !r.Settled:
-		return fmt.Sprintf("this node is master, but its units or the addresses of its cloud have not followed within %v (see haldir status)", desired.MoveBound)
+		return fmt.Sprintf("this node is master, but its units or the addresses of its cloud have not followed within %v (see haldir status)", desired.MoveTimeout)
 	}
 	return ""
 }

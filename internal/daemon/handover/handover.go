@@ -65,7 +65,7 @@ func (p *Procedures) resign(ctx context.Context, routers []config.VRRP) (results
 	if err := p.node.Resign(ctx, namesOf(routers)); err != nil {
 		return nil, nil, fmt.Errorf("handing over: %w", err)
 	}
-	ended, last, err := p.awaitMoves(ctx, routers, Timeout(routers)+desired.ReleaseBound+slack, func(r desired.Role) bool { return hasEnded(r, began) })
+	ended, last, err := p.awaitMoves(ctx, routers, Timeout(routers)+desired.ReleaseTimeout+slack, func(r desired.Role) bool { return hasEnded(r, began) })
 	if err != nil {
 		return nil, nil, fmt.Errorf("handing over: %w", err)
 	}
@@ -175,7 +175,7 @@ func (p *Procedures) readBack(
 func whyNotHandedOver(v config.VRRP, r desired.Role, present []netif.PresentAddress) string {
 	switch {
 	case r.State == vrrp.Master && r.Reason == vrrp.ReasonHandoverTimeout:
-		return fmt.Sprintf("no other node took over within %v: this node stays master", vrrp.HandoverBound(v.Interval))
+		return fmt.Sprintf("no other node took over within %v: this node stays master", vrrp.HandoverTimeout(v.Interval))
 	case r.State != vrrp.Backup:
 		return fmt.Sprintf("this node is %s: %s", r.State, r.Reason)
 	}

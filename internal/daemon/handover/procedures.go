@@ -73,7 +73,7 @@ type Procedures struct {
 	env   node.Env
 	state *statefile.Folder
 	turn  syncx.Turn
-	room  waitingRoom
+	room  pendingRequests
 }
 
 // New returns the procedures of a node. The folder state outlives a reboot.
@@ -157,7 +157,7 @@ func allDone(all []api.Handover) bool {
 // Timeout returns how long the speaker may take to hand some routers over.
 func Timeout(routers []config.VRRP) (timeout time.Duration) {
 	for i := range routers {
-		timeout = max(timeout, vrrp.HandoverBound(routers[i].Interval))
+		timeout = max(timeout, vrrp.HandoverTimeout(routers[i].Interval))
 	}
 	return timeout
 }

@@ -10,7 +10,6 @@ package logbook
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"net/netip"
 	"slices"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -116,7 +116,7 @@ func list(names []string) string {
 	slices.Sort(names)
 	names = slices.Compact(names)
 	if more := len(names) - mostNames; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:mostNames], ","), more)
+		return strings.Join(names[:mostNames], ",") + " " + phrase.More(more)
 	}
 	return strings.Join(names, ",")
 }

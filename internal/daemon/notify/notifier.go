@@ -22,8 +22,8 @@ const (
 	// The first and the longest pause between attempts to deliver a state.
 	firstPause = time.Second
 	lastPause  = time.Minute
-	// killBound is how long Close waits for killed programs to end.
-	killBound = time.Second
+	// killTimeout is how long Close waits for killed programs to end.
+	killTimeout = time.Second
 	// maxServiceHooks is how many hooks of services run at the same time. There may be thousands of real servers. Hooks
 	// of virtual routers do not wait for the hooks of services.
 	maxServiceHooks = 16
@@ -204,7 +204,7 @@ func (n *Notifier) Close(ctx context.Context) {
 	n.cancel()
 	select {
 	case <-done:
-	case <-time.After(killBound): // a process that is blocked in the kernel does not die
+	case <-time.After(killTimeout): // a process that is blocked in the kernel does not die
 	}
 }
 

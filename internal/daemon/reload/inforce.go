@@ -73,7 +73,7 @@ func headersOf(texts []config.Text) []textHeader {
 
 // readLastConfig reads what save wrote. A missing file is no error.
 func readLastConfig(path string) (l lastConfig, err error) {
-	data, err := statefile.Read(path, statefile.ReadBound)
+	data, err := statefile.Read(path, statefile.ReadTimeout)
 	if errors.Is(err, fs.ErrNotExist) {
 		return l, nil
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/daemon/verdict"
 	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
@@ -110,7 +111,7 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 		err = fmt.Errorf("%w: no previous configuration: none was replaced since haldir started, or the last change is already undone", api.ErrInvalid)
 	case request.Previous:
 		if next.Config, err = r.LoadTexts(s.previous, config.HostValues{Node: running.Node, Secrets: s.secrets}); err == nil {
-			files, wrong := statefile.Within(statefile.ReadBound, func() (*config.Config, error) { return r.Load(running, nil) })
+			files, wrong := statefile.Within(statefile.ReadTimeout, func() (*config.Config, error) { return r.Load(running, nil) })
 			next.unfiled = wrong != nil || len(load.Changes(next.Config, files)) > 0
 		}
 	case !s.Until.IsZero() && !request.DryRun:
@@ -222,7 +223,7 @@ func eventOf(result api.ReloadResult, request api.ReconfigureRequest, by string)
 func summary(changes []string) string {
 	const most = 5
 	if len(changes) > most+1 {
-		changes = append(slices.Clone(changes[:most]), fmt.Sprintf("and %d more", len(changes)-most))
+		changes = phrase.Abridge(changes, most)
 	}
 	return cmp.Or(strings.Join(changes, "; "), "no differences")
 }

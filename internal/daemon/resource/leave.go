@@ -44,7 +44,7 @@ type Leave struct {
 
 // NewLeave returns a leave that begins now, and waits as long as resources may take.
 func NewLeave(cause Cause, now time.Time) Leave {
-	return Leave{Cause: cause, Deadline: now.Add(desired.MoveBound)}
+	return Leave{Cause: cause, Deadline: now.Add(desired.MoveTimeout)}
 }
 
 // Refusable reports whether this node stays master if its resources have not moved by the deadline.

@@ -64,7 +64,7 @@ func (s *Set) Hear(v node.View) {
 				o = Others{Runs: true}
 			}
 			// If a master of last resort has not handed over within this time, it might not be receiving our messages.
-			o.Awaited = o.Runs && (b.relieves.IsZero() || v.Now.Sub(b.relieves) < 2*desired.MoveBound)
+			o.Awaited = o.Runs && (b.relieves.IsZero() || v.Now.Sub(b.relieves) < 2*desired.MoveTimeout)
 		}
 		if o != b.others {
 			b.others, s.due = o, v.Now
@@ -114,12 +114,12 @@ func (s *Set) watchMaster(v node.View, b *block, role desired.Role) {
 }
 
 // Offer returns the routers that this master should hand over now. These are the routers whose resources it has been failing to get for
-// desired.MoveBound, if another node can take over, and those for which a better node waits.
+// desired.MoveTimeout, if another node can take over, and those for which a better node waits.
 func (s *Set) Offer(v node.View) []config.VRRP {
 	if s.Empty() {
 		return nil
 	}
-	overdue := func(r *resource) bool { return !r.missing.IsZero() && v.Now.Sub(r.missing) >= desired.MoveBound }
+	overdue := func(r *resource) bool { return !r.missing.IsZero() && v.Now.Sub(r.missing) >= desired.MoveTimeout }
 	return slicesx.Filter(s.Masters(v), func(router config.VRRP) bool {
 		b := s.blocks[config.Block(router.Name)]
 		refused := b.first(Pulled, func(r *resource) bool { return r.Err != nil && overdue(r) })

@@ -47,10 +47,10 @@ func (s *Set) Report(name string) Report {
 		report.Failure = r.failure(r.problem())
 	}
 	if r := b.first(Pulled, func(*resource) bool { return b.untaken() }); r != nil {
-		report.Untaken = fmt.Sprintf("%s could not take %s within %v (%s)", b.successor(), r.spec.Name, desired.MoveBound, cmp.Or(b.others.problem, "no answer"))
+		report.Untaken = fmt.Sprintf("%s could not take %s within %v (%s)", b.successor(), r.spec.Name, desired.MoveTimeout, cmp.Or(b.others.problem, "no answer"))
 	}
 	if running != nil && b.releases() {
-		report.Unstopped = fmt.Sprintf("%s within %v", cmp.Or(running.problem(), running.spec.Name+" did not stop"), desired.MoveBound)
+		report.Unstopped = fmt.Sprintf("%s within %v", cmp.Or(running.problem(), running.spec.Name+" did not stop"), desired.MoveTimeout)
 	}
 	return report
 }

@@ -131,7 +131,7 @@ func TestBarredMasterKeepsItsRoleUntilTheDeadline(t *testing.T) {
 	for name, test := range map[string]struct {
 		stop  error
 		keeps time.Duration
-	}{"the unit stops": {nil, 0}, "it does not": {errors.New("unit hangs"), desired.MoveBound}} {
+	}{"the unit stops": {nil, 0}, "it does not": {errors.New("unit hangs"), desired.MoveTimeout}} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
 			r.view.Maintenance = &api.Maintenance{}

@@ -40,7 +40,7 @@ func Run(ctx context.Context, director supervisor.Link, network vrrp.Network, bo
 	ended := make(chan error, 1)
 	go func() { ended <- s.speaker.Run(loop) }()
 	leave := func() error {
-		s.speaker.Heartbeat(leaveBound, func() { pulse.Beat(supervisor.Speaker, leaveBound) })
+		s.speaker.Heartbeat(leaveTimeout, func() { pulse.Beat(supervisor.Speaker, leaveTimeout) })
 		err := s.shutdown()
 		stopLoop()
 		return errors.Join(err, <-ended)
@@ -88,8 +88,8 @@ const (
 	// slowestBeat and fastestBeat limit the time between two heartbeats.
 	slowestBeat = 250 * time.Millisecond
 	fastestBeat = 25 * time.Millisecond
-	// leaveBound is how long the final handover may take at the longest interval.
-	leaveBound = 140 * time.Second
+	// leaveTimeout is how long the final handover may take at the longest interval.
+	leaveTimeout = 140 * time.Second
 )
 
 // beatEvery returns the time between two heartbeats. It is short enough that a hung speaker is

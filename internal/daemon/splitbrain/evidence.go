@@ -81,7 +81,7 @@ func (r *otherMaster) enter(role desired.Role, interval time.Duration) {
 // master has announced them.
 func (r *otherMaster) grace(reason vrrp.Reason) time.Duration {
 	if reason == vrrp.ReasonMasterResigned {
-		return max(2*r.interval, desired.ReleaseBound+100*time.Millisecond)
+		return max(2*r.interval, desired.ReleaseTimeout+100*time.Millisecond)
 	}
 	return max(2*r.interval, 2*minWait)
 }

@@ -77,7 +77,7 @@ func TestOtherMaster(t *testing.T) {
 	}
 	resigned := &otherMaster{}
 	resigned.enter(desired.Role{State: vrrp.Master, Since: now, MasterSince: now, Reason: vrrp.ReasonMasterResigned}, interval)
-	if at := resigned.next(); at.Sub(now) <= desired.ReleaseBound {
+	if at := resigned.next(); at.Sub(now) <= desired.ReleaseTimeout {
 		t.Errorf("asked %v after a handover, while the other may still have the address", at.Sub(now))
 	}
 }

@@ -217,7 +217,7 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 		if a.PutBack >= manyRemovals {
 			addf("virtual router %q: another program keeps removing %s from %s (put back %d times within a minute)", r.Name, a.Address, a.Interface, a.PutBack)
 		}
-		if claimed && r.SplitBrain == nil && r.State == vrrp.Master.String() && a.Claimed.Duration() < min(conflictTime, v.Now.Sub(r.Since)-desired.ReleaseBound) {
+		if claimed && r.SplitBrain == nil && r.State == vrrp.Master.String() && a.Claimed.Duration() < min(conflictTime, v.Now.Sub(r.Since)-desired.ReleaseTimeout) {
 			addf("virtual router %q: %s also claims %s (%s ago)", r.Name, a.ClaimedBy, a.Address, a.Claimed.Duration().Round(time.Millisecond))
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -59,7 +60,7 @@ func (o Offer) Line() string {
 	case o.Offered:
 		return fmt.Sprintf("Not served: %s offers %s to the routers, but %s.", o.Node, addresses, o.Why)
 	case o.Lingers > 0:
-		return fmt.Sprintf("Withdrawn: %s does not offer %s, because %s; it still accepts packets for %s.", o.Node, addresses, o.Why, short(o.Lingers))
+		return fmt.Sprintf("Withdrawn: %s does not offer %s, because %s; it still accepts packets for %s.", o.Node, addresses, o.Why, phrase.Duration(o.Lingers, phrase.InWords))
 	}
 	return fmt.Sprintf("Withdrawn: %s does not offer %s, because %s.", o.Node, addresses, o.Why)
 }

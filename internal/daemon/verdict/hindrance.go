@@ -6,6 +6,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 const takesNoPart = "does not take part in the election"
@@ -44,7 +45,7 @@ func stateWith(h hindrance.Hindrance) State {
 // describe returns a clause about a hindrance of a node, with the name of that node.
 func (f facts) describe(r pair.Router, on pair.On, h hindrance.Hindrance) string {
 	n, known := f.Node(on.Node)
-	silent := short(f.Now.Sub(n.Heard))
+	silent := phrase.Duration(f.Now.Sub(n.Heard), phrase.InWords)
 	switch h.Kind {
 	case hindrance.Unheard:
 		if i := r.Incompatible; i != nil {
@@ -63,7 +64,7 @@ func (f facts) describe(r pair.Router, on pair.On, h hindrance.Hindrance) string
 	case hindrance.Silent:
 		return fmt.Sprintf("%s has been silent for %s", n.Name, silent)
 	case hindrance.Vanished:
-		return fmt.Sprintf("%s has been silent for %s", n.Name, short(f.Now.Sub(on.Silent)))
+		return fmt.Sprintf("%s has been silent for %s", n.Name, phrase.Duration(f.Now.Sub(on.Silent), phrase.InWords))
 	case hindrance.Untold:
 		return n.Name + " has too many virtual routers to report them all"
 	case hindrance.OtherConfig:
@@ -88,7 +89,7 @@ func (f facts) unheard(name string, configured bool) string {
 		return name + " has not been heard yet"
 	}
 	const causes = "it does not run haldir, or UDP port 9513 is filtered"
-	return fmt.Sprintf("%s has not been heard since this node started %s ago: %s", name, short(listened), causes)
+	return fmt.Sprintf("%s has not been heard since this node started %s ago: %s", name, phrase.Duration(listened, phrase.InWords), causes)
 }
 
 func inMaintenance(n pair.Node) string {

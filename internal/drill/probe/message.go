@@ -18,8 +18,8 @@ const (
 	lostAfter = 3 * time.Second
 	// missedAfter is how long a running drill may be silent before the probe prints a message.
 	missedAfter = 2 * time.Second
-	// beatBound is how long an answer may take.
-	beatBound = time.Second
+	// beatTimeout is how long an answer may take.
+	beatTimeout = time.Second
 
 	beatPath    = "/v1/beat"
 	accountPath = "/v1/account"

@@ -63,8 +63,8 @@ func (v Visit) Run(ctx context.Context) (report.Clients, error) {
 	}
 	name, _ := os.Hostname() // after an error, the report shows no name
 	p := &visit{Visit: v, said: beat{ID: rand.Text(), Node: name, Waits: v.Concluded != nil}, quickest: time.Hour}
-	p.http = http.Client{Timeout: beatBound, Transport: &http.Transport{
-		TLSClientConfig: config, TLSHandshakeTimeout: beatBound, DialContext: (&net.Dialer{Timeout: beatBound}).DialContext,
+	p.http = http.Client{Timeout: beatTimeout, Transport: &http.Transport{
+		TLSClientConfig: config, TLSHandshakeTimeout: beatTimeout, DialContext: (&net.Dialer{Timeout: beatTimeout}).DialContext,
 	}}
 	defer p.http.CloseIdleConnections()
 	options, err := p.orders(ctx)

@@ -165,7 +165,7 @@ func (hostSysctls) interfaces(path string) ([]string, error) {
 }
 
 func (hostSysctls) readFile(name string) ([]byte, error) {
-	return statefile.Read(name, statefile.ReadBound)
+	return statefile.Read(name, statefile.ReadTimeout)
 }
 
 func (hostSysctls) replace(name string, data []byte) error { return statefile.Replace(name, data) }

@@ -10,15 +10,15 @@ import (
 const (
 	// connections is how many connections Answers opens, so that they get different real servers.
 	connections = 8
-	// connectBound allows one repetition of a lost request.
-	connectBound = 1500 * time.Millisecond
+	// connectTimeout allows one repetition of a lost request.
+	connectTimeout = 1500 * time.Millisecond
 )
 
 // Answers reports whether this host can connect to a TCP service that forwards by NAT. On a real server of that service,
 // this shows that the director replaces the source: otherwise this server, or its neighbour, would reply directly.
 func Answers(ctx context.Context, service netip.AddrPort) bool {
 	for range connections {
-		conn, err := (&net.Dialer{Timeout: connectBound}).DialContext(ctx, "tcp", service.String())
+		conn, err := (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, "tcp", service.String())
 		if err != nil {
 			return false
 		}

@@ -18,8 +18,8 @@ type Stalls struct {
 
 type stall struct{ from, to time.Time }
 
-// stallBound is the shortest delay that counts as a stall.
-const stallBound = 3 * time.Millisecond
+// shortestStall is the shortest delay that counts as a stall.
+const shortestStall = 3 * time.Millisecond
 
 // Watch measures the stalls until the end of the test.
 func (s *Stalls) Watch(tb testing.TB) {
@@ -27,11 +27,11 @@ func (s *Stalls) Watch(tb testing.TB) {
 	var running sync.WaitGroup
 	running.Go(func() {
 		for {
-			due := time.Now().Add(stallBound)
-			if syncx.Sleep(ctx, stallBound) != nil {
+			due := time.Now().Add(shortestStall)
+			if syncx.Sleep(ctx, shortestStall) != nil {
 				return
 			}
-			if now := time.Now(); now.Sub(due) > stallBound {
+			if now := time.Now(); now.Sub(due) > shortestStall {
 				s.Add(due, now)
 			}
 		}

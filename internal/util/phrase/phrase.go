@@ -1,4 +1,4 @@
-// Package phrase builds the parts of sentences: counts, lists and optional clauses.
+// Package phrase builds the parts of sentences: counts, lists, durations and optional clauses.
 package phrase
 
 import (

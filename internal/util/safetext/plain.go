@@ -3,11 +3,11 @@
 package safetext
 
 import (
-	"fmt"
 	"strings"
-	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // Line returns text as one printable line. The argument most is a limit in bytes. Longer text is cut and ends with an
@@ -49,20 +49,5 @@ func visible(r rune) rune {
 // List returns the first twelve names, followed by the number of omitted names.
 func List(names []string) string {
 	const most = 12
-	if len(names) > most {
-		return strings.Join(names[:most], ", ") + fmt.Sprintf(" and %d more", len(names)-most)
-	}
-	return strings.Join(names, ", ")
-}
-
-// Duration formats a duration without the zero units that Duration.String appends: "1h", not "1h0m0s".
-func Duration(d time.Duration) string {
-	text := d.String()
-	if strings.HasSuffix(text, "m0s") {
-		text = strings.TrimSuffix(text, "0s")
-	}
-	if strings.HasSuffix(text, "h0m") {
-		text = strings.TrimSuffix(text, "0m")
-	}
-	return text
+	return phrase.List(names, most)
 }

@@ -3,7 +3,6 @@ package safetext
 import (
 	"strings"
 	"testing"
-	"time"
 )
 
 func TestLine(t *testing.T) {
@@ -34,19 +33,5 @@ func TestLine(t *testing.T) {
 	}
 	if got := Lines(strings.Repeat("x", 100), 10); len(got) != 10 {
 		t.Errorf("Lines has %d bytes, want 10", len(got))
-	}
-}
-
-func TestDuration(t *testing.T) {
-	for d, want := range map[time.Duration]string{
-		0: "0s", 90 * time.Second: "1m30s", time.Minute: "1m", 20 * time.Minute: "20m", time.Hour: "1h", 10 * time.Hour: "10h",
-		time.Hour + time.Second: "1h0m1s", 61 * time.Minute: "1h1m", 1500 * time.Millisecond: "1.5s",
-	} {
-		if got := Duration(d); got != want {
-			t.Errorf("Duration(%v) = %q, want %q", int64(d), got, want)
-		}
-		if again, err := time.ParseDuration(want); err != nil || again != d {
-			t.Errorf("%q is %v, %v", want, again, err)
-		}
 	}
 }

@@ -74,7 +74,7 @@ func (f *Folder) Timeout() time.Duration {
 	if f.stuck {
 		return stuckTimeout
 	}
-	return ReadBound
+	return ReadTimeout
 }
 
 // NoteRead records the result of a read for Timeout.

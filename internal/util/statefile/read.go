@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// ReadBound is how long a disk may take to answer.
-	ReadBound = 2 * time.Second
+	// ReadTimeout is how long a disk may take to answer.
+	ReadTimeout = 2 * time.Second
 	// WriteTimeout is how long a write may take before the disk counts as stuck.
 	WriteTimeout = 10 * time.Second
 	// maxSize bounds a file, in octets. The largest file holds the texts of a configuration.
@@ -36,7 +36,7 @@ func (d *Damaged) Unwrap() error { return d.Err }
 // SetAside renames the file, so that a new one can take its place. It returns d, wrapped in an error that mentions the
 // new name.
 func (d *Damaged) SetAside() error {
-	kept, err := Within(ReadBound, func() (string, error) { return SetAside(d.Path) })
+	kept, err := Within(ReadTimeout, func() (string, error) { return SetAside(d.Path) })
 	if err != nil {
 		return fmt.Errorf("%w; it could not be renamed: %w", d, err)
 	}
@@ -127,9 +127,9 @@ func Within[T any](bound time.Duration, fn func() (T, error)) (T, error) {
 
 // Load fills v from a JSON file. It leaves v unchanged if the file is missing or Damaged. A missing file is not an
 // error.
-func Load[T any](path string, v *T) error { return LoadWithin(ReadBound, path, v) }
+func Load[T any](path string, v *T) error { return LoadWithin(ReadTimeout, path, v) }
 
-// LoadWithin is Load with a different bound than ReadBound.
+// LoadWithin is Load with a different bound than ReadTimeout.
 func LoadWithin[T any](bound time.Duration, path string, v *T) error {
 	data, err := Read(path, bound)
 	if errors.Is(err, fs.ErrNotExist) {
